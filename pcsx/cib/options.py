@@ -467,7 +467,7 @@ META: Final = _table((
     ),
     Option(
         "pcsx-reserve", Kind.BOOLEAN, "true",
-        "Whether pcsx status warns if this resource would stay down after a node failure",
+        "Whether to show a warning if this resource would stay down after a node failure",
         own=True,
     ),
     Option(

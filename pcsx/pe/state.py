@@ -544,8 +544,8 @@ def _node_problems(node: Json, status: Json) -> Iterator[dict[str, str]]:
         yield _problem("warning", f"Node {name} is {node['held_out']}.", "pcsx ring links")
     elif not node["online"] and node.get("reach") == "up":
         text = (
-            f"Node {name} is sending heartbeats, but is not a member. To see why, run pcsx status "
-            "on that node."
+            f"Node {name} is sending heartbeats, but is not a member. To see why, log in to that "
+            "node and run pcsx status."
         )
         yield _problem("warning", text, "pcsx ring status")
     elif not node["online"] and node["type"] != "guest" and node.get("why", "left") != "left":

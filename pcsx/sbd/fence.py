@@ -167,7 +167,8 @@ class SbdAgent:
         needed = writes_needed(max(slot.mark.disks for slot in slots if slot.mark))
         if len(slots) < needed:
             raise self._build_error(
-                f"fencing {self._target} requires {needed} disks, but only {len(slots)} could be found"
+                f"fencing {self._target} requires {needed} disks, "
+                f"but only {len(slots)} could be found"
             )
         return slots, needed
 

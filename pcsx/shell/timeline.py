@@ -256,7 +256,7 @@ def _failures(
         name, node, operation = failure.rsc.base_id, failure.node.name, failure.operation
         reason = operation.get("exit-reason") or f"exit code {failure.exit_code}"
         if operation.task == "monitor" and failure.exit_code == _OCF_NOT_RUNNING:
-            text = f"{name} had stopped on {node}"
+            text = f"{name} was found stopped on {node}"
         else:
             text = f"{operation.task} of {name} failed on {node}: {reason}"
         at = datetime.fromtimestamp(operation.changed_s, UTC) if operation.changed_s else wall

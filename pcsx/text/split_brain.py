@@ -19,6 +19,6 @@ SPLIT_BRAIN_WARNING: Final = (
 def force_new_advice(lost: Iterable[str]) -> str:
     """Return the warning, the precondition and the command, without a final full stop."""
     return (
-        f"{SPLIT_BRAIN_WARNING}. Only after you have verified that no other machine is running "
-        f"this cluster, run `pcsx cluster force-new --accept-loss {' '.join(lost)} --yes`"
+        f"{SPLIT_BRAIN_WARNING}. Only after you have verified that this cluster is not running on "
+        f"any other machine, run `pcsx cluster force-new --accept-loss {' '.join(lost)} --yes`"
     )

@@ -190,7 +190,7 @@ def virsh(request: str, search_path: str = PATH) -> dict[str, Any]:
             check=False,
         )  # fmt: skip
     except OSError as error:
-        return {"status": 127, "out": "", "err": f"cannot run virsh, {error.strerror}"}
+        return {"status": 127, "out": "", "err": f"cannot run virsh ({error.strerror})"}
     except subprocess.TimeoutExpired:
         return {"status": 124, "out": "", "err": f"no response within {VIRSH_TIMEOUT_S} s"}
     return {"status": result.returncode, "out": result.stdout, "err": result.stderr}

@@ -59,7 +59,7 @@ def text_of(event: HistoryEvent) -> str:
 def _failure_text(event: HistoryEvent) -> str:
     rc, status, _ = event.result
     if event.task == "monitor" and (rc, status) == (NOT_RUNNING, OperationStatus.DONE):
-        return f"{event.resource} had stopped on {event.node}" + (
+        return f"{event.resource} was found stopped on {event.node}" + (
             f": {event.reason}" if event.reason else ""
         )
     default_reason = "timed out" if status == OperationStatus.TIMEOUT else f"exit code {rc}"

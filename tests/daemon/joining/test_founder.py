@@ -181,7 +181,9 @@ def test_a_wrong_key_is_told_and_nothing_is_given_away():
     made.houses["n3"].key = bytes(32)
     made.found()
     error = refusal(made)
-    assert str(error) == "n3 could not be authenticated: the two nodes have different bootstrap keys"
+    assert (
+        str(error) == "n3 could not be authenticated: the two nodes have different bootstrap keys"
+    )
     assert "bootstrap.key" in error.hint
 
 

@@ -14,7 +14,8 @@ def test_a_refused_change_is_told_with_its_command():
     error = NotAuthorised("alice", "delete www")
     assert note(DELETE, "alice", error.to_json()) == [
         Note("requests",
-             "request from alice was refused (pcsx resource delete www): alice is not allowed to delete www",
+             "request from alice was refused (pcsx resource delete www): "
+             "alice is not allowed to delete www",
              Priority.WARNING)
     ]  # fmt: skip
 

@@ -105,7 +105,7 @@ FAULTS = [
     (f"{DRBD}db", {"unit-places db": "StateDirectory=db"}, "ln -s /srv/crm/db /var/lib/db"),
     (f"{DRBD}pg", {"unit-places pg": "Environment=A=1 PGDATA=/pg"}, "stores its data in /pg,"),
     (POSTGRESQL, {"drbd-configuration": ""}, "write /etc/drbd.d/r0.res"),
-    (POSTGRESQL, {"drbd-configuration": DUMP.replace('"n1"', '"a"')}, "between a and n2"),
+    (POSTGRESQL, {"drbd-configuration": DUMP.replace('"n1"', '"a"')}, "lists the hosts a and n2"),
     (
         POSTGRESQL,
         {"drbd-configuration": DUMP.replace('r="0"', 'r="1"')},

@@ -50,9 +50,10 @@ def test_a_document_of_a_hundred_megabytes_is_refused(shell: Shell, hundred: Pat
     path = _begin(hundred, b"<cib><configuration/></cib>")
     for words in ("resource config", "simulate -S"):
         ran = shell.bare("-f", path, *words.split())
-        assert (ran.status, "cib-too-large" in ran.err or "more than" in ran.err) == (1, True), (
-            words
-        )
+        assert (ran.status, "cib-too-large" in ran.err or "exceeds the limit" in ran.err) == (
+            1,
+            True,
+        ), words
 
 
 @pytest.mark.parametrize(

@@ -93,7 +93,7 @@ def test_a_restarted_service_is_told_in_plain_words():
 def test_a_failed_service_is_not_called_running():
     lines = shown(cluster(failed={"service-3": "no such device"}, back=False))
     assert "1 resource is down" in lines[0]
-    assert lines[2].startswith("x service-3 had") and lines[2].endswith(
+    assert lines[2].startswith("x service-3 was found stopped") and lines[2].endswith(
         "has not been recovered yet."
     )
     assert any("service-3 (failed)" in line for line in lines)

@@ -202,7 +202,8 @@ def test_a_node_that_is_left_out_is_not_called_crashed(outside: Outside, sender:
     made.run(2000)
     inside = [machine.id for machine in made.members()]
     (out,) = {1, 2, 3} - {*inside}
-    reason = f"it is running, but has been excluded from the membership: n{deaf} is not receiving heartbeats from n{sender}"
+    cut = f"n{deaf} is not receiving heartbeats from n{sender}"
+    reason = f"it is running, but has been excluded from the membership: {cut}"
     assert {f"n{out} is lost: {reason}", f"n{out} was fenced with power: {reason}"} <= {
         *texts(made, inside[0])
     }
@@ -212,7 +213,10 @@ def test_a_node_that_is_left_out_is_not_called_crashed(outside: Outside, sender:
         (advice,) = [each["text"] for each in problems(made, id) if each["text"].startswith("Node")]
         assert advice.startswith(f"Node n{out} is running, but is excluded from the cluster: ")
         assert f"n{deaf} is not receiving heartbeats from n{sender}" in advice
-    own = f"This node is excluded from the cluster: n{out} is not receiving heartbeats from n{sender + deaf - out}."
+    own = (
+        "This node is excluded from the cluster: "
+        f"n{out} is not receiving heartbeats from n{sender + deaf - out}."
+    )
     assert own in [each["text"] for each in problems(made, out)]
     made.network.heal()
     made.until(made.at_rest, 60_000)

@@ -79,7 +79,10 @@ def _refuse_second_copy(guest: LocalGuest) -> None:
     if search.active:
         raise GuestError(f"the guest is already running on {search.active}")
     if search.unchecked:
-        print(f"Could not rule out a second copy on {search.unchecked}", file=sys.stderr)
+        print(
+            f"Could not verify that the guest is not also running on {search.unchecked}",
+            file=sys.stderr,
+        )
 
 
 def _create(guest: LocalGuest, definition: str) -> None:
@@ -216,7 +219,7 @@ def _probe(guest: LocalGuest) -> GuestObservation:
         from .migration import abort_orphaned_job
 
         if not abort_orphaned_job(guest):
-            raise GuestError("a migration of the guest is still running")
+            raise GuestError("a migration of the guest is still in progress")
         observation = _check(guest)
     if observation.condition is GuestCondition.IN_TRANSIT:
         return guest.observe_until(lambda seen: seen.condition in _SETTLED, 60)
@@ -237,7 +240,10 @@ def _supervise(guest: LocalGuest, observation: GuestObservation, *, force: bool 
     line = f"warning: {warning}" if warning else ""
     is_out_of_space = observation.condition is GuestCondition.OUT_OF_SPACE
     if is_out_of_space:
-        line = "critical: it is paused because its storage is full, and resumes once there is space"
+        line = (
+            "critical: it is paused because its storage is full, and will resume once space is "
+            "available"
+        )
     # A paused guest fails its health checks, and the restart would lose its pending writes.
     guest.attributes.hold_checks(is_out_of_space, force=force)
     guest.attributes.report_health(line, force=force)
@@ -265,7 +271,7 @@ def migrate_to(guest: LocalGuest) -> int:
     try:
         guest.parameters.validate()
         if not meta("migrate_target"):
-            raise GuestError("the operation has no migrate_target")
+            raise GuestError("the operation does not specify migrate_target")
         OutgoingMigration(guest, meta("migrate_target")).run()
     except GuestError as error:
         error.code = FAILED  # for any other code, the cluster would stop the healthy guest

@@ -66,10 +66,10 @@ class ConvergenceWatch:
         if job.processed > self._processed:
             self._processed, self._advanced_s = job.processed, now_s
         if now_s - self._advanced_s >= STALL_S:
-            return f"it transferred no data for {STALL_S} s"
+            return f"no data was transferred for {STALL_S} s"
         if job.throttle_percent < _THROTTLE_MAX:
             return ""
         since_s, iteration = self._throttled_since = self._throttled_since or (now_s, job.iteration)
         if now_s - since_s >= THROTTLED_S and job.iteration - iteration >= THROTTLED_PASSES:
-            return "it does not converge, because the guest changes its memory too fast"
+            return "it is not converging, because the guest is modifying its memory too quickly"
         return ""

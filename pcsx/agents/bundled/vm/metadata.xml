@@ -2,7 +2,7 @@
 <resource-agent name="vm" version="1.0">
 <version>1.1</version>
 <longdesc lang="en">
-Runs a QEMU/KVM guest with libvirt, and migrates it live if allow-migrate is true. The guest is
+Runs a QEMU/KVM guest with libvirt, and live-migrates it if allow-migrate is true. The guest is
 identified by its UUID, and its definition is stored in the cluster's configuration. A paused or
 crashed guest counts as failed, except that a guest whose storage is full is resumed once there is
 space. If a migration fails, the guest keeps running on the source host.
@@ -16,8 +16,8 @@ Use `pcsx recipe run vm` to configure this agent.
 <content type="string"/>
 </parameter>
 <parameter name="definition" required="1" reloadable="1">
-<longdesc lang="en">The domain XML of the guest. A change takes effect at the guest's next
-start.</longdesc>
+<longdesc lang="en">The domain XML of the guest. Changes take effect the next time the guest
+starts.</longdesc>
 <shortdesc lang="en">Domain XML</shortdesc>
 <content type="string"/>
 </parameter>
@@ -27,14 +27,14 @@ start.</longdesc>
 <content type="string" default="qemu:///system"/>
 </parameter>
 <parameter name="remoteuri" reloadable="1">
-<longdesc lang="en">The URI of libvirt on the target of a migration. %n stands for the name of that
+<longdesc lang="en">The libvirt URI of a migration's target host. %n is replaced by the name of that
 node.</longdesc>
 <shortdesc lang="en">Remote libvirt URI</shortdesc>
 <content type="string" default="qemu+ssh://%n/system"/>
 </parameter>
 <parameter name="migrateuri" reloadable="1">
-<longdesc lang="en">Where the guest's memory is sent, such as tcp://%n-migration for a dedicated
-network. By default, libvirt uses the target's host name.</longdesc>
+<longdesc lang="en">The URI to which the guest's memory is sent, such as tcp://%n-migration for a
+dedicated network. By default, libvirt uses the target's host name.</longdesc>
 <shortdesc lang="en">URI of the migration stream</shortdesc>
 <content type="string" default=""/>
 </parameter>
@@ -44,8 +44,8 @@ network. By default, libvirt uses the target's host name.</longdesc>
 <content type="string" default=""/>
 </parameter>
 <parameter name="migration_downtime" reloadable="1">
-<longdesc lang="en">The longest time for which the guest is paused at the end of a migration, in milliseconds. 0
-keeps QEMU's default of 300.</longdesc>
+<longdesc lang="en">The maximum time for which the guest is paused at the end of a migration, in
+milliseconds. If set to 0, QEMU's default of 300 ms is used.</longdesc>
 <shortdesc lang="en">Maximum migration downtime</shortdesc>
 <content type="integer" default="0"/>
 </parameter>

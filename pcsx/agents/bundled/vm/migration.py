@@ -84,7 +84,7 @@ class OutgoingMigration:
             if self._is_interrupted:
                 reason = "the agent was terminated"
             elif not self._parameters.has_time(_CLEAN_UP_S):
-                reason = f"it cannot finish within its timeout of {self._parameters.timeout_s:g} s"
+                reason = f"it cannot finish within the timeout of {self._parameters.timeout_s:g} s"
             if reason:
                 return f"{reason} ({progress})" if progress else reason
         return ""

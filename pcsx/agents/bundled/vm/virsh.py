@@ -52,7 +52,7 @@ class Virsh:
             self.is_hanging = True
             return VirshResult(error=f"no response within {timeout_s:.0f} s", has_timed_out=True)
         except OSError as error:
-            return VirshResult(error=f"cannot run virsh, {error.strerror}")
+            return VirshResult(error=f"cannot run virsh ({error.strerror})")
         return (
             VirshResult(error=error_in(ran.stderr)) if ran.returncode else VirshResult(ran.stdout)
         )
@@ -80,7 +80,7 @@ class Virsh:
                     return match[1], match[2]
                 if result.has_timed_out:
                     break
-        return "", result.error or "its answers contradict each other"
+        return "", result.error or "libvirt returned inconsistent results"
 
     def job(self) -> JobStatistics | None:
         """Return the guest's current job; None if libvirt does not say."""
