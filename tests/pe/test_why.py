@@ -175,7 +175,7 @@ def test_what_a_resource_rests_on_is_explained_with_it() -> None:
         histories=dict.fromkeys("ab", rests("vip", "web")),
     )
     text = why(cib, "web")
-    assert "The colocation c places web with vip, which is not running." in text
+    assert "Colocation constraint c places web with vip, which is not running." in text
     assert "It depends on vip:" in text
     assert helps(cib, "web") == {"pcsx resource enable vip": True}
 
@@ -402,7 +402,7 @@ def test_a_rule_that_forbids_promotion_is_named_and_deleting_it_helps() -> None:
     )
     assert helps(cib, "db-clone")["pcsx constraint delete fence-db"]
     text = why(cib, "web")
-    assert "colocation with-db places web with the promoted instance of db-clone" in text
+    assert "Colocation constraint with-db places web with the promoted instance of db-clone" in text
     assert "fence-db" in text
     by_drbd = cib.to_bytes().replace(b"fence-db", b"drbd-fence-by-handler-r0-db-clone")
     assert "has outdated data" in why(Cib.from_bytes(by_drbd), "db-clone")

@@ -20,7 +20,7 @@ property set stonith-enbled=true | 1 | Did you mean: stonith-enabled?
 why n1 | 0 | n1:
 why | 0 | pcsx
 stonith create p stonith:fence_test ip=1 | 0 |
-stonith create p fence_test ip=1 pcmk_host_map=nX:1;nY:2 | 0 | which is not a node
+stonith create p fence_test ip=1 pcmk_host_map=nX:1;nY:2 | 0 | which is not a cluster node
 constraint order other then web | 1 | order constraint for resources in the same group
 constraint colocation add vip with db-clone with-rsc-role=Leader | 1 | unknown role Leader
 constraint colocation add master vip with master db-clone | 0 | the constraint has no effect

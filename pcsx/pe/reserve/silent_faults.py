@@ -24,13 +24,13 @@ Faults = Mapping[str, Mapping[str, Any]]
 
 _DISK_WARNINGS: Final = {
     "full": (
-        "The state disk of {} is full, so the node will lose its vote as soon as its log needs to "
-        "grow. Free some space on that disk",
+        "The state disk of {name} is full, so the node will lose its vote as soon as its log "
+        "needs to grow. Free some space on that disk",
         "df /var/lib/pcsx",
     ),
     "gone": (
-        "The state directory of {} was deleted. The node cannot store changes, and will no longer "
-        "be a member after it restarts. Remove the node, then join it to the cluster again",
+        "The state directory of {name} was deleted. The node cannot store changes, and will no "
+        "longer be a member after it restarts. Remove the node, then join it to the cluster again",
         "pcsx cluster node remove {name}",
     ),
 }
