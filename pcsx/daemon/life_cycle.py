@@ -493,7 +493,8 @@ class LifeCycle:
 
         def on_distrusted(stored: events.Stored, _now: Now) -> list[Effect]:
             text = stored.failure or (
-                "this node's log is no longer trusted, and will be fetched again"
+                "this node's copy of the replicated log is no longer trusted, and will be fetched "
+                "again"
             )
             note = Note("node", f"other nodes have seen a later incarnation of this node; {text}")
             return [note, ExitDaemon(EXIT_REFUSED)]

@@ -47,7 +47,7 @@ TEST_WATCHDOG_VARIABLE = "PCSX_TEST_WATCHDOG"
 """If this variable is set, the watchdog is a pipe without a timeout. Used by tests."""
 
 _HELP = {
-    "name": "this node's name (default: the host name up to its first dot)",
+    "name": "this node's name (default: the short host name)",
     "state_dir": "the directory for the node's identity, keys and replicated log",
     "run_dir": "the directory for the local socket and agent state",
     "socket": "the local socket (default: pcsx.sock in the run directory)",
@@ -81,8 +81,8 @@ def parse_options(arguments: list[str]) -> tuple[str | None, dict[str, str]]:
             "Example: pcsx daemon --name n1 --state-dir /tmp/n1 --run-dir /tmp/n1 --address "
             "127.0.0.1. Variables in /etc/default/pcsx, such as proxies and credentials, are "
             "passed to all agents. Exit status: 0 after a clean shutdown, 2 for invalid settings, "
-            "70 or 71 after five crashes within five minutes (70 for an exception), 72 if an "
-            "operation cannot be killed."
+            "70 or 71 after five crashes within five minutes (70 if the last one was an unhandled "
+            "exception), 72 if an operation cannot be killed."
         ),
         allow_abbrev=False,
     )
@@ -327,9 +327,9 @@ def witness_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="pcsx witness",
         description=(
-            "Run on a separate machine to provide a tie-breaking vote for clusters with an even "
-            "number of nodes, such as two-node clusters. One witness can serve any number of "
-            "clusters."
+            "Run a witness, which provides a tie-breaking vote for clusters with an even number "
+            "of nodes, such as two-node clusters. Run it on a machine outside the cluster. One "
+            "witness can serve any number of clusters."
         ),
         epilog=(
             "Example: run pcsx witness and pcsx witness token on this machine, and then run pcsx "
@@ -342,12 +342,12 @@ def witness_parser() -> argparse.ArgumentParser:
         "do", nargs="?", default="run",
         choices=("run", "token", "tokens", "revoke", "status", "forget"),
         help=(
-            "run the daemon in the foreground (the default); token: print a token that admits one "
-            "cluster; tokens: list the valid tokens; revoke: revoke a token; status: list the "
-            "clusters; forget: delete a cluster's state while the daemon is stopped"
+            "run: run the witness in the foreground (default); token: print a token that enrolls "
+            "one cluster; tokens: list the valid tokens; revoke: revoke a token; status: list the "
+            "clusters; forget: delete a cluster's state while the witness is stopped"
         ),
     )  # fmt: skip
-    cluster_help = "the cluster's UUID (for forget), or a token id or all (for revoke)"
+    cluster_help = "the cluster's UUID (for forget), or a token id or 'all' (for revoke)"
     parser.add_argument("cluster", nargs="?", default="", help=cluster_help)
     state_dir_help = (
         f"the directory for the witness's identity and votes (default: {WITNESS_STATE})"
@@ -361,8 +361,8 @@ def witness_parser() -> argparse.ArgumentParser:
         "--for", metavar="TIME", dest="ttl", default="1h", help="a token's lifetime"
     )
     cipher_help = (
-        "the cipher suite of the cluster that will use the token (default: fips in FIPS mode, "
-        "otherwise default)"
+        "the cipher suite of the cluster that will use the token (default: 'fips' in FIPS mode, "
+        "otherwise 'default')"
     )
     parser.add_argument(
         "--cipher", choices=[suite.value for suite in CipherSuite], help=cipher_help

@@ -33,7 +33,7 @@ def restart_witness(town: Releases) -> None:
 def test_upgraded_cluster_changes_its_suite_while_services_run(town: Releases, tmp_path: Path):
     services = start_services(town, unpacked(tmp_path, "0.3.0"))
     town.upgrade("n1")
-    assert "pcsx 0.4 (n2)" in refusal(town, "cluster cipher set fips")
+    assert "pcsx 0.4 or later (waiting for n2)" in refusal(town, "cluster cipher set fips")
     town.upgrade("n2")
     until(lambda: {town.feature(n)["level"] for n in ("n1", "n2")} == {CIPHER_SUITES}, town.logs)
     message = refusal(town, "cluster cipher set fips")

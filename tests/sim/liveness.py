@@ -149,7 +149,7 @@ class Liveness:
 def _awaits_fencing(member: Member, cluster: Cluster) -> bool:
     """Return whether *member* has moved, and is followed only once its earlier boot is fenced."""
     has_moved = bool(cluster.machine_of(member.me).host)
-    return has_moved and "after it has been fenced" in member.cluster_state.left_out
+    return has_moved and "The address cannot be changed until" in member.cluster_state.left_out
 
 
 def _unexplained(member: Member, cluster: Cluster) -> str:

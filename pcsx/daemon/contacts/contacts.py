@@ -201,7 +201,7 @@ class Contacts:
         keys = unexposed(member.ring.log.voters.newest, member.keys.rotation.keys)
         for result in self._unknown_callers.step(event, keys):
             if isinstance(result, PeerConfig):
-                note = "an unknown node has a newer configuration of this cluster"
+                note = "an unknown node has a newer version of this cluster's configuration"
                 effects += [
                     Note("node", note),
                     *member.use_missed_config(result.index, result.config, now),

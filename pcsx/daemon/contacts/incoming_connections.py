@@ -171,7 +171,7 @@ class IncomingConnections:
             hosts_given = tuple(str(text) for text in introduction["addresses"]) or (newcomer.host,)
             addresses = tuple(split_address(text, default_port) for text in hosts_given)
         except (KeyError, TypeError, ValueError) as problem:
-            fault, name, addresses = f"the join request is incomplete: {problem}", "", ()
+            fault, name, addresses = f"the join request is invalid: {problem}", "", ()
         if not fault and not all(address and is_numeric(address[0]) for address in addresses):
             fault = "the node's addresses must be IP addresses, not host names"
         # The suite may have changed since the node connected; its key would then be unusable.

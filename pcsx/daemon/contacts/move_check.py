@@ -45,9 +45,9 @@ def explain_move_refusal(
         if is_idle and not can_fence:
             return ""
         return (
-            f"{name} might still be running resources at its current address. Its address can be "
-            "changed after it has been fenced. If the machine at that address is powered off, run "
-            f"this on another node: pcsx stonith confirm {name}"
+            f"{name} might still be running resources at its current address. The address cannot "
+            f"be changed until {name} has been fenced. If the machine at that address is powered "
+            f"off, run this on another node: pcsx stonith confirm {name}"
         )
     # Without quorum nothing can be fenced, and the move may be what restores quorum. Refuse only if
     # the original could form a quorum with the absent nodes.

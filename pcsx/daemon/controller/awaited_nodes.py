@@ -85,7 +85,7 @@ class AwaitedNodes:
         # The node was fenced, but is still in the view.
         if cluster_state.is_ghost(node.id):
             since_ms = self._fenced_since_ms.setdefault(node.id, now.ms)
-            why = f"waiting for heartbeats from {node.name} to stop now that it has been fenced"
+            why = f"waiting for the fenced node {node.name} to stop sending heartbeats"
             return since_ms + 2 * down_ms, why
         if node_state is None or node_state.present:
             return None

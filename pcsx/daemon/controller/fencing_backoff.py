@@ -69,4 +69,4 @@ class FencingBackoff:
                 "off"
             )
         reason = pause.reason or "no reason was given"
-        return f"waiting to retry fencing {name}, which failed {times}: {reason}{advice}"
+        return f"waiting to retry fencing {name} (failed {times}): {reason}{advice}"

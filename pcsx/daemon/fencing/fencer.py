@@ -755,7 +755,7 @@ class Fencer:
         return [
             Note(
                 "fencer",
-                f"request {number}: {names} is not responding, so trying {device_ids} first",
+                f"request {number}: {names} is not responding; trying {device_ids} first",
             )
         ]
 

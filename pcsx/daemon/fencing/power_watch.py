@@ -420,8 +420,8 @@ class PowerWatch:
                 power = Power.UNKNOWN
             self._answers[key] = power
             text = (
-                f"{target} is missing heartbeats; {device.id} reports power state {power.value} "
-                f"(after {took_ms} ms)"
+                f"heartbeats from {target} are overdue; {device.id} reports that the power state "
+                f"is {power.value} (after {took_ms} ms)"
             )
             return [Note("fencer", text)]
         self.schedule_power_check(now)  # the device is free for the next query

@@ -274,7 +274,7 @@ class SoloFencing:
         _, boot = state.target
         note = (
             f"fencing {inputs.name} ({inputs.action}) without quorum, because the node was lost "
-            f"(daemon run {boot})"
+            f"(incarnation {boot})"
         )
         delay_ms = -1 if state.has_no_power else 0  # the devices' delays only decide the race
         fence = FenceTarget(
@@ -304,7 +304,8 @@ class SoloFencing:
             return [
                 Note(
                     "solo",
-                    f"{self._inputs.name} is sending heartbeats again, so fencing is cancelled",
+                    f"{self._inputs.name} is sending heartbeats again, so fencing has been "
+                    "cancelled",
                 )
             ]
         self.failures += 1

@@ -17,14 +17,15 @@ from pcsx.daemon.fencing.fence_race import FenceTurn
 WATCH_MS: Final = 5_000
 """How long before the end of the turn the device is polled in parallel with a running agent."""
 
-TOO_LATE: Final = "not enough time is left in this node's turn to send the request"
-NO_ANSWER: Final = "the device did not respond in time during this node's turn"
+TOO_LATE: Final = "too little of this node's turn in the fence race is left to send the request"
+NO_ANSWER: Final = "the device did not respond in time during this node's turn in the fence race"
 OVERRAN: Final = (
-    "the fence agent was killed at the end of this node's turn, but might already have sent its "
-    "request"
+    "the fence agent was killed when this node's turn in the fence race ended; the agent might "
+    "already have sent its request"
 )
 DROPPED: Final = (
-    "the fence agent was killed because the node came back, but might already have sent its request"
+    "the fence agent was killed because the node came back; the agent might already have sent its "
+    "request"
 )
 
 

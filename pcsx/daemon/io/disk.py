@@ -98,9 +98,9 @@ def unusable_state_error(text: str, path: Path, *more: Path) -> Failed:
     steps = "".join(f"rm -f {file}, " for file in more) + f"mv {path} {path.parent}.damaged"
     return Failed(
         text,
-        "Restore the file and start pcsx. Alternatively, add the node again. On another node, run "
-        f"pcsx cluster node remove NODE and pcsx cluster token. Then, on this node, run {steps}, "
-        "start pcsx, and run pcsx cluster join TOKEN.",
+        "Restore the file and start pcsx. Alternatively, add the node again as follows. On "
+        "another node, run pcsx cluster node remove NODE and pcsx cluster token. Then, on this "
+        f"node, run {steps}, start pcsx, and run pcsx cluster join TOKEN.",
     )
 
 

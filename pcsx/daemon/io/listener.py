@@ -226,7 +226,7 @@ class Listener:
         """Reserve memory for a large request of *connection*; raise `Failed` beyond a limit."""
         if size > MAX_MESSAGE:
             text = f"the request is {size >> 20} MiB, and the limit is {MAX_MESSAGE >> 20} MiB"
-            raise Failed(text, "Make several smaller requests.")
+            raise Failed(text, "Split the request into smaller ones.")
         own, same_class = (
             sum(c.reserved for c in connections)
             for connections in self._connections_by_quota(connection.uid)

@@ -249,7 +249,9 @@ class _Checker:
         if os.path.lexists(self._custom_check):
             yield from self._run_custom_check(replace(invocation, argv=(self._custom_check,)))
         if check.skipped:
-            yield CheckRemark(UNCHECKED, f"pcsx-skip-checks skips {', '.join(check.skipped)}")
+            yield CheckRemark(
+                UNCHECKED, f"pcsx-skip-checks is set to skip {', '.join(check.skipped)}"
+            )
 
     def _check_agent(self, invocation: Invocation, program: str) -> Iterator[CheckRemark]:
         check = self._check

@@ -288,10 +288,10 @@ def unusable_remote_error(text: str, path: Path) -> Failed:
     """Return the error *text* about a remote node's state in *path*, with repair steps."""
     return Failed(
         text,
-        "Restore the file and start pcsx. Alternatively, add this node again. On a cluster node, "
-        f"run pcsx cluster node delete-remote NODE. On this node, run rm {path / REMOTE} "
-        f"{path / 'identity.key'} and start pcsx. Then, on the cluster node, run pcsx cluster "
-        "node add-remote NODE.",
+        "Restore the file and start pcsx. Alternatively, add this node again as follows. On a "
+        "cluster node, run pcsx cluster node delete-remote NODE. On this node, run rm "
+        f"{path / REMOTE} {path / 'identity.key'} and start pcsx. Then, on the cluster node, run "
+        "pcsx cluster node add-remote NODE.",
     )
 
 

@@ -172,13 +172,13 @@ def supervise(
                     faults.store_crash(crash_file, crash)
                 if too_many:
                     _log(
-                        f"not restarting the daemon after {len(crash_times)} crashes within "
-                        f"{crash_records.WITHIN_S / 60:.0f} minutes. To collect the details, run "
-                        "pcsx report FILE. To try again, run systemctl start pcsx"
+                        f"not restarting the daemon, because it has crashed {len(crash_times)} "
+                        f"times within {crash_records.WITHIN_S / 60:.0f} minutes. To collect the "
+                        "details, run pcsx report FILE. To try again, run systemctl start pcsx"
                     )
                     return EXIT_BUG if code == EXIT_BUG else EXIT_TOO_OFTEN
             if signals.stopping or signals.wait_for_stop(pause_s):
-                _log("stop requested, so not restarting the daemon", Priority.NOTICE)
+                _log("not restarting the daemon, because a stop was requested", Priority.NOTICE)
                 return EXIT_BUG if code == EXIT_BUG else EXIT_TOO_OFTEN
             if _installed_version() != version:
                 break

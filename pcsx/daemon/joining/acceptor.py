@@ -372,7 +372,7 @@ class ConnectionAcceptor:
             if not self._credentials.me.has_key(own_node.key) or len(psk) != 32:
                 raise ValueError("it is addressed to a different node")
         except (ValueError, KeyError, TypeError, StopIteration) as error:
-            return [*self.send_json(stream, {"error": f"the setup request is incomplete: {error}"})]
+            return [*self.send_json(stream, {"error": f"the setup request is invalid: {error}"})]
         if fault := channel.fault_at(config.level):
             return [*self.send_json(stream, {"error": fault})]
         self.adopted, self._founder_stream = config.cluster, stream

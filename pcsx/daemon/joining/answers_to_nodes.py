@@ -20,10 +20,10 @@ STRANGER: Final = "stranger"
 NOT_IN_CLUSTER: Final = "is not running in that cluster"
 """The end of the error message from a node that is not in the requesting node's cluster."""
 _UNKNOWN_NODE_HINT: Final = (
-    "Run this command on a node that was already in the cluster when that node was last online. "
-    "If there is no such node, stop pcsx on that node, move its /var/lib/pcsx aside, remove the "
-    "node from this cluster, and add it again. Do not use force-new on that node, because "
-    "services would run twice."
+    "Run this command on a node that was already in the cluster when the contacted node was last "
+    "online. If there is no such node, stop pcsx on the contacted node, move its /var/lib/pcsx "
+    "aside, remove it from this cluster, and add it again. Do not use force-new on the contacted "
+    "node, because services would run twice."
 )
 
 
@@ -72,9 +72,7 @@ def answer_as_member(
             reason = f"the cluster {config.name} was restarted with force-new, without this node"
             return {"verdict": "SUPERSEDED", "reason": reason}
         if lineage != config.lineage:
-            return {
-                "error": ("this node's history has diverged from the cluster's (different lineage)")
-            }
+            return {"error": ("this node's history has diverged from the cluster's")}
         return {"keys": [cluster_key.hex() for cluster_key in keys], "quorate": quorate}
     if request_type != "rejoin":
         return {"error": f"the request {request_type!r} is not supported"}

@@ -426,7 +426,7 @@ class Founder:
             )
             return Failed(f"{name} cannot join, because {reason}", hint)
         if "accept" in reason:
-            hint = f"Run pcsx cluster accept on {name}, and then run the setup again here."
+            hint = f"Run pcsx cluster accept on {name}, and then run the setup again on this node."
         return Failed(f"{name} could not be authenticated: {reason}", hint)
 
     def _retry_later(
@@ -600,7 +600,7 @@ class Founder:
         if not all(other.stored for other in self._peers.values()):
             return self._adopt([other for other in self._peers.values() if not other.is_adopted])
         self.stage, self._ring_wait = "await", RingWait(self._config, now)
-        effects: list[Effect | Outcome] = [ProgressLine("ignite", "starting the ring")]
+        effects: list[Effect | Outcome] = [ProgressLine("ignite", "starting cluster communication")]
         for other in self.others:
             effects += other.ask({"ask": "ignite"})
         return [

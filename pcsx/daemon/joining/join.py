@@ -153,7 +153,7 @@ class BaseJoiner:
             if not any(map(self.me.has_key, config.node(me).keys)) or not keys:
                 raise ValueError("it is addressed to a different node")
         except (ValueError, KeyError, TypeError, StopIteration) as error:
-            return self._fail(Failed(f"the response is incomplete: {error}", RETRY_HINT))
+            return self._fail(Failed(f"the response is invalid: {error}", RETRY_HINT))
         self._config = config
         self.stage = "adopt"
         self._store_ticket = next(self._numbers)

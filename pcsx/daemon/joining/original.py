@@ -23,7 +23,7 @@ SEARCH_TIMEOUT_MS: Final = 4_000
 CLONE_HINT: Final = (
     "To use this machine elsewhere, stop pcsx and delete its state directory. To replace the "
     "original node with this machine, power off the original, point the fence device at this "
-    "machine, and run this here: pcsx cluster start"
+    "machine, and then start this node: pcsx cluster start"
 )
 
 

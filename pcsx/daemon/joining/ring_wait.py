@@ -47,13 +47,13 @@ class RingWait:
         """Return the error for a cluster that is not ready after *limit_ms*."""
         what, hint = "setup (waiting for the nodes to come online)", "Check the pcsx log."
         if self._missing == self._nodes:
-            what = "the nodes did not form a ring"
+            what = "the nodes did not form a cluster"
             hint = (
                 "Check that the UDP port is open in both directions on all nodes. On busy "
                 "machines, allow more time with --wait=5min."
             )
         elif self._missing:
-            what = f"{self._missing_names()} did not join the ring"
+            what = f"{self._missing_names()} did not come online"
             hint = (
                 f"Check that the UDP port on {self._missing_names()} is open in both directions, "
                 "and check the pcsx log there."

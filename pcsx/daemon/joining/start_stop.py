@@ -170,6 +170,9 @@ def stop_result(
 ) -> dict[str, Any] | Failed:
     """Return the result of stopping the node *name*; *failed* are resources that did not stop."""
     if failed:
-        text = f"{name} has left the ring, but could not stop {' '.join(failed)}"
-        return Failed(text, f"Stop it manually, or fence the node: pcsx stonith fence {name}")
+        text = f"{name} has left the cluster, but could not stop {' '.join(failed)}"
+        return Failed(
+            text,
+            f"Stop the remaining resources manually, or fence the node: pcsx stonith fence {name}",
+        )
     return {"stopped": name, "already": True} if already else {"stopped": name}

@@ -168,7 +168,7 @@ def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Fi
         if survey.name != name:
             yield Finding.error(
                 "other-name", name,
-                    f"the daemon that was found for {name} reports its name as {survey.name}",
+                    f"the daemon at the address of {name} reports its name as {survey.name}",
                 hint="Use that name, or change the name setting in that node's pcsx.toml.",
             )  # fmt: skip
         if survey.protocol != VERSION:

@@ -208,7 +208,7 @@ class Keys(MemberPart):
                     effects.append(WriteKeys(self._cluster_state.config.cluster, keys))
                 case cluster_key.UseClusterKeys(keys):
                     effects.append(
-                        port.Note("keys", f"{len(keys)} keys are now accepted for sessions")
+                        port.Note("keys", f"the number of accepted cluster keys is now {len(keys)}")
                     )
                     effects += [
                         SendToHeart(ring_effect.frame)

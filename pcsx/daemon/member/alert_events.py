@@ -84,7 +84,8 @@ class AlertEvents(MemberPart):
             return [
                 Note(
                     "alerts",
-                    f"cannot read the alert configuration, keeping the previous one: {error!r}",
+                    "cannot read the alert configuration, so the previous one remains in use: "
+                    f"{error!r}",
                 )
             ]
         return []

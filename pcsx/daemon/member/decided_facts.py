@@ -103,7 +103,7 @@ class DecidedFacts(MemberPart):
             case ledger.TicketDecided():
                 effects += self._on_ticket_changed(fact, now)
             case CausesForgotten(resources):
-                text = f"the fencing count of {' '.join(resources)} was reset"
+                text = f"the fencing count for {' '.join(resources)} was reset"
                 effects += [
                     port.Note("node", text),
                     *self._member_port.control(dc.ReplanNeeded(text), now),
@@ -189,8 +189,8 @@ class DecidedFacts(MemberPart):
                 read(cib)
             except Exception as error:
                 text = (
-                    f"cannot read the configuration for {subject}, "
-                    f"keeping the previous one: {error!r}"
+                    f"cannot read the configuration for {subject}, so the previous one remains in "
+                    f"use: {error!r}"
                 )
                 notes.append(port.Note("cib", text))
         return notes

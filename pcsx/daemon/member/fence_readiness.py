@@ -181,7 +181,7 @@ class FenceReadiness:
         result, _, reason = self._result(id, executor)
         node = self._executors[executor]
         return {
-            results.FAILED: f"failed its test from {node} ({reason or 'no response'})",
+            results.FAILED: f"failed when tested from {node} ({reason or 'no response'})",
             results.OFF: f"reports that {self._name} is off, although the node is running",
             results.UNLISTED: f"did not list {self._name} when queried from {node}",
         }.get(result, "")

@@ -725,8 +725,8 @@ class Member:
         if last_ended_boot > self.boot.counter:
             effects += self.shutdown.on_rejected(
                 "CLONED",
-                f"its state on disk is older than run {last_ended_boot} of its daemon, which has "
-                "already ended",
+                "this node's state on disk is out of date (the cluster has already seen "
+                f"incarnation {last_ended_boot} of this node)",
                 now,
             )
         elif last_ended_boot == self.boot.counter:

@@ -56,7 +56,7 @@ def check_attributes(node: str, current: Mapping[str, str], updates: Iterable[Up
         text = f"the attributes of {node} would exceed "
         raise Failed(
             f"{text}{limit >> 10} KiB in total, so {name} was not set",
-            "Store the text in a file on the node, and set the attribute to its path.",
+            "Store the text in a file on the node, and set the attribute to the file's path.",
         )
 
 

@@ -193,7 +193,8 @@ def _last_man_standing_steps(config: RingConfig, remaining: Collection[int]) -> 
             config = replace(config, nodes=nodes)
             count = tally(Voters(config), remaining)
             steps.append(
-                f"without the vote of {node.name}: quorum is {count.needed} of {count.expected}"
+                f"without the vote of {node.name}, quorum requires {count.needed} of "
+                f"{count.expected} votes"
             )
     return steps
 

@@ -308,7 +308,7 @@ class _LossAnalysis:
     def _recovery_obstacle(self, id: int, fencing: Assessment | None) -> Obstacle | None:
         state, is_member, devices = self._cluster_state, id in self._faults, self._known.devices
         if state.options.maintenance_mode:
-            return Obstacle("nothing is recovered while the cluster is in maintenance")
+            return Obstacle("services are not recovered while the cluster is in maintenance mode")
         if fencing is not None and fencing.grade is Grade.FAILS:
             is_reported_elsewhere = not devices.devices or (
                 is_member and not covering(state.name_of(id), devices)

@@ -435,7 +435,7 @@ class Shutdown(MemberPart):
         if self.verdict == "FENCED" and failed:
             # The others may already be running these resources, so reset the machine at once.
             effects.append(
-                ResetMachine(f"this node was fenced but is still running {' '.join(failed)}")
+                ResetMachine(f"this node was fenced, but could not stop {' '.join(failed)}")
             )
         if self.verdict:
             return [*effects, SendToHeart(Unconfigure()), LeftRing(self.verdict)]

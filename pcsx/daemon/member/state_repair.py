@@ -82,7 +82,9 @@ class StateRepair(MemberPart):
         self._diverged_at, self._term = index, failed.term
         self._fault = str(error) if isinstance(error, Diverged) else f"{error!r}"
         self._due_ms = self._since_ms = now.ms
-        text = f"this node's state does not match the log at entry {index}: {self._fault}"
+        text = (
+            f"this node's state does not match the replicated log at entry {index}: {self._fault}"
+        )
         note = port.Note("cib", text)
         return [note, *self._member_port.step_ring(port.MarkDiverged(), now), *self.report_log(now)]
 
@@ -117,7 +119,8 @@ class StateRepair(MemberPart):
         """Skip the entry that cannot be applied, and continue from the state before it."""
         index, ledger = self._diverged_at, self._cluster_state.ledger
         self._skipped_text = (
-            f"skipped entry {index} of the log, which cannot be applied: {self._fault}"
+            f"skipped entry {index} of the replicated log, because it cannot be applied: "
+            f"{self._fault}"
         )
         self._state_writer.set_applied(index)
         ledger.replica.forget_pending()
@@ -158,11 +161,14 @@ class StateRepair(MemberPart):
         count = max(len(self._cluster_state.config.nodes), len(self._cluster_state.members))
         if count == 1:
             return (
-                "has lost its log, and no other node has a copy. Restore its state directory from "
-                "a backup. If you have no backup, destroy the cluster, set it up again, and load "
-                "a saved configuration"
+                "has lost its copy of the replicated log, and no other node has one. Restore its "
+                "state directory from a backup. If you have no backup, destroy the cluster, set "
+                "it up again, and load a saved configuration"
             )
-        text = "has lost its log, and cannot vote until it has fetched the log from the leader"
+        text = (
+            "has lost its copy of the replicated log, and cannot vote until it has fetched a new "
+            "one from the leader"
+        )
         if count > 2:
             return text
         name = self._cluster_state.name

@@ -125,8 +125,8 @@ def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:
     cluster_state, ring = context.member.cluster_state, context.member.ring
     if not ring.log.caught_up and ring.log.status(now).role == "amnesiac":
         text = (
-            "this node has not caught up yet: it lost its log, and is fetching a copy from the "
-            "other nodes"
+            "this node has not caught up yet: it lost its copy of the replicated log, and is "
+            "fetching a new one from the other nodes"
         )
         raise Failed(text, "Try again in a moment, or run the command on another node.")
 

@@ -79,7 +79,8 @@ def _cancel(config: RingConfig) -> RingConfig:
     # Once the new suite is active, some nodes may no longer accept the old one.
     if config.suite_stage is not SuiteStage.PREPARE:
         raise Failed(
-            f"the cipher suite {config.suite} is already active, so the change must finish first",
+            f"the cipher suite {config.suite} is already active, so the change cannot be "
+            "cancelled and must be allowed to finish",
             _SEE_STATUS,
         )
     return cancel_change(config)
@@ -90,10 +91,10 @@ def _require_level(member: Member) -> None:
     if member.cluster_state.config.level < CIPHER_SUITES:
         outdated = [*map(member.cluster_state.name_of, member.ring.held_back)]
         outdated += [name for name in member.remotes.level_check.behind if name not in outdated]
-        names = f" ({', '.join(outdated)})" if outdated else ""
+        names = f" (waiting for {', '.join(outdated)})" if outdated else ""
         raise Failed(
-            "cannot change the cipher suite until all nodes are online and running pcsx "
-            f"0.4{names}",
+            "cannot change the cipher suite until all nodes are online and running pcsx 0.4 or "
+            f"later{names}",
             "Upgrade the remaining nodes, then check the feature level: pcsx ring status",
         )
 

@@ -296,7 +296,7 @@ def cleanup(context: RequestContext, request: Cleanup, now: Now) -> list[Effect]
     if target and target not in member.cluster_state.members:
         locked = any(member.cluster_state.node_table.is_locked(target, id) for id in ids)
         if not (request.refresh and locked):
-            raise Failed(f"{request.node} is not online, so it cannot be cleaned up")
+            raise Failed(f"{request.node} is not online, so its resources cannot be cleaned up")
 
     def clean(later: Now) -> list[Effect]:
         effects: list[Effect] = []

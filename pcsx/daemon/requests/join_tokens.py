@@ -67,7 +67,7 @@ def token(context: RequestContext, request: ClusterToken, now: Now) -> list[Effe
             for link, lost in missing.items():
                 raise Failed(
                     f"the address {lost.host} is not assigned to any interface of "
-                    f"{own_node.name}, so no node could join",
+                    f"{own_node.name}, so new nodes would not be able to join",
                     f"pcsx cluster link update {link} {own_node.name}=ADDRESS",
                 )
             return record(record_context, token_record, later)

@@ -247,7 +247,9 @@ def _try_address(context: RequestContext, request: LinkChange, now: Now) -> list
             missing, unreachable = parse_probe_output(event.exit)
             if missing:
                 return context.fail(
-                    _address_error(name, f"{name} does not have the address {missing[0]}")
+                    _address_error(
+                        name, f"the address {missing[0]} is not assigned to any interface of {name}"
+                    )
                 )
             if unreachable:
                 why = f"{name} cannot reach {', '.join(unreachable)} from {host_and_port[0]}"
@@ -356,7 +358,7 @@ def rotate_own(context: RequestContext, request: NodeKeyRotate, now: Now) -> lis
         if not member.cluster_state.leader or not member.cluster_state.quorum.quorate:
             raise NoQuorum("this partition does not have a leader, so keys cannot be changed")
         config = member.cluster_state.config
-        config_changes.require_settled_suite(config, "change the key of a node")
+        config_changes.require_settled_suite(config, "change a node's key")
         if member.keys.rekeying.coming:
             raise Failed(f"the key of {member.cluster_state.name} is already being rotated")
         offline = [
@@ -434,8 +436,8 @@ def _check_name_is_free(member: Member, name: str) -> None:
         raise Failed(text, "Give this machine a different name in /etc/pcsx/pcsx.toml.")
     raise Failed(
         f"node {name} already exists, and is offline",
-        f"If this machine replaces it, run this on {member.cluster_state.name}: pcsx cluster node "
-        f"remove {name}. Then run pcsx cluster join here again.",
+        f"To replace that node with this machine, run this on {member.cluster_state.name}: pcsx "
+        f"cluster node remove {name}. Then run pcsx cluster join again on this machine.",
     )
 
 

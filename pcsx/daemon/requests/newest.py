@@ -22,7 +22,7 @@ def when_newest(
 
     def on_barrier(barrier: ReadBarrierResult, later: Now) -> list[Effect]:
         if barrier.refusal or cluster_state.diverged:
-            text = barrier.refusal or "this node's state does not match the log"
+            text = barrier.refusal or "this node's state does not match the replicated log"
             return context.fail(NoQuorum(f"cannot determine the latest configuration: {text}"))
         try:
             return callback(later)

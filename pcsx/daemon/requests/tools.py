@@ -52,7 +52,7 @@ _PROGRAMS: Final = {name: program_of(name) for name in IN_THE_DAEMON}
 _MAX_RERUNS: Final = 32
 """Each round of conflicting writes has one winner, so this is enough for one write per node."""
 _LOCAL_ONLY: Final = (
-    "this works only locally on a node, because it needs the caller's files or programs"
+    "this command must be run locally on a node, because it needs access to your files or programs"
 )
 
 

@@ -37,7 +37,7 @@ def check_size(text: bytes) -> None:
         [
             Finding.error(
                 "change-too-large", "change", f"the change is too large; the limit is {limit}",
-                hint="Nothing was changed. Make several smaller changes.",
+                hint="Nothing was changed. Split the change into smaller ones.",
             )
         ]
     )  # fmt: skip
@@ -59,4 +59,6 @@ def check_members(cluster_state: ClusterState, patch: bytes) -> None:
             f"{', '.join(old_members)}: the installed version of pcsx cannot apply a change "
             "larger than 512 KiB"
         )
-        raise Failed(text, "Upgrade pcsx on those nodes first, or make several smaller changes.")
+        raise Failed(
+            text, "Upgrade pcsx on those nodes first, or split the change into smaller ones."
+        )

@@ -243,8 +243,8 @@ class Enrolment:
 
     def _fail(self, reason: str) -> list[Effect | Enrolled | SeatRefused]:
         hint = (
-            "Check that pcsx witness is running on that host, and is the same release as the "
-            "cluster. To create a new token, run pcsx witness token."
+            "Check that pcsx witness is running on that host, and that its version matches the "
+            "cluster's. To create a new token, run pcsx witness token."
         )
         error = Failed(f"cannot enroll with the witness: {reason}", hint)
         return [*self._dialogue.close(), SeatRefused(error)]

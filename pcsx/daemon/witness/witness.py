@@ -270,10 +270,7 @@ class WitnessServer:
         if natural(message["nonce"]) != seat.nonce:
             fault = "this witness has lost its state for that cluster; add the witness again"
         elif natural(message["lineage"]) != seat.config.lineage:
-            fault = (
-                "the cluster's history has diverged from the one registered with this witness "
-                "(different lineage)"
-            )
+            fault = "the cluster's history has diverged from the one registered with this witness"
         if fault:
             return [*self._send(stream, {"error": fault}), *self._close(stream)]
         client.cluster, client.node, client.boot = cluster, node.id, natural(message["boot"])

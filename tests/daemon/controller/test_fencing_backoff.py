@@ -35,7 +35,7 @@ def test_after_too_many_failures_it_is_given_up_and_said_so():
     assert pauses.until_ms(2) == GIVEN_UP_MS
     text = pauses.wait_text(2, "n2")
     assert text.startswith(
-        "waiting to retry fencing n2, which failed 3 times: no answer; retries are paused"
+        "waiting to retry fencing n2 (failed 3 times): no answer; retries are paused"
     )
 
 

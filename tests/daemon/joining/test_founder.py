@@ -241,7 +241,7 @@ def test_setup_keeps_those_that_came_when_told_so():
     made.stand("n1", "n2")
     assert made.founded is None
     made.wait_out()
-    assert "n3 did not join the ring" in str(made.error)
+    assert "n3 did not come online" in str(made.error)
     assert all(house.stored for house in made.houses.values())
 
 
@@ -279,7 +279,7 @@ def test_the_founder_itself_must_be_in_no_cluster():
 def test_a_daemon_of_another_name_is_told():
     made = town()
     made.found("n1=192.0.2.1", "db=192.0.2.2", "n3=192.0.2.3")
-    assert str(refusal(made)) == "the daemon that was found for db reports its name as n2"
+    assert str(refusal(made)) == "the daemon at the address of db reports its name as n2"
 
 
 def test_a_copied_identity_is_refused():
@@ -336,7 +336,7 @@ def test_a_node_that_never_comes_into_the_ring_undoes_all():
     assert made.lines[-1] == "still waiting for n2: is UDP port 5450 open in both directions?"
     made.wait_out()
     error = refusal(made)
-    assert str(error) == "n2 did not join the ring: timed out after 60 s"
+    assert str(error) == "n2 did not come online: timed out after 60 s"
     assert error.exit_status == 6
     assert error.hint.startswith("Check that the UDP port on n2 is open in both directions")
 
@@ -359,5 +359,5 @@ def test_ring_that_no_node_reached_is_told_as_a_whole():
     made.stand("nobody")
     made.wait_out()
     error = refusal(made)
-    assert str(error) == "the nodes did not form a ring: timed out after 60 s"
+    assert str(error) == "the nodes did not form a cluster: timed out after 60 s"
     assert "--wait=5min" in error.hint

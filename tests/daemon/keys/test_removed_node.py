@@ -94,7 +94,7 @@ def test_key_of_a_removed_node_does_not_pass_for_a_new_node(monkeypatch):
         since = len(made.story)
         made.hand(made.machines[1], HeartSays(UnknownCaller(id, "192.0.2.99", 5450)))
         made.run(4000)
-        return any("has a newer configuration" in line for line in made.story[since:])
+        return any("has a newer version of this cluster" in line for line in made.story[since:])
 
     assert not is_believed(7, old)
     assert is_believed(8, new)

@@ -161,7 +161,7 @@ def test_node_of_the_previous_release_makes_the_command_refuse():
     cluster.machines[2].features = PREVIOUS
     cluster.boot()
     cluster.until(lambda: cluster.at_rest() and config_of(cluster).level == 3, 40_000)
-    assert "pcsx 0.4 (n2)" in refusal(cluster, ask.CipherSet(FIPS), at=1)
+    assert "pcsx 0.4 or later (waiting for n2)" in refusal(cluster, ask.CipherSet(FIPS), at=1)
 
 
 @slow
@@ -200,7 +200,7 @@ def test_change_waits_for_a_lost_node_and_finishes_when_it_returns(stage, is_lea
     assert (status["stage"], list(status["waits_for"])) == (stage, [f"n{victim}"])
     assert cluster.active("web")
     if stage is OVERLAP:
-        assert "must finish first" in refusal(cluster, ask.CipherSet(DEFAULT))
+        assert "must be allowed to finish" in refusal(cluster, ask.CipherSet(DEFAULT))
     revive(cluster, victim)
     await_stage(cluster, FIPS, SETTLED)
 

@@ -209,7 +209,7 @@ def test_a_node_attends_by_its_key_and_is_answered():
         (PAIR, "stranger", "that node is not registered"),
         (replace(PAIR, witness=replace(SEAT, nonce=6)), "n1", "lost its state"),
         (replace(PAIR, cluster="d" * 32), "n1", "that cluster is not registered"),
-        (replace(PAIR, lineage=next_lineage(7, bytes(7))), "n1", "(different lineage)"),
+        (replace(PAIR, lineage=next_lineage(7, bytes(7))), "n1", "history has diverged"),
     ],
 )
 def test_who_is_not_of_a_cluster_with_this_seat_is_told_and_not_heard(

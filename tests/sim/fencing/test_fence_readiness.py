@@ -81,7 +81,7 @@ def test_stonith_test_counts_at_once():
     made.switch.dead.add(1)
     made.test_fencing()
     assert answers(made) == ["will-fail", "checked"]
-    assert "failed its test from n2 (power switch does not answer)" in texts(made.reserve())[0]
+    assert "failed when tested from n2 (power switch does not answer)" in texts(made.reserve())[0]
     assert "switch" not in str(assess_readiness(without_details(made.facts(1), set())))
     made.switch.dead.clear()
     made.test_fencing()

@@ -113,7 +113,7 @@ def test_a_device_that_does_not_answer_is_tried_last():
     cut = int(where[1:])
     made.partition((cut,), tuple(id for id in made.machines if id != cut))
     made.until(partial(runs_elsewhere, made, where), 20_000)
-    assert any("power is not responding, so trying supply first" in line for line in made.story)
+    assert any("power is not responding; trying supply first" in line for line in made.story)
 
 
 def test_status_names_a_device_that_reports_another_machine():

@@ -76,10 +76,10 @@ def test_destroy_reports_a_failed_stop_and_keeps_the_cluster(typed, id, line):
     made = made_of(shutdown_escalation="1s")
     made.faults.fence_hangs = made.faults.agent_fails = 1.0
     ran = typed(made, id, f"{line} --yes")
-    assert ran.status == 1 and "n2 has left the ring, but could not stop" in ran.err, ran.err
+    assert ran.status == 1 and "n2 has left the cluster, but could not stop" in ran.err, ran.err
     assert "cluster: sim" in typed(made, 2, "cluster info").out
     ran = typed(made, 2, "cluster destroy --yes")
-    assert ran.status == 0 and "Warning: n2 has left the ring, but could not stop" in ran.err
+    assert ran.status == 0 and "Warning: n2 has left the cluster, but could not stop" in ran.err
     assert "cluster: sim" not in typed(made, 2, "cluster info").out
 
 

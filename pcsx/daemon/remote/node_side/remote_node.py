@@ -547,7 +547,7 @@ class RemoteNode:
         def then(failed: tuple[str, ...]) -> list[Effect]:
             if failed:
                 return [
-                    ResetMachine(f"this node was fenced, but is still running {' '.join(failed)}")
+                    ResetMachine(f"this node was fenced, but could not stop {' '.join(failed)}")
                 ]
             return [ExitDaemon(EXIT_RESTART)]
 
