@@ -87,8 +87,8 @@ class Client:
             advice = "Start it with systemctl start pcsx, or run pcsx daemon."
             if self.path == os.environ.get("PCSX_SOCKET"):
                 advice = (
-                    "That path comes from PCSX_SOCKET. To use this machine's daemon, run: unset "
-                    "PCSX_SOCKET"
+                    "That path was taken from PCSX_SOCKET. To use this machine's daemon, run: "
+                    "unset PCSX_SOCKET"
                 )
             raise NoCluster(
                 f"cannot connect to the pcsx daemon at {self.path} ({error.strerror or error})",

@@ -941,7 +941,7 @@ def parse(message: dict[str, Any]) -> Request:
     if kind is None:
         raise Failed(
             f"unknown request {message.get('do')!r}",
-            "The pcsx command and the daemon are running different versions.",
+            "The pcsx command and the daemon are from different versions of pcsx.",
         )
     field_types = _field_types(cast(Any, kind))
     values = {

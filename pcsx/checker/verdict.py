@@ -38,7 +38,9 @@ class CheckVerdict:
             return
         self._misses += 1
         self.reason = (
-            reason if self._has_passed else f"{reason}; it has not passed since it was started"
+            reason
+            if self._has_passed
+            else (f"{reason}; the check has not passed since it was started")
         )
         is_starting = not self._has_passed and now_ms < self._starts_until_ms
         if self._passes_needed or (self._misses >= self._misses_max and not is_starting):

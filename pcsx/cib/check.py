@@ -739,7 +739,10 @@ def _check_order_loops(index: _Index) -> Iterator[Finding]:
             "in reverse, unless it has symmetrical=false."
         )
         if loop.harm is not LoopHarm.STUCK:
-            text = f"Order constraints form a loop, so the optional ones are not enforced: {chain}"
+            text = (
+                "Order constraints form a loop, so the optional constraints in it are not "
+                f"enforced: {chain}"
+            )
             if loop.harm is LoopHarm.RARE:
                 text = (
                     "Order constraints form a loop that blocks recovery if a clone stops and "
@@ -868,7 +871,7 @@ def _check_exclusive_attributes(section: _Section) -> Iterator[Finding]:
             case "rsc_location" if (
                 "role" in attributes and element.find("resource_set") is not None
             ):
-                text = f"{name} has resource sets, so the role must be set on the sets"
+                text = f"{name} uses resource sets, so the role must be specified on each set"
             case "rsc_colocation" if "score-attribute" in attributes:
                 text = f"{name} uses score-attribute, which colocation constraints do not support"
             case "acl_permission" if "attribute" in attributes and "object-type" not in attributes:
@@ -876,7 +879,7 @@ def _check_exclusive_attributes(section: _Section) -> Iterator[Finding]:
             case "acl_permission" if (
                 len({*attributes} & {"xpath", "reference", "object-type"}) != 1
             ):
-                text = f"{name} needs exactly one of xpath, reference and object-type"
+                text = f"{name} must specify exactly one of xpath, reference or object-type"
             case "select" if len({child.tag for child in element}) < len(element):
                 text = f"{name} selects the same event type twice"
             case _:

@@ -326,7 +326,7 @@ def check_pairs(elements: Iterable[etree._Element]) -> Iterator[Finding]:
             continue
         errors = []
         if owner.tag != "primitive" or owner.get("class") == "stonith":
-            errors = ["health checks are supported only on primitives, and not on fence devices"]
+            errors = ["health checks are supported only on primitives other than fence devices"]
         elif any(item.tag == "bundle" for item in ancestors):
             errors = [
                 "a resource in a bundle cannot have a health check, because it runs in a container"

@@ -465,7 +465,9 @@ def canonical(tree: etree._Element) -> bytes:
     try:
         return etree.tostring(tree, method="c14n", with_tail=False)
     except etree.LxmlError:
-        raise _refused("cib-not-xml", "The CIB has an XML namespace that is not a URI") from None
+        raise _refused(
+            "cib-not-xml", "The CIB uses an XML namespace name that is not a valid URI"
+        ) from None
 
 
 def _canonical_start_tag(bare: etree._Element) -> bytes:

@@ -49,4 +49,4 @@ def _ignored_in_clone(cib: Cib, clone: Element) -> Iterator[str]:
     if is_unique is False and (parse_count(meta.get("clone-node-max", "")) or 0) > 1:
         yield f"{id}: clone-node-max is ignored, because the clone is not globally unique"
     if is_unique and any(p.get("class") not in (None, "ocf") for p in clone.iter("primitive")):
-        yield f"{id}: globally-unique needs an OCF agent"
+        yield f"{id}: globally-unique requires an OCF agent"

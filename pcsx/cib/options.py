@@ -203,7 +203,7 @@ def _without_effect(option: Option, why: str) -> Option:
     return replace(option, has_effect=False, text=f"No effect: {why}")
 
 
-_BY_PROFILE: Final = "the cluster's timing profile determines this (see pcsx cluster config)"
+_BY_PROFILE: Final = "this is determined by the cluster's timing profile (see pcsx cluster config)"
 _FOR_COMPATIBILITY: Final = "it is accepted only for compatibility"
 _FIXED_SERIES: Final = "the number of stored transitions is fixed"
 
@@ -229,8 +229,8 @@ CLUSTER: Final = _table((
     ),
     _clockless(_choice(
         "no-quorum-policy", "stop", "stop freeze ignore demote fence suicide",
-        "What a partition without quorum does with its running resources (it never starts stopped "
-        "resources)",
+        "What a partition without quorum does with its running resources (stopped resources are "
+        "never started without quorum)",
     ), "ignore freeze demote stop fence"),
     _flag(
         "symmetric-cluster", "true",
@@ -277,8 +277,8 @@ CLUSTER: Final = _table((
     ), "0"),
     _clockless(Option(
         "stonith-max-attempts", Kind.INTEGER, "10",
-        "How many times fencing a node can fail before the cluster stops retrying until its state "
-        "changes",
+        "Number of failed attempts to fence a node after which the cluster stops retrying until "
+        "the cluster state changes",
         aliases=("fencing-max-attempts",), minimum=1,
     )),
     _flag("concurrent-fencing", "true", "Whether several nodes can be fenced at the same time"),
@@ -304,7 +304,7 @@ CLUSTER: Final = _table((
     ),
     _time(
         "node-pending-timeout", "0",
-        "How long a node can take to join before it is fenced (0 means no limit)",
+        "How long to wait for a joining node before fencing it (0 means no limit)",
         longest_ms=FOR_EVER_MS,
     ),
     _number(
@@ -315,8 +315,8 @@ CLUSTER: Final = _table((
     ),
     _number(
         "migration-limit", "-1",
-        "Maximum number of parallel live migrations per node (-1 means two for virtual machines "
-        "and no limit for other resources)", -1,
+        "Maximum number of parallel live migrations per node (-1 means a limit of two for virtual "
+        "machines, and no limit for other resources)", -1,
     ),
     _clockless(Option(
         "load-threshold", Kind.PERCENTAGE, "80%",
@@ -367,8 +367,7 @@ CLUSTER: Final = _table((
     _without_effect(_time("election-timeout", "2min", ""), _BY_PROFILE),
     _clockless(_time(
         "shutdown-escalation", "20min",
-        "How long a node that is shutting down waits for the DC before stopping its resources "
-        "itself",
+        "How long a node that is shutting down waits for the DC before it stops its own resources",
     )),
     _without_effect(
         _time("join-integration-timeout", "3min", "", "crmd-integration-timeout"), _BY_PROFILE,
@@ -406,7 +405,8 @@ _ON_FAIL: Final = "ignore block demote stop restart restart-container standby fe
 META: Final = _table((
     Option(
         "priority", Kind.SCORE, "0",
-        "If not all resources can run, those with lower priority are stopped first",
+        "The resource's priority. If not all resources can run, those with a lower priority are "
+        "stopped first",
     ),
     _flag(
         "critical", "true",
@@ -422,7 +422,7 @@ META: Final = _table((
     ),
     _choice(
         "requires", "", "nothing quorum fencing unfencing",
-        "What is required before this resource can start",
+        "Conditions that must be met before this resource can start",
     ),
     _number(
         "migration-threshold", "INFINITY",
@@ -449,7 +449,7 @@ META: Final = _table((
         "container-attribute-target", "",
         "Set to 'host' to use the host's node attributes instead of the guest node's",
     ),
-    _text("remote-node", "", "Name of the guest node that this resource runs"),
+    _text("remote-node", "", "Name of the guest node that this resource provides"),
     _text("remote-addr", "", "Address of the guest node"),
     _number("remote-port", "3121", "Port of the guest node", 1, 65535),
     _time(
@@ -467,7 +467,7 @@ META: Final = _table((
     ),
     Option(
         "pcsx-reserve", Kind.BOOLEAN, "true",
-        "Whether to show a warning if this resource would stay down after a node failure",
+        "Whether to show a warning if this resource could not be recovered after a node failure",
         own=True,
     ),
     Option(
@@ -505,7 +505,8 @@ META: Final = _table((
     _flag("collocated", "true",
         "Whether the members of a group must run on the same node (deprecated)"),
     _without_effect(_text("resource_set", "", ""), _FOR_COMPATIBILITY),
-    _text("provides", "", "Additional function of a fence device, such as unfencing"),
+    _text("provides", "",
+        "A special capability that this fence device provides, such as unfencing"),
 ))  # fmt: skip
 """Meta attributes of resources, by name and alias."""
 
@@ -516,7 +517,8 @@ OPERATION: Final = _table((
     _time("timeout", "20s", "Timeout for the operation", longest_ms=OPERATION_MS_MAX),
     _choice("on-fail", "", _ON_FAIL, "What to do if the operation fails"),
     _flag("enabled", "true", "Whether the operation is enabled"),
-    _flag("record-pending", "true", "Whether the operation is recorded while it is running"),
+    _flag("record-pending", "true",
+        "Whether the operation is recorded as pending while it is running"),
     Option("role", Kind.ROLE, "",
         "Run the operation only on nodes where the resource is in this role"),
     _without_effect(
@@ -583,7 +585,7 @@ QUORUM: Final = _table((
         "After startup, wait until all nodes have been online at the same time before becoming "
         "quorate"),
     _flag("last_man_standing", "0",
-        "Lower the expected votes as nodes are lost, so that fewer nodes can keep quorum"),
+        "Lower the expected votes as nodes are lost, so that the remaining nodes can keep quorum"),
     _number(
         "last_man_standing_window", "10000",
         "How long to wait before lost nodes are no longer counted, in milliseconds", 1,

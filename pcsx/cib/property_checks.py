@@ -22,9 +22,9 @@ def check_settings(settings: list[Setting]) -> Iterator[Finding]:
         if setting.rule is not None and option.follows_clock:
             yield Finding.warning(
                 "option-rule", id,
-                f"{id}: the scheduler applies the rule for {setting.name}, but a lost node might "
-                "evaluate it differently if its clock differs. Without fencing, that node's "
-                "resources will not be taken over",
+                f"{id}: the scheduler applies the rule for {setting.name}, but a lost node with a "
+                "different clock might evaluate that rule differently. As a result, a lost node's "
+                "resources will not be taken over without fencing",
             )  # fmt: skip
         elif setting.rule is not None and option.clockless:
             yield Finding.error(

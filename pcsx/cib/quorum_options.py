@@ -12,8 +12,7 @@ from pcsx.values import count_of
 DERIVED: Final = {
     "two_node": "two voters with equal votes are always treated as a two-node cluster",
     "expected_votes": (
-        "it is the sum of the nodes' votes; change the nodes' votes, or use pcsx quorum "
-        "expected-votes"
+        "it is the sum of the nodes' votes; change those votes, or use pcsx quorum expected-votes"
     ),
 }
 

@@ -24,8 +24,8 @@ _O2CB: Final = (
     "ocf:pacemaker:controld"
 )
 _STORAGE: Final = (
-    "it can fence only nodes that are lost. Fencing a node that is still responding, for example "
-    "after a failed stop, requires a power fence device"
+    "it can fence only nodes that are lost. To fence a node that is still responding, for example "
+    "after a failed stop, you need a power fence device"
 )
 _AGENTS: Final = {
     ("ocf", "clvm"): _CLVMD,

@@ -11,8 +11,8 @@ def missing_address_advice(me: str, link: int, host: str, nodes: Sequence[str]) 
     effect = "no other node can join" if len(nodes) == 1 else "the other nodes cannot reach it"
     text = (
         f"The address {host} of node {me} (link {link}) is not assigned to any local interface, "
-        f"so {effect}. Restore the address, or configure the new address for each node whose "
-        "address has changed."
+        f"so {effect}. Restore the address. If addresses have changed permanently, configure the "
+        "new address of each affected node."
     )
     pairs = " ".join(f"{name}=ADDRESS" for name in nodes)
     return text, f"pcsx cluster link update {link} {pairs}"

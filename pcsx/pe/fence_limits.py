@@ -136,7 +136,8 @@ def limit_problems(
         text = f"{id} is suspended, because {entry['cause']}."
         if not any(sentence.startswith(text) for sentence in reported):
             text += (
-                " It will not be started, and will not cause more fencing, until you clean it up."
+                " Until you clean it up, it will not be started and will not cause any more "
+                "fencing."
             )
             yield "warning", text, f"pcsx resource cleanup {id}"
     for entry in limits.get("postponed", ()):

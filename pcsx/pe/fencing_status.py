@@ -58,14 +58,15 @@ def fencing_explanation(fencing: Json, name: str, hold: str = "") -> str:
     progress, confirm = describe_fencing(fencing, name), confirm_advice(name)
     if state == "started-alone":
         return (
-            f"This node started without {name}, and therefore will not fence it. Start {name}. "
-            f"{solo['warning']}. Only if no other machine is running this cluster, {confirm} This "
-            "forces a new cluster that uses this node's configuration."
+            f"This node started while {name} was offline, and therefore will not fence it. Start "
+            f"{name}. {solo['warning']}. Only if you are sure that no other machine is running "
+            f"this cluster, {confirm} This forces a new cluster that uses this node's "
+            "configuration."
         )
     if state == "partner-stopped":
         return f"It was stopped cleanly, so it will not be fenced. Start it, or {confirm}"
     if state == "no-device":
-        return f"No fence device can fence it from this node. To take over, {confirm}"
+        return f"No fence device can fence it from this node. To take over its services, {confirm}"
     if (
         hold
         and state is None

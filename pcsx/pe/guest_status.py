@@ -49,8 +49,8 @@ def describe_migration(migration: Mapping[str, str]) -> str:
     if migration["state"] == "stuck":
         return f"{opening}. {id} keeps running on {source}"
     return (
-        f"{opening}, and it is not known which host is running it. The cluster will not stop or "
-        "start it"
+        f"{opening}, and it is not known which host is running the resource. The cluster will not "
+        "stop or start it"
     )
 
 

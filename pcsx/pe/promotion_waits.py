@@ -53,8 +53,8 @@ def _explain_galera(
         return None
     return PromotionWait(
         absent,
-        "which might have the latest commits. Continuing without them can lose acknowledged "
-        "commits",
+        "which might have the latest commits. If you continue anyway, acknowledged "
+        "commits may be lost",
         [
             *(f"pcsx resource ban {first.top.id} {node}" for node in absent if work.node_of(node)),
             f"pcsx resource update {id} {shlex.quote(f'wsrep_cluster_address=gcomm://{present_hosts}')}",
@@ -73,8 +73,8 @@ def _explain_redis(
         return None
     return PromotionWait(
         [last_primary],
-        "the last primary. Continuing without it loses any writes that the new primary does not "
-        "have",
+        "the last primary. If you continue without it, any writes that the new primary does not "
+        "have will be lost",
         [f"pcsx property set {name}={min(present)}"],
     )
 

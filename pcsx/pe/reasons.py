@@ -125,10 +125,11 @@ _SENTENCES: Final[dict[Why, str]] = {
     ),
     Why.CHECK_PENDING: "The health check {0} of {rsc} has not passed on {node} yet.",
     Why.CHECK_FAILURES_WAIVED: (
-        "The health checks of {rsc} failed {0} times on {node}, but no other node can run it."
+        "The health checks of {rsc} have failed {0} times on {node}, but no other node can run "
+        "the resource."
     ),
     Why.TICKET: "{rsc} depends on the ticket {0} (constraint {1}), which is {2}.",
-    Why.LOCKED: "{rsc} is reserved for {node}, which was shut down normally (shutdown-lock).",
+    Why.LOCKED: "{rsc} is locked to {node}, which was shut down cleanly (shutdown-lock).",
     Why.NOT_DISCOVERED: (
         "{rsc} can run only on the nodes listed in its location constraints with "
         "resource-discovery=exclusive."

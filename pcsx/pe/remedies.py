@@ -50,7 +50,7 @@ class RemedyFinder:
     def _remedies(self, rsc: Primitive, target: str, depth: int) -> Iterator[Remedy]:
         work = self.work
         if not work.quorate and work.options.no_quorum_policy != "ignore":
-            yield Remedy("When enough nodes are online to reach quorum", "",
+            yield Remedy("Once enough nodes are online to reach quorum", "",
                          InjectedEvents(quorum="true"))  # fmt: skip
         if not rsc.managed:
             yield from self._for_unmanaged(rsc)
@@ -92,7 +92,7 @@ class RemedyFinder:
     def _for_unmanaged(self, rsc: Primitive) -> Iterator[Remedy]:
         work = self.work
         if work.options.maintenance_mode:
-            yield Remedy("To turn maintenance mode off",
+            yield Remedy("To turn off maintenance mode",
                          "pcsx property set maintenance-mode=false")  # fmt: skip
             return
         for node in rsc.active:
@@ -202,13 +202,13 @@ class RemedyFinder:
         """Return how to get *node* online. `cluster start` needs its daemon to be running."""
         events = InjectedEvents(nodes_up=(node.name,))
         if node.name in self._crashed:
-            return Remedy(f"When {node.name} is powered on and has rejoined", "", events)
-        aim = f"To bring {node.name} back, if it is powered on"
+            return Remedy(f"Once {node.name} is powered on and has rejoined", "", events)
+        aim = f"To bring {node.name} back online, if it is powered on"
         return Remedy(aim, f"pcsx cluster start {node.name}", events)
 
     def _for_lost_node(self, node: Node) -> Iterator[Remedy]:
         yield Remedy(
-            f"When you are sure that {node.name} is off",
+            f"Once you are sure that {node.name} is off",
             f"pcsx stonith confirm {node.name}",
             InjectedEvents(nodes_down=(node.name,)),
         )
@@ -220,7 +220,7 @@ def _for_unhealthy_node(rsc: Primitive, node: Node) -> Iterator[Remedy]:
     if names:
         green_attributes = tuple(f"{name}=green@{node.name}" for name in names)
         verb = "is" if len(names) == 1 else "are"
-        aim = f"When {' and '.join(names)} on {node.name} {verb} green"
+        aim = f"Once {' and '.join(names)} on {node.name} {verb} green"
         yield Remedy(aim, "", InjectedEvents(attributes=green_attributes))
     yield Remedy(
         f"To let {rsc.base_id} run on unhealthy nodes",
@@ -240,7 +240,7 @@ def _for_capacity(work: WorkingSet, rsc: Primitive, node: Node) -> Iterator[Reme
     ]
     if capacities:
         yield Remedy(
-            f"If {node.name} has more capacity",
+            f"If {node.name} has more capacity than is configured",
             f"pcsx node utilization {node.name} {' '.join(capacities)}",
         )
 

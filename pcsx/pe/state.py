@@ -47,7 +47,7 @@ SCHEMA: Final = "pcsx-status/1"
 _UNPUBLISHED_NODE_FIELDS: Final = ("addresses", "clean", "agent_health")
 """The node fields from the daemon that the status omits. All others are passed through."""
 NO_DEVICE: Final = "fencing is required, but no fence device exists"
-TWO_WAYS_OUT: Final = (
+NO_DEVICE_HINT: Final = (
     "pcsx stonith create NAME AGENT NAME=VALUE...   creates a device that fences lost "
     "nodes\npcsx property set stonith-enabled=false        disables fencing: if a lost node is "
     "still running, a service may run twice and damage its data"
@@ -391,7 +391,7 @@ def _fencing_problems(status: Json) -> Iterator[dict[str, str]]:
         yield _problem(
             "warning",
             f"{NO_DEVICE[0].upper()}{NO_DEVICE[1:]}: no resource will be started.",
-            TWO_WAYS_OUT,
+            NO_DEVICE_HINT,
         )
     elif not fencing.get("required"):
         text = "Fencing is off, so a node failure can corrupt data."
@@ -535,8 +535,8 @@ def _node_problems(node: Json, status: Json) -> Iterator[dict[str, str]]:
         yield _problem("warning", f"Node {name} is joining.", "pcsx status --watch")
     elif not node["online"] and node.get("must_rejoin"):
         text = (
-            f"Node {name} is offline, and the cluster was restarted without it by force-new. The "
-            f"node will not rejoin automatically. Start pcsx on {name}, and run the following "
+            f"Node {name} is offline, and force-new was used to restart the cluster without it. "
+            f"The node will not rejoin automatically. Start pcsx on {name}, and run the following "
             "command there."
         )
         yield _problem("warning", text, "pcsx cluster rejoin")
@@ -686,7 +686,7 @@ def _resource_problems(resource: Json) -> Iterator[dict[str, str]]:
     if resource["blocked"]:
         yield _problem(
             "critical",
-            f"{id} is blocked, and the cluster will leave it alone until you clean it up.",
+            f"{id} is blocked. The cluster will not act on it until you clean it up.",
             f"pcsx resource cleanup {id}",
         )
     elif resource["orphan"] and resource["active"]:

@@ -12,7 +12,7 @@ from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 
 SCHEDULER_CRASHED: Final = (
-    "The scheduler has crashed, so no node is fenced and no resource is recovered: "
+    "The scheduler has crashed, so no nodes will be fenced and no resources will be recovered: "
 )
 
 

@@ -152,16 +152,16 @@ class Explainer:
         if target is None or rsc.next_role in (Role.STOPPED, Role.UNKNOWN):
             stop = last_action(rsc, "stop")
             if names and stop is not None and not stop.flags & RUNNABLE:
-                return f"{state}. It should stop, but cannot be stopped now."
+                return f"{state}. It should be stopped, but that is not possible at the moment."
             if names:
                 return f"{state}, and will be stopped."
             if rsc.removed or rsc.target_role == Role.STOPPED:
                 return f"{state}, as expected."
-            return f"{state}. It should run, but no node can run it."
+            return f"{state}. It should be running, but no node can run it."
         is_blocked = is_start_blocked(rsc)
         if target not in rsc.active:
             if is_blocked:
-                return f"{state}. It should run on {target.name}, but cannot start yet."
+                return f"{state}. It should be running on {target.name}, but cannot start yet."
             verb = "will move" if names else "will start"
             return f"{state}, and {verb} {'to' if names else 'on'} {target.name}."
         if start is not None and not start.flags & OPTIONAL:
@@ -306,7 +306,7 @@ class Explainer:
             by = f"order {order}" if order else "in the same group, clone or bundle"
             what = first.rsc.id if first.rsc is not None else first.key
             task = _ENDED_TASKS.get(first.task, first.task)
-            yield f"It is waiting for {what} to {task} ({by}), which is currently not possible."
+            yield f"It is waiting for {what} to {task} ({by}), which is not currently possible."
 
     def _describe_restarts(self, rsc: Primitive) -> Iterator[str]:
         """Yield a sentence for each order by which another resource's start restarts *rsc*."""
@@ -503,7 +503,7 @@ class Explainer:
                     yield str(facts[0]), -1
                 case Why.LOCKED if not is_this_node:
                     yield (
-                        (f"it is reserved for {reason.node}, which was shut down (shutdown-lock)"),
+                        (f"it is locked to {reason.node}, which was shut down (shutdown-lock)"),
                         -1,
                     )
                 case Why.COLOCATED | Why.COLOCATED_APART:

@@ -81,7 +81,9 @@ def without_node(config: RingConfig, name: str) -> RingConfig:
         raise Failed(f"{name} is the last node", "To delete the cluster, run: pcsx cluster destroy")
     nodes = tuple(other for other in config.nodes if other.id != node.id)
     if not any(other.votes for other in nodes):
-        raise Failed(f"{name} is the only voter; the other nodes are still replicating the log")
+        raise Failed(
+            f"{name} is the only voter; the other nodes are still catching up with the log"
+        )
     config = replace(config, nodes=nodes)
     for option in (RESTORE, LEFT, MUST_REJOIN):
         remaining = {

@@ -93,8 +93,8 @@ class SbdAgent:
         remaining_s = self._started_s + self._option_ms("limit_ms") / 1000 - time.monotonic()
         if "limit_ms" in self._options and remaining_s < wait_s:
             raise Failed(
-                f"fencing takes {wait_s:.0f} s, but only {remaining_s:.0f} s of the timeout "
-                "remain; increase stonith-timeout"
+                f"fencing takes {wait_s:.0f} s, but only {remaining_s:.0f} s are left before the "
+                "timeout; increase stonith-timeout"
             )
         self._require_own_slot_empty()
         paths = {slot.path for slot in slots}

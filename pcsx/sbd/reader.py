@@ -189,7 +189,7 @@ class SbdReader:
             not self._wait_until(lambda: is_unmarked() or is_exit_known(), _MAILBOX_WAIT_S)
             or self._is_fenced
         ):
-            raise Failed("other nodes still rely on this reader, so the watchdog stays armed")
+            raise Failed("other nodes still rely on this SBD reader, so the watchdog stays armed")
         if self._watchdog is not None:
             self._watchdog.disarm()
 

@@ -134,5 +134,5 @@ def _parse_delay_s(text: str) -> int | None:
     if (is_on := parse_bool(text)) is not None:
         return None if is_on else 0
     if (delay_ms := parse_duration_ms(text)) is None:
-        raise Failed(f"SBD_DELAY_START must be yes, no or a time, not '{text}'")
+        raise Failed(f"SBD_DELAY_START must be yes, no or a duration, not '{text}'")
     return delay_ms // 1000

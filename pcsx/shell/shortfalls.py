@@ -21,7 +21,7 @@ from pcsx.errors import Finding, Severity
 from pcsx.pe.guest_status import describe_migration, migration_objects, next_commands
 from pcsx.pe.model import Primitive, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.state import NO_DEVICE, TWO_WAYS_OUT
+from pcsx.pe.state import NO_DEVICE, NO_DEVICE_HINT
 from pcsx.shell.core.wanted import Expectation, WantedState
 from pcsx.shell.output.running import active_nodes, primitives_of, running_on
 from pcsx.shell.preview.placement import settled
@@ -159,7 +159,7 @@ class Shortfalls:
         if not running:
             return _error(id, f"is still running on: {', '.join(nodes)}") if nodes else None
         if not nodes and work.options.fencing_enabled and not work.fencing_available:
-            return _error(id, f"is not running on any node: {NO_DEVICE}", TWO_WAYS_OUT)
+            return _error(id, f"is not running on any node: {NO_DEVICE}", NO_DEVICE_HINT)
         if not nodes:
             return _error(id, "is not running on any node")
         if not any(

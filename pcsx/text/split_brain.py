@@ -12,7 +12,7 @@ from typing import Final
 
 SPLIT_BRAIN_WARNING: Final = (
     "Other nodes, including any that joined while this one was offline, may still have quorum. In "
-    "that case, force-new would run services twice (split brain)"
+    "that case, force-new would cause services to run twice (split brain)"
 )
 
 

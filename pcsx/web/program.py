@@ -59,7 +59,7 @@ def parse_listen_address(listen: str) -> tuple[str, int | None]:
     except ValueError as error:
         raise Usage(f"--listen={listen}: '{host or port}' is not an IP address") from error
     if not (port.isascii() and port.isdigit() and 0 < int(port) < 65536):
-        raise Usage(f"--listen={listen}: '{port}' is not a port")
+        raise Usage(f"--listen={listen}: '{port}' is not a valid port")
     return address, int(port)
 
 
@@ -107,8 +107,8 @@ async def _serve(options: WebOptions, report: PrintEvent) -> None:
             report("listening", text, link_file=str(link_file))
         else:
             text = (
-                "Open this link in a browser. It can be used only once, and grants the same "
-                "permissions that you have:"
+                "Open this link in a browser. It works only once, and grants the same permissions "
+                "as your account:"
             )
             report("listening", text)
             new_link()

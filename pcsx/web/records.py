@@ -49,7 +49,7 @@ class ClusterRecords:
                 "later."
             )
         elif self.facts is not None and not self.facts["is_current"]:
-            yield "This node has no quorum, so other nodes might have newer events."
+            yield "This node does not have quorum, so other nodes might have newer events."
         if self.changes is None:
             yield "This account is not allowed to read configuration changes."
 

@@ -172,7 +172,7 @@ def gets_stuck(cib):
 
 def is_reported_as_stuck(cib):
     found = [each for each in check(cib) if each.code in CODES]
-    return any("the optional ones" not in each.text for each in found)
+    return any("the optional constraints" not in each.text for each in found)
 
 
 def drawn_order(chance):

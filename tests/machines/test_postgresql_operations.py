@@ -139,7 +139,7 @@ def test_rules_survive_a_switchover_and_differing_files_are_reported(database: D
     promote(database, "n2")
     assert everywhere(database, rule) == {"198.51.100.0"}
     database.cluster.run(f"echo 'local app app trust' >>{DATA}/pg_hba.conf", "n3")
-    wait_for_health(database, "n2", "the configuration on n3 differs in pg_hba.conf")
+    wait_for_health(database, "n2", "these settings are different on n3: pg_hba.conf")
     shown = json.loads(database.cluster.run("pcsx postgresql show --json"))["data"]
     assert [server["differences"] for server in shown["servers"]] == [[], [], ["pg_hba.conf"]]
     database.cluster.run(f"sed -i '/app trust/d' {DATA}/pg_hba.conf", "n3")

@@ -35,7 +35,7 @@ def problem(agent: str, params: str, **more) -> str:
 )
 def test_galera_waits_for_every_absent_server(params: str, kept: str):
     text = problem("galera", params)
-    assert "It is waiting for c, " in text and "can lose acknowledged commits" in text
+    assert "It is waiting for c, " in text and "acknowledged commits may be lost" in text
     assert text.endswith(
         f"pcsx resource ban all c; pcsx resource update db wsrep_cluster_address=gcomm://{kept}"
     )

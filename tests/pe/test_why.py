@@ -268,9 +268,9 @@ def test_ill_health_names_its_attributes_and_what_lets_a_resource_run_all_the_sa
         cib, "web", "a"
     )
     assert helps(cib, "web") == {
-        "When #health-disk on a is green": True,
+        "Once #health-disk on a is green": True,
         "pcsx resource meta web allow-unhealthy-nodes=true": True,
-        "When #health-disk on b is green": True,
+        "Once #health-disk on b is green": True,
     }
 
 
@@ -293,7 +293,7 @@ def test_a_shutdown_lock_names_the_node_that_it_waits_for_and_its_return_helps()
         primitive("web"), options="shutdown-lock=true", lost="a",
         histories={"a": locked.replace("<lrm_resource ", down), "b": rests("web")},
     )  # fmt: skip
-    assert "it is reserved for a, which was shut down (shutdown-lock)" in why(cib, "web", "b")
+    assert "it is locked to a, which was shut down (shutdown-lock)" in why(cib, "web", "b")
     assert helps(cib, "web") == {"pcsx cluster start a": True}
 
 
@@ -562,7 +562,7 @@ def test_node_without_power_gets_no_advice_of_cluster_start():
     assert "cluster start b" in "\n".join(explanation.of_resource("web"))
     explanation.silent = ["b"]
     text = "\n".join(explanation.of_resource("web"))
-    assert "cluster start" not in text and "When b is powered on" in text
+    assert "cluster start" not in text and "Once b is powered on" in text
 
 
 @pytest.mark.parametrize("fault", ["#check-link-eth1=fails", "fail-count-web#asyncmon_0=3"])

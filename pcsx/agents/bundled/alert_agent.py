@@ -272,7 +272,7 @@ def as_teams(message: Message) -> dict[str, Any]:
         bytes_left = TEAMS_PART_MAX
         for line in part["lines"]:
             if (bytes_left := bytes_left - len(json.dumps(block(line)))) < 0:
-                body.append(block("For the remaining events, see pcsx history and pcsx status"))
+                body.append(block("To see the remaining events, run pcsx history and pcsx status"))
                 break
             body.append(block(line))
     card = {

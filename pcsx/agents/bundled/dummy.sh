@@ -30,8 +30,8 @@ after the resource and stored in the daemon's run directory.</longdesc>
 <content type="string" default="dummy"/>
 </parameter>
 <parameter name="delay" reloadable="1">
-<longdesc lang="en">How many seconds each start, stop and monitor takes.</longdesc>
-<shortdesc lang="en">Seconds each operation takes</shortdesc>
+<longdesc lang="en">How many seconds each start, stop and monitor operation takes.</longdesc>
+<shortdesc lang="en">Duration of each operation</shortdesc>
 <content type="integer" default="0"/>
 </parameter>
 <parameter name="fail" reloadable="1">

@@ -131,8 +131,8 @@ def processes(entries: list[tuple[str, str]]) -> list[int]:
 AGENT = FenceAgent(
     "fence_pcsx_demo",
     "Simulated fence device for the demo",
-    "Fences a demo node, which runs on the same machine as the other nodes. All of the node's "
-    "processes are killed at once, and the node stays off until it is powered on again.",
+    "Fences a demo node. All demo nodes run on the same machine, so the agent kills all of the "
+    "node's processes at once. The node stays off until it is powered on again.",
     (
         (
             "state_dir",

@@ -107,7 +107,13 @@ AGENT = FenceAgent(
         ("ipport", "integer", "623", "UDP port of the BMC", ""),
         ("username", "string", None, "BMC user name", "login"),
         ("password", "string", "", "BMC password", "passwd"),
-        ("password_file", "string", "", "A file on each node that contains the password", ""),
+        (
+            "password_file",
+            "string",
+            "",
+            "Path of a file that contains the password (the file must exist on each node)",
+            "",
+        ),
         (
             "privlvl",
             "string",

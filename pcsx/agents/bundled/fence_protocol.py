@@ -51,7 +51,13 @@ COMMON: tuple[Parameter, ...] = (
         "The action to perform: off, on, reboot, status, monitor, list or metadata",
         "",
     ),
-    ("plug", "string", None, "The device's name for the outlet or machine to fence", "port"),
+    (
+        "plug",
+        "string",
+        None,
+        "The name by which the device identifies the outlet or machine to fence",
+        "port",
+    ),
     (
         "power_timeout",
         "integer",

@@ -24,8 +24,8 @@ METADATA = """<?xml version="1.0"?>
 <version>1.1</version>
 <longdesc lang="en">
 A small web server that serves a fixed text, or the files in a directory. It is an example of a
-service that can fail over. On an address in 127.0.0.0/8 and a port above 1023, it needs neither
-root nor installation, so you can try out a whole cluster on one machine.
+service that can fail over. There is nothing to install. With an address in 127.0.0.0/8 and a port
+above 1023, it does not need root, so you can try out a whole cluster on one machine.
 </longdesc>
 <shortdesc lang="en">A small web server for trying out a cluster</shortdesc>
 <parameters>

@@ -13,8 +13,8 @@ describe() {
 <longdesc lang="en">
 Creates the root-only directory in which an NFS server records its clients, and makes the daemons that
 maintain these records start and stop with the server. Without this agent, the daemons could use the
-node's local records, so that clients lose their locks. They could also keep the disk busy, which
-gets the node fenced.
+node's local records, and clients would lose their locks. The daemons could also keep the disk busy,
+which would cause the node to be fenced.
 Start this resource after the file system and before ocf:heartbeat:nfsserver, and set that agent's
 nfs_shared_infodir to DIRECTORY/nfs. The nfs recipe sets this up.
 </longdesc>
@@ -63,7 +63,7 @@ daemons="nfsdcld.service fsidd.service nfs-mountd.service"
 validate() {
     case $directory in
         /*[!/]*) ;;
-        *) fail 6 "directory must be an absolute path, and not /" ;;
+        *) fail 6 "directory must be an absolute path other than /" ;;
     esac
     case $OCF_RESKEY_ip in
         '' | *[!0-9a-fA-F.:]*) fail 6 "ip must be an IP address" ;;

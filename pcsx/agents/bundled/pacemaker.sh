@@ -8,7 +8,7 @@ describe() {
 <resource-agent name="pacemaker" version="1.0">
 <version>1.1</version>
 <longdesc lang="en">
-Starts or stops Pacemaker or Corosync on a machine that pcsx takes over, and enables or disables it
+Starts or stops Pacemaker or Corosync on a machine that pcsx is taking over, and enables or disables it
 at boot. It refuses to stop Pacemaker unless maintenance mode is on, because the resources would stop
 too. It also refuses if sbd would reset the node.
 This agent is used by "pcsx cluster takeover"; do not configure it as a resource.

@@ -37,8 +37,8 @@ pcsx uses this agent if Pacemaker's is not installed.
 <content type="integer" default="1"/>
 </parameter>
 <parameter name="dampen" reloadable="1">
-<longdesc lang="en">How long to wait before recording a changed result, so that a fault that affects all
-nodes is recorded for all of them at once.</longdesc>
+<longdesc lang="en">How long to wait before recording a changed result, so that all nodes record a
+shared network fault at the same time.</longdesc>
 <shortdesc lang="en">Dampening interval</shortdesc>
 <content type="string" default="5s"/>
 </parameter>

@@ -25,7 +25,7 @@ Faults = Mapping[str, Mapping[str, Any]]
 _DISK_WARNINGS: Final = {
     "full": (
         "The state disk of {name} is full, so the node will lose its vote as soon as its log "
-        "needs to grow. Free some space on that disk",
+        "needs to grow. Free up some space on that disk",
         "df /var/lib/pcsx",
     ),
     "gone": (
@@ -35,8 +35,8 @@ _DISK_WARNINGS: Final = {
     ),
 }
 _LOSSY: Final = (
-    "is losing packets, which can stall changes and get a node fenced. Check its cables, switch "
-    "ports and bond members"
+    "is losing packets, which can stall configuration changes and cause a node to be fenced. "
+    "Check its cables, switch ports and bond members"
 )
 _NARROW: Final = (
     "is dropping large packets. Set the same MTU on these nodes and on every switch port between "
@@ -52,7 +52,7 @@ def silent_problems(faults: Faults) -> Iterator[dict[str, str]]:
         if node_faults.get("slow"):
             text = (
                 f"The daemon on {name} has not responded for more than 5 s. The node will be "
-                "fenced if this lasts for 30 s"
+                "fenced if the daemon is unresponsive for 30 s"
             )
             yield warning(f"{text}. Check that node's load and storage", "pcsx ring status")
     if names := [name for name, node_faults in faults.items() if node_faults.get("witness")]:

@@ -113,7 +113,7 @@ class TakeoverTable:
         # A drill tests the service from another machine. It can fail because of a firewall even
         # though all local checks pass.
         if service in self._facts.get("failed_moves", {}).get(node, ()):
-            why = f"{service} failed on {node} in a drill; run pcsx drill {service} again"
+            why = f"{service} failed on {node} during a drill; run pcsx drill {service} again"
             assessments.append(Assessment(Grade.EXCUSED, why, f"pcsx drill {service}"))
         # The agent would report a successful start, and keep whatever it finds there, such as the
         # wrong file system on the mount point.

@@ -31,7 +31,12 @@ def turn_problems(status: Mapping[str, Any]) -> Iterator[dict[str, str]]:
             text = f"Node {node} went offline during its rolling update"
         else:
             activity = _ACTIVITIES.get(turn["phase"], "holding the turn")
-            text = f"Node {node} is in a rolling update, and has been {activity} since {since}"
+            text = (
+                f"Node {node} is undergoing a rolling update, and has been {activity} since {since}"
+            )
             text += "; release its turn only if it is stuck"
-        text = f"{text.removesuffix('.')}. No other node is updated until the turn is released"
+        text = (
+            f"{text.removesuffix('.')}. No other node will be updated until this node's turn is "
+            "released"
+        )
         yield warning(text, f"pcsx node rolling-release {node}")

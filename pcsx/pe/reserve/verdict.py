@@ -71,7 +71,7 @@ def assess_readiness(facts: Json | None) -> dict[str, Any]:
     - `advice`: the next setup step for a new cluster.
     """
     if facts is None:
-        why = "failover readiness requires a running cluster with release 0.3.0 or later"
+        why = "failover readiness is available only in a running cluster, on release 0.3.0 or later"
         keys = ("nodes", "services", "fencing", "problems", "advice")
         lists: dict[str, Any] = {key: [] for key in keys}
         unverified = Assessment(Grade.UNCHECKABLE, why).to_json()
@@ -235,7 +235,8 @@ def _planned_outages(lost: str, facts: Json, remarks: Sequence[Remark]) -> Itera
         is_fatal = facts["readiness"].get(node, {}).get("severities", {}).get(id) == FATAL
         if is_fatal or stays_there:
             why = (
-                f"{id} cannot start on {node}, and no other node would be tried after that failure"
+                f"{id} cannot start on {node}, and the cluster would not try another node after "
+                "that failure"
             )
             yield Obstacle(why, "pcsx cluster check", (service,))
 
@@ -280,8 +281,8 @@ def _problems(
     if facts.get("needs_witness"):
         command = "pcsx quorum witness remove" if facts["is_single_node"] else "pcsx quorum status"
         yield warning(
-            "If the witness fails, the cluster will lose quorum, because it depends on the "
-            "witness's vote",
+            "The cluster depends on the witness's vote, so it will lose quorum if the witness "
+            "fails",
             command,
         )
     for name, report in facts["readiness"].items():

@@ -366,8 +366,8 @@ class Log(RaftState):
         if not self.blocked:
             return
         self.allow_campaign(
-            f"unblocked by {by} before all voters were seen; recent changes on the other nodes "
-            "may be lost"
+            f"unblocked by {by} before all voters had been online; recent changes on the other "
+            "nodes may be lost"
         )
         self._elections.on_unblocked(now)
 

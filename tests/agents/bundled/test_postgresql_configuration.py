@@ -95,7 +95,7 @@ def test_adoption_disables_recovery_leftovers(node):
         ("postgresql.conf", "listen_addresses = localhost", "listen_addresses must"),
         ("postgresql.conf", "shared_preload_libraries = absent", '"absent"'),
         ("recovery.signal", "", "wait for recovery to finish"),
-        ("standby.signal", "", "belongs to a standby"),
+        ("standby.signal", "", "contains a standby"),
     ],
 )
 def test_unfit_database_is_refused_before_the_adoption(node, file, line, advice):

@@ -260,7 +260,7 @@ def test_start_is_not_blocked_by_a_host_that_does_not_respond(hosts: Hosts):
 def test_frozen_process_is_a_failure_and_is_resumed_for_a_clean_shutdown(running: Hosts):
     os.kill(int((running.libvirt.directory / "n1/guests/vm1.pid").read_text()), signal.SIGSTOP)
     outcome = running.monitor()
-    assert outcome.rc == 1 and "stopped by a signal" in outcome.reason
+    assert outcome.rc == 1 and "suspended by a signal" in outcome.reason
     assert running.call("stop").rc == 0
     assert running.libvirt.events()[-1] == "n1 vm1 shuts down"
 
@@ -301,7 +301,7 @@ def test_monitor_warns_if_the_next_start_uses_another_disk_image(hosts: Hosts):
     (hosts.libvirt.bin / "pair").write_text(pair)
     install_tool(hosts, "cibadmin", "cat pair")
     assert hosts.monitor().rc == 0
-    assert "is using /dev/null, but will start from /old" in hosts.attributes()
+    assert "is using /dev/null, but its next start will use /old" in hosts.attributes()
 
 
 def fill_storage(hosts: Hosts) -> None:

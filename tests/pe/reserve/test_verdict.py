@@ -136,7 +136,7 @@ def test_standby_that_failed_a_drill_is_unverified_until_a_drill_passes_there():
     reserve = verdict(TESTED, TESTED, facts={"failed_moves": failed_moves(cib)})
     # The state stays whole, or the drill could not be repeated.
     assert summary(reserve) == ("unverified", "whole", None)
-    assert "web failed on b in a drill" in reserve["why"]
+    assert "web failed on b during a drill" in reserve["why"]
     assert failed_moves(with_move_results(cib, {("web", "b"): True})) == {"c": ["web"]}
 
 

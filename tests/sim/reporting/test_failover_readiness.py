@@ -159,7 +159,9 @@ def test_essential_witness_is_a_warning():
     made.power_on = lambda _id: None
     made.power_off(2)
     made.run(10_000)
-    assert texts(made.reserve())[0].startswith("If the witness fails, the cluster will lose quorum")
+    assert texts(made.reserve())[0].startswith(
+        "The cluster depends on the witness's vote, so it will lose quorum if the witness fails"
+    )
 
 
 def test_lossy_path_puts_the_loss_of_the_third_node_in_doubt():

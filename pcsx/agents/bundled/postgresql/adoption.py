@@ -31,7 +31,7 @@ def adoption_error(server: LocalServer) -> str:
         )
     if server.is_replica():
         return (
-            f"{data} belongs to a standby. Adopt the primary with first=NODE, or promote this "
+            f"{data} contains a standby. Adopt the primary with first=NODE, or promote this "
             "standby first"
         )
     for name in ("recovery.signal", "recovery.conf", "backup_label"):
@@ -50,8 +50,8 @@ def adoption_error(server: LocalServer) -> str:
             )
     if oids := sorted(server.unlogged.databases_with_gist()):
         return (
-            f"the database with OID {oids[0]} has a GiST index on an unlogged table, so its "
-            "unlogged tables would be emptied. Drop the index, or run ALTER TABLE ... SET LOGGED"
+            f"the database with OID {oids[0]} has a GiST index on an unlogged table, so adopting "
+            "it would empty its unlogged tables. Drop the index, or run ALTER TABLE ... SET LOGGED"
         )
     return configuration.startup_error(lines)
 

@@ -264,8 +264,8 @@ class WalArchive:
             if not os.path.exists(queued):
                 if is_primary:
                     raise ActionFailed(
-                        f"{name} has been lost; take a base backup, and remove the link to that "
-                        "file from the queue"
+                        f"the WAL file {name} has been lost; take a base backup, and then remove "
+                        "the file's link from the archive queue"
                     )
                 remove(queued)  # the primary retains it
             elif not command:

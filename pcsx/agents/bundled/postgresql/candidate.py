@@ -89,7 +89,7 @@ class PromotionCandidate:
         if self._me in forces:
             return (
                 "The forced promotion is on hold, because it would lose more data than you "
-                f"accepted. To accept the larger loss: {command}"
+                f"accepted. To accept the larger loss, run: {command}"
             )
         if forces:
             return f"A forced promotion of {min(forces)} is pending"

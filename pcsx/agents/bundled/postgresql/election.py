@@ -71,7 +71,7 @@ def assess(record: DatabaseRecord | None, survey: ServerSurvey, me: str) -> Prom
         obstacle = "cannot be promoted, because the cluster has no record of this database"
     elif me not in trusted:
         obstacle = (
-            "cannot be promoted, because its data is from a primary that the cluster did not "
+            "cannot be promoted, because its data came from a primary that the cluster did not "
             "promote"
         )
     elif not basis:

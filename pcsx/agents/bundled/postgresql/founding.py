@@ -105,9 +105,9 @@ def _check_data(server: LocalServer, cluster: Cluster, record: DatabaseRecord | 
         )
     if fault:
         stop = "stop its server, and " if server.postmaster() else ""
-        fix = f"To clone the cluster's database instead: {stop}mv {data} {data}.old"
+        fix = f"To clone the cluster's database instead, {stop}run: mv {data} {data}.old"
         if record is not None and parameters.node == parameters.first:
-            fix = f"To use it instead of the recorded database: {cluster.forget}. {fix}"
+            fix = f"To use it instead of the recorded database, run: {cluster.forget}. {fix}"
         raise ActionFailed(f"{data} {fault}. {fix}", NOT_INSTALLED)
 
 

@@ -73,7 +73,7 @@ def check_peers(server: LocalServer, peers: PeerServers, nodes: Iterable[str]) -
         with contextlib.suppress(OSError):  # on a full disk, it only checks more often
             write(files[node], "")
     return [
-        f"cannot connect to {node}, which is required for a failover "
+        f"cannot connect to {node}; this connection is required for a failover "
         f"({_explain_error(peers.faults.get(node, ''))})"
         for node in due
         # A busy server may miss one check, and a promotion would retry.

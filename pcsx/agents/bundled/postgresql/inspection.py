@@ -161,5 +161,5 @@ class Inspection:
             others = decode_reports(self._cluster.published(self._attribute))
             for node, other in sorted(others.items()):
                 if names := _format_names(differences(report, other)):
-                    warnings.append(f"the configuration on {node} differs in {names}")
+                    warnings.append(f"these settings are different on {node}: {names}")
         return warnings + self._slots.maintain()

@@ -23,7 +23,7 @@ each other.</longdesc>
 <content type="string"/>
 </parameter>
 <parameter name="mode" reloadable="1">
-<longdesc lang="en">In sync mode, commits wait for a replica unless no replica is available. In
+<longdesc lang="en">In sync mode, commits wait for a replica if one is available. In
 strict mode, commits block until a replica is available. In async mode, commits never wait, and a
 failover may lose the latest commits.</longdesc>
 <shortdesc lang="en">Replication mode</shortdesc>
@@ -57,7 +57,7 @@ is reduced while fewer replicas are streaming.</longdesc>
 </parameter>
 <parameter name="nosync" reloadable="1">
 <longdesc lang="en">A comma-separated list of nodes that are never synchronous standbys.</longdesc>
-<shortdesc lang="en">Nodes that are never synchronous</shortdesc>
+<shortdesc lang="en">Nodes that are never synchronous standbys</shortdesc>
 <content type="string" default=""/>
 </parameter>
 <parameter name="nofailover" reloadable="1">

@@ -293,7 +293,7 @@ class PrimaryRole:
         if record.is_async:
             return
         if senders.commit in ("off", "local", "remote_write"):
-            yield f"synchronous_commit is {senders.commit}, so a failover may lose commits"
+            yield f"synchronous_commit is set to {senders.commit}, so a failover may lose commits"
         for name in senders.impostors:
             yield (
                 f"the replication {name} is acknowledging commits under the name of a node; "

@@ -378,7 +378,8 @@ class ReplicaRole:
                 return None, f"warning: its data has been preserved; {refusal}"
             return None, (
                 f"warning: has {extra} that the primary {primary} does not have, so its data has "
-                f"been preserved. To save its WAL and rewind it: {self._cluster.command('rejoin')}"
+                "been preserved. To save its WAL and rewind it, run: "
+                f"{self._cluster.command('rejoin')}"
             )
         self._rebuild.begin(primary, source, rewind, is_requested=is_accepted)
         return None, self._rebuild.progress() or "is comparing its WAL with the primary's"

@@ -102,7 +102,10 @@ def replica_warnings(primary: Slots, local: Slots, mirrored: set[str]) -> list[s
     return [
         *([f"has not synchronised {_logical_slots(missing)} yet"] if missing else []),
         *(
-            [f"is retaining WAL for {_logical_slots(stale)} from when it was the primary"]
+            [
+                f"is still retaining WAL for {_logical_slots(stale)}, left over from when it was "
+                "the primary"
+            ]
             if stale
             else []
         ),

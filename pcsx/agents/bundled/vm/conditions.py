@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 ABSENT: Final = "absent"
 """The state of a guest that is not in libvirt's list of active domains."""
 
-FROZEN: Final = "its process was stopped by a signal"
+FROZEN: Final = "its process was suspended by a signal"
 """The reason for a pause that libvirt does not notice: it still reports the guest as running."""
 NO_SPACE: Final = "its storage is full"
 """The reason for a pause that libvirt reports as an I/O error, if no disk has another error."""

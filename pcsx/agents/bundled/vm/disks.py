@@ -116,7 +116,10 @@ def follow_disks(guest: LocalGuest) -> str:
 def _describe_difference(definition: str, live: Element) -> str:
     with contextlib.suppress(ElementTree.ParseError):  # `validate` reports an invalid definition
         for _, disk, live_disk in _differing_disks(ElementTree.fromstring(definition), live):
-            return f"the guest is using {_image(live_disk)}, but will start from {_image(disk)}"
+            return (
+                f"the guest is using {_image(live_disk)}, but its next start will use "
+                f"{_image(disk)}"
+            )
     return ""
 
 

@@ -125,7 +125,7 @@ def _data_on_mirror(
         link = f"mv {data.directory} {data.directory}.old && ln -s {{}} {data.directory}"
         yield Unmet(
             f"{unit} stores its data in {data.directory}, which is not on the DRBD device; copy "
-            f"the data to {target} once, as described on the DRBD page of the manual",
+            f"the data to {target} (a one-time step, described on the DRBD page of the manual)",
             (data.setting or link).replace("{}", target),
             is_policy=True,
         )

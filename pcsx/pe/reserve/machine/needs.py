@@ -164,7 +164,7 @@ def free_port(node: MachineFacts, address: str, port: int) -> Iterator[Unmet]:
         # it by testing the port on a loopback address that nothing else is likely to use.
         state = node.port("::1" if ":" in address else "127.83.0.1", port)
     if state == "taken":
-        yield Unmet(f"port {port} is in use by another program (ss -ltnp shows which)")
+        yield Unmet(f"port {port} is in use by another program; run ss -ltnp to find out which")
 
 
 def port_at(ip: str, listener: str) -> str:
@@ -198,10 +198,7 @@ def block_device(
         if fstype not in ("", "auto", actual) and (fstype, actual[:3]) != ("ext4", "ext"):
             yield Unmet(f"{device} has a file system of type {actual}, not {fstype}", lacks=lacks)
         elif "TYPE" not in properties and not output.err:  # an error may only mean a DRBD secondary
-            text = (
-                f"{device} does not contain a file system; create one from a single node "
-                f"(mkfs.{fstype})"
-            )
+            text = f"{device} does not contain a file system; run mkfs.{fstype} on one node only"
             yield Unmet(text, lacks=lacks)
 
 
@@ -225,7 +222,7 @@ def network_source(node: MachineFacts, source: str, fstype: str) -> Iterator[Unm
     server = re.match(r"(?://)?([A-Za-z][\w.-]*)[:/]", source)
     # getent exits with 2 if it does not find the name.
     if server and fstype != "efs" and node.query("host", server[1]).status == 2:
-        yield Unmet(f"the name of its server {server[1]} does not resolve")
+        yield Unmet(f"the server name {server[1]} does not resolve")
     yield Unmet(f"mounting its source {source} was not tested", is_unknown=True)
 
 

@@ -76,7 +76,9 @@ def _check_password(
             f"`requirepass PASSWORD` to {config} on each node"
         )
     elif password == "PASSWORD":
-        yield Unmet(f"{config} still has the example password from the manual; choose your own")
+        yield Unmet(
+            f"{config} still contains the example password from the manual; choose your own"
+        )
     elif password[:1] in ("'", '"') or (password and password != main_file_password):
         yield Unmet(
             f"requirepass must be unquoted and set directly in {config}, or the agent cannot read "
