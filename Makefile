@@ -1,13 +1,13 @@
-# Each target does its own set-up. Needs: git, make, python3 (3.11 or later), python3-venv.
+# Each target sets up its own environment. Requires git, make, python3 (3.11 or later) and python3-venv.
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
-# One more than cores: who waits for a daemon leaves a core to another.
+# One more job than there are cores, because a test that is waiting for a daemon leaves its core idle.
 JOBS ?= 3
-# Files of live tests at the same time: their machines mostly wait for each other.
+# How many live test files run in parallel. Their machines are idle most of the time.
 LABS ?= 2
-# `make test LEVEL=all` runs all tests without root; `make test-live LEVEL=gate` runs only the gate's.
+# `make test LEVEL=all` runs all tests that do not need root; `make test-live LEVEL=gate` runs only the live tests in the gate.
 LEVEL ?=
 STORM ?= --nodes 3 --seed 1 --minutes $(if $(filter gate,$(LEVEL)),1,10)
 # A test that hangs in the gate prints its stack and fails, instead of blocking the run.
@@ -23,20 +23,20 @@ PREFIX ?= /opt/pcsx
 .PHONY: help setup compiled demo test lint tests test-longer test-live test-machines storm bench generated docs deb rpm install uninstall onefile clean
 
 help:
-	@echo "make demo       a cluster of three daemons on loopback survives the loss of a node"
-	@echo "make test       style, types and tests, without root, in at most six minutes"
-	@echo "make test-longer  the gate's other tests without root: real daemons, seeds of the simulator"
-	@echo "make test-live  real nodes in network namespaces (root; installs what it needs)"
-	@echo "make test-machines  Debian machines, installed from our package, lose power and cables"
-	@echo "make storm      real daemons under random faults, checked from outside (root)"
-	@echo "make deb        dist/pcsx_*.deb for Debian 12 and later"
-	@echo "make rpm        dist/pcsx-*.rpm for EL9, EL10, SLES 15 and 16; SYSTEMS=el9 builds one"
-	@echo "make install    pcsx in /opt/pcsx, its units and manual, on any distribution (root)"
-	@echo "make uninstall  removes these again; settings and the cluster's state stay (root)"
-	@echo "make onefile    dist/pcsx, one executable file for machines of this kind"
+	@echo "make demo       demonstrate a failover in a three-node cluster on loopback"
+	@echo "make test       run the linter, type checker and quick tests (up to six minutes, no root)"
+	@echo "make test-longer  run the longer tests with real daemons and the simulator (no root)"
+	@echo "make test-live  test real nodes in network namespaces (needs root; installs dependencies)"
+	@echo "make test-machines  test power and network failures on Debian machines that run the package"
+	@echo "make storm      inject random faults into real daemons and check the results (needs root)"
+	@echo "make deb        build dist/pcsx_*.deb for Debian 12 and later"
+	@echo "make rpm        build dist/pcsx-*.rpm for EL9, EL10, SLES 15 and 16 (select with SYSTEMS=el9)"
+	@echo "make install    install pcsx in /opt/pcsx, plus units and man pages, on any distribution (needs root)"
+	@echo "make uninstall  uninstall pcsx, but keep the settings and cluster state (needs root)"
+	@echo "make onefile    build dist/pcsx, a standalone binary for this platform"
 	@echo "make generated  regenerate the completions, man pages and reference pages"
 	@echo "make docs       build the manual as a searchable site in build/site"
-	@echo "make bench      figures beside the peers' (root for some)"
+	@echo "make bench      benchmark pcsx against comparable tools (some benchmarks need root)"
 
 setup: $(STAMP)
 
@@ -50,7 +50,7 @@ $(BIN)/pcsx:
 	$(PYTHON) -m venv $(VENV)
 	$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[web]'
 
-# Where PYTHONDONTWRITEBYTECODE is set, each start of a daemon would compile all of it again.
+# If PYTHONDONTWRITEBYTECODE is set, every daemon would otherwise recompile the sources at startup.
 compiled: setup
 	@$(BIN)/python -m compileall -q pcsx
 
@@ -63,7 +63,7 @@ lint: setup
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 
-# Style and types beside the tests: a core that waits for a daemon has time for them.
+# Lint in parallel with the tests, which leave cores idle while they wait for daemons.
 test: setup
 	$(MAKE) --no-print-directory --jobs=2 lint tests
 
@@ -106,14 +106,14 @@ deb:
 rpm:
 	@$(PYTHON) contrib/rpm/build.py $(SYSTEMS)
 
-# From a copy: building writes into the sources, and root's files would be in a user's way.
+# Build from a copy, so that the build does not leave root-owned files in the source tree.
 COPY = copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -r $(SOURCES) "$$copy"
 SOURCES := README.md LICENSE pyproject.toml completions contrib man pcsx
 
 install:
 	@$(PYTHON) -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' || \
-		{ echo "Needed first: Python 3.11 or later with venv (Debian: apt install python3-venv)." \
-		"Another one: make install PYTHON=python3.12" >&2; exit 1; }
+		{ echo "Python 3.11 or later with venv is required (on Debian: apt install python3-venv)." \
+		"To use a different interpreter, run: make install PYTHON=python3.12" >&2; exit 1; }
 	$(PYTHON) -m venv $(PREFIX)
 	@$(COPY) && $(PREFIX)/bin/pip install --quiet --disable-pip-version-check "$${copy}[web]"
 	$(PREFIX)/bin/pcsx install-unit

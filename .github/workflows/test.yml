@@ -15,7 +15,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade tests take earlier releases from the history.
+          # The upgrade tests check out earlier releases from the Git history.
           fetch-depth: 0
       - uses: actions/setup-python@v5
         with:

@@ -23,12 +23,13 @@ Requires:       findutils sed
 Recommends:     resource-agents
 
 %description
-pcsx does what otherwise takes Corosync, Pacemaker and pcs or crmsh:
-membership, quorum, a replicated configuration, scheduling, failover and
-fencing. It accepts Pacemaker's configuration (CIB), OCF resource agents, fence
-agents, pcs commands and crm files unchanged.
+pcsx replaces Corosync, Pacemaker and pcs or crmsh with a single program. It
+provides membership, quorum, a replicated configuration, scheduling, failover
+and fencing. Existing Pacemaker configurations (CIB), OCF resource agents, fence
+agents, pcs commands and crm files work unchanged.
 
-The installation does not start the daemon. Start it on each node with
+Installing the package does not start the daemon. To start it, run this command
+on each node:
 systemctl enable --now pcsx
 
 %prep
@@ -49,7 +50,7 @@ if [ "$1" = 0 ]; then
     # under another name or without its watchdog, so the next scriptlet restores it.
     [ ! -f /etc/pcsx/pcsx.toml ] || ln -f /etc/pcsx/pcsx.toml /etc/pcsx/.pcsx.toml.kept || :
 fi
-# rpm would leave behind each directory that has compiled modules in it.
+# rpm would leave behind any directory that contains compiled modules.
 find /usr/lib/pcsx -name __pycache__ -prune -exec rm -rf {} + || :
 
 %postun
@@ -62,14 +63,14 @@ if [ "$1" = 0 ]; then
     [ ! -d /run/systemd/system ] || systemctl daemon-reload || :
 fi
 
-# Only now are the files of the previous version gone, which the new daemon must not import.
+# This runs after the previous version's files are removed, so the new daemon cannot import them.
 %posttrans
 /usr/lib/pcsx/bin/python3 -I -m compileall -f -q /usr/lib/pcsx/lib || :
 /usr/share/pcsx/selinux-module add ||
     echo "pcsx: cannot load the SELinux module, so the daemon will not run in cluster_t" >&2
 /usr/share/pcsx/hooks restart
 
-# For a policy that is installed after pcsx.
+# Load the module if the SELinux policy is installed after pcsx.
 %triggerin -- selinux-policy-targeted
 [ -e /var/lib/selinux/targeted/active/modules/200/pcsx ] ||
     [ -e /etc/selinux/targeted/active/modules/200/pcsx ] ||

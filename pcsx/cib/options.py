@@ -250,7 +250,8 @@ CLUSTER: Final = _table((
     ),
     _flag(
         "shutdown-lock", "false",
-        "Keep resources on a node that was shut down cleanly, and wait for it to return",
+        "When a node shuts down cleanly, leave its resources stopped until it returns, instead of "
+        "failing them over",
     ),
     _time(
         "shutdown-lock-limit", "0", "Maximum duration of a shutdown lock (0 means no limit)",
@@ -277,8 +278,8 @@ CLUSTER: Final = _table((
     ), "0"),
     _clockless(Option(
         "stonith-max-attempts", Kind.INTEGER, "10",
-        "Number of failed attempts to fence a node after which the cluster stops retrying until "
-        "the cluster state changes",
+        "Maximum number of consecutive failed attempts to fence a node. After that, the cluster "
+        "retries only every 15 minutes until the configuration changes",
         aliases=("fencing-max-attempts",), minimum=1,
     )),
     _flag("concurrent-fencing", "true", "Whether several nodes can be fenced at the same time"),
@@ -388,7 +389,8 @@ CLUSTER: Final = _table((
         "client limits are not configurable"),
     _clockless(Option(
         "unfenced-takeover", Kind.CHOICE, "likely",
-        "When to start a lost node's resources elsewhere if fencing is not in use",
+        "Without fencing, whether to recover a lost node's resources once they have probably "
+        "stopped (likely), once their stop timeouts have expired (proven), or never",
         ("likely", "proven", "never"), own=True,
     ), "likely proven never"),
     _clockless(Option(

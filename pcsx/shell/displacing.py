@@ -32,18 +32,18 @@ _PATH_UNIT: Final = "pcsx-compat.path"
 _RELINK_UNIT: Final = "pcsx-compat.service"
 _UNIT_TEXTS: Final = {
     _PATH_UNIT: f"""[Unit]
-Description=Notice upgrades of Pacemaker's tools
+Description=Watch for upgrades of Pacemaker's tools
 [Path]
 PathChanged={SBIN}
 [Install]
 WantedBy=paths.target
 """,
     _RELINK_UNIT: f"""[Unit]
-Description=Link the names of Pacemaker's tools to pcsx again
+Description=Restore the links from Pacemaker's commands to pcsx
 StartLimitIntervalSec=0
 [Service]
 Type=oneshot
-# Changes are not noticed while this runs, so the package manager should be done first.
+# Changes are not noticed while this runs, so wait for the package manager to finish.
 ExecStartPre=/bin/sleep 3
 ExecStart={installing.PACKAGED} --force compat install {SBIN}
 [Install]

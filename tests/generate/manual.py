@@ -25,14 +25,14 @@ DATE = "2026-12-23"
 EXIT = (
     ("0", "Success, or there was nothing to do."),
     ("1", "The command was invalid, was refused or failed. See standard error."),
-    ("2", "The answer to a query is no or, with --exit-code, something would change."),
-    ("3", "An existing object differs from the requested one, or another change conflicts."),
+    ("2", "The answer to a query is no. With --exit-code, the command would make changes."),
+    ("3", "The request conflicts with an existing object or with another change."),
     ("4", "Permission denied."),
     ("5", "This node is not in a cluster, or its daemon is not running."),
     ("6", "The command timed out."),
     ("7", "There is no quorum."),
-    ("64", "The command line is invalid, for commands that parse their own options."),
-    ("70", "A bug in pcsx; the message names a file to report."),
+    ("64", "The command line is invalid (only for commands that parse their own options)."),
+    ("70", "Internal error. The message gives the path of a file to attach to a bug report."),
     ("130", "The command was interrupted."),
 )
 OPTION_TABLES = (
@@ -43,18 +43,19 @@ OPTION_TABLES = (
     ("Quorum options", QUORUM),
 )
 FILES = (
-    ("/etc/pcsx/pcsx.toml", "The settings of this node."),
-    ("/run/pcsx/pcsx.sock", "The socket of the daemon; PCSX_SOCKET can name another one."),
-    ("/var/lib/pcsx/", "The persistent state of the node."),
-    ("/usr/share/doc/pcsx/docs/", "The manual, on Debian. Start with index.md."),
+    ("/etc/pcsx/pcsx.toml", "This node's settings."),
+    ("/run/pcsx/pcsx.sock", "The daemon's socket. Set PCSX_SOCKET to use a different path."),
+    ("/var/lib/pcsx/", "This node's persistent state."),
+    ("/usr/share/doc/pcsx/docs/", "The manual (on Debian). Start with index.md."),
 )
 ENVIRONMENT = (
-    ("PCSX_SOCKET", "The socket of the daemon to use."),
+    ("PCSX_SOCKET", "The path of the daemon's socket."),
     (
         "PCSX_STATE",
-        "The directory for shadow configurations, and for the history of files and of the shell.",
+        "The directory that stores shadow configurations, the change history of configuration "
+        "files, and the shell's command history.",
     ),
-    ("PCSX_AGENT_METADATA", "A JSON file that describes agents which are not installed here."),
+    ("PCSX_AGENT_METADATA", "A JSON file that describes agents that are not installed locally."),
     ("PCSX_SHADOW", "The shadow configuration to work on (see pcsx-cib(8))."),
     ("NO_COLOR", "Disable coloured output."),
 )
@@ -87,7 +88,7 @@ def text_of(text: str) -> str:
 def _page(name: str, section: int, body: Iterable[str]) -> str:
     title = name.upper().replace("-", "\\-")
     head = f'.TH {title} {section} {DATE} "pcsx {__version__}" "pcsx"'
-    lead = '.\\" Made from the command tree: make generated.'
+    lead = '.\\" Generated from the source by `make generated`. Do not edit.'
     return "\n".join([lead, head, ".nh", ".ad l", *_without_doubles(body)]) + "\n"
 
 
@@ -210,34 +211,41 @@ def _language() -> Iterator[str]:
     yield "pcsx\\-configure \\- configuration language"
     yield from _section("DESCRIPTION")
     yield from _paragraphs(
-        "A configuration has one definition per line. A backslash at the end of a line continues "
-        "it, and values that contain spaces need quotes. A line that begins with # is a "
-        "comment for the definition below it. A definition may refer to a later one. "
-        "pcsx configure reads and writes this language, and so do pcsx shell and pcsx config."
+        "A configuration has one definition per line. To continue a definition on the next line, "
+        "end the line with a backslash. Values that contain spaces must be quoted. A line that "
+        "begins with # is a comment on the definition below it. A definition can refer to one "
+        "that appears later. The commands pcsx configure, pcsx shell and pcsx config all read "
+        "and write this language."
     )
     yield from _section("NOTATION")
     yield from _paragraphs(
-        "Lower-case words are keywords, CAPITALS are values, brackets mean optional, | separates "
-        "alternatives, ... means repeated."
+        "Lower-case words are keywords, and upper-case words are placeholders for values. Square "
+        "brackets enclose optional items, and a vertical bar (|) separates alternatives. An "
+        "ellipsis (...) means that the preceding item can be repeated."
     )
     yield from _section("DEFINITIONS")
     for name, meaning in DEFINITIONS.items():
         yield f'.SS "{text_of(name)}"'
         yield f"\\fB{text_of(name)}\\fR {text_of(meaning.usage)}"
-        older = " An older keyword, which is accepted but not printed." if meaning.older else ""
+        older = " This legacy keyword is accepted in input only." if meaning.older else ""
         yield from _paragraphs(meaning.text + older + "\n\n\b\nExample:\n    " + meaning.example)
     yield from _section("PLACEHOLDERS")
     yield from _items(
         [
-            ("ID", "A name: a letter or _, then letters, digits, _ . and -."),
-            ("AGENT", "CLASS:PROVIDER:TYPE, only the type for ocf:heartbeat, or @TEMPLATE."),
-            ("SCORE", "A number; inf means always, and -inf means never."),
-            ("RESOURCE[:ROLE]", "A resource, and optionally its role: Started, Promoted, ..."),
-            ("EXPRESSION", "ATTRIBUTE lt|gt|lte|gte|eq|ne VALUE; defined or not_defined ATTRIBUTE; "
-             "date lt|gt|in|spec ...; joined by and, or; brackets may group them."),
-            ("( A B )", "In a colocation or an order: a set whose order does not matter."),
-            ("[ A B ]", "In an order: a set of which one resource is enough."),
-            ("DEVICES", "Fence devices, separated by commas: they are used together as one level."),
+            ("ID", "A name that starts with a letter or an underscore, and contains only letters, "
+             "digits, underscores, dots and hyphens."),
+            ("AGENT", "CLASS:PROVIDER:TYPE or @TEMPLATE. For ocf:heartbeat agents, the type alone "
+             "is sufficient."),
+            ("SCORE", "A number, inf (always) or -inf (never)."),
+            ("RESOURCE[:ROLE]", "A resource with an optional role, such as Started or Promoted."),
+            ("EXPRESSION", "A comparison (ATTRIBUTE lt|gt|lte|gte|eq|ne VALUE), an existence test "
+             "(defined|not_defined ATTRIBUTE) or a date test (date lt|gt|in|spec ...). Expressions "
+             'can be combined with "and" or "or", and grouped with parentheses.'),
+            ("( A B )", "In a colocation or order constraint, a set of resources that do not "
+             "depend on each other."),
+            ("[ A B ]", "In an order constraint, a set in which only one resource has to be "
+             "running."),
+            ("DEVICES", "A comma-separated list of fence devices that form one fencing level."),
             ("SELECTOR", "xpath:PATH, ref:ID, tag:ELEMENT or type:KIND."),
         ]
     )  # fmt: skip
@@ -264,7 +272,8 @@ def describe_options(table: Mapping[str, CibOption]) -> Iterator[tuple[str, str,
     for option in sorted(unique.values(), key=lambda option: option.name):
         kind = "|".join(option.choices) if option.choices else option.kind.value
         default = f" [{option.default}]" if option.default else ""
-        also = f" Also: {', '.join(option.aliases)}." if option.aliases else ""
+        label = "Alias" if len(option.aliases) == 1 else "Aliases"
+        also = f" {label}: {', '.join(option.aliases)}." if option.aliases else ""
         yield option.name, kind, default, option.text.rstrip(".") + "." + also
 
 
@@ -273,28 +282,30 @@ def _json() -> Iterator[str]:
     yield "pcsx\\-json \\- JSON output format"
     yield from _section("DESCRIPTION")
     yield from _paragraphs(
-        "With --json a command prints one object on standard output, for success and failure, "
-        "and nothing else. Later versions may add keys, but never change the meaning of a key."
+        "With --json, a command prints exactly one JSON object to standard output, whether it "
+        "succeeds or fails. Later versions may add keys, but will not change the meaning of "
+        "existing keys."
     )
     yield from _items(
         [
-            ("schema", "pcsx-result/1."),
+            ("schema", "The format version, which is pcsx-result/1."),
             ("ok", "Whether the command succeeded."),
             ("exit", "The exit status."),
             (
                 "changed",
-                "Whether the configuration was changed; null if the command cannot change it.",
+                "Whether the configuration was changed, or null if the command cannot change it.",
             ),
             (
                 "findings",
-                "Errors and warnings, each with severity, code, subject, text, hint, force.",
+                "A list of errors and warnings. Each has the keys severity, code, subject, text, "
+                "hint and force.",
             ),
-            ("error", "Only after a failure: code, message, hint, facts."),
-            ("data", "The result as JSON; it may have a schema of its own."),
-            ("text", "The text that is printed without --json."),
-            ("diff", "After a change: the definitions that differ, before and after."),
-            ("plan", "With --dry-run: what the cluster would do, in order."),
-            ("warnings", "After a change: the texts of the warnings."),
+            ("error", "If the command failed, an object with code, message, hint and facts."),
+            ("data", "The result of the command, which may have its own schema."),
+            ("text", "The text that the command would print without --json."),
+            ("diff", "The old and new versions of each definition that the command changed."),
+            ("plan", "With --dry-run, the actions that the cluster would perform, in order."),
+            ("warnings", "The text of each warning, if the command made a change."),
         ]
     )
     yield from _paragraphs(

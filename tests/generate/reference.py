@@ -3,18 +3,40 @@
 from __future__ import annotations
 
 import inspect
-import pathlib
 import re
 import textwrap
 from collections.abc import Iterable, Iterator
 
 import click
 
+from pcsx.daemon.settings import Settings
 from pcsx.shell.core.words import GLOBAL
 from pcsx.shell.prompt.tree import Path, Tree, options_of
 from tests.generate.manual import OPTION_TABLES, describe_options
 
-SETTINGS = pathlib.Path(__file__).parents[2] / "contrib/pcsx.toml"
+NODE_SETTINGS = {
+    "name": "The node's name. The default is the host name up to the first dot.",
+    "address": "The address on which the daemon listens while it is waiting to join a cluster. "
+    "By default, it listens on all addresses.",
+    "port": "The port on which the daemon listens while it is waiting to join a cluster. The other "
+    "nodes must be able to reach this port over TCP and UDP.",
+    "bootstrap_key": "The file containing the pre-shared key (32 random bytes, identical on all "
+    "nodes) that `pcsx cluster setup` uses to authenticate the nodes. Without a key, setup "
+    "displays a code that you verify on each node with `pcsx cluster accept`.",
+    "discovery": "Whether to advertise this node over mDNS until it joins a cluster.",
+    "group": "Members of this group can run pcsx without root privileges. They have full control "
+    "of the cluster unless ACLs are enabled (see `man pcsx-acl`).",
+    "watchdog": "A hardware watchdog device, such as `/dev/watchdog`, that resets this machine if "
+    "the daemon hangs. By default, no watchdog is used.",
+    "watchdog_timeout": "The watchdog timeout, in seconds.",
+    "panic_file": "The file in which the daemon stores the messages that `pcsx panic` sends from "
+    "the crash kernel, such as `/var/lib/pcsx/panic`. By default, no messages are stored.",
+    "agents_root": "The directory in which OCF agents are installed.",
+    "ready_dir": "The directory for custom readiness checks. Name each program after the ID of the "
+    "resource that it checks.",
+}
+"""The settings in contrib/pcsx.toml. That file is a conffile: if even a comment in it changes,
+dpkg interrupts the upgrade with a prompt on every node where the file has been edited."""
 NOTICE = "<!-- Generated from the source by `make generated`. Do not edit. -->"
 
 
@@ -73,5 +95,15 @@ def _options() -> Iterator[str]:
             for name, kind, default, text in describe_options(table)
         )
     yield "## Node settings"
-    yield "Each node has its own `/etc/pcsx/pcsx.toml`. These are its settings and their defaults:"
-    yield f"```toml\n{SETTINGS.read_text()}```"
+    yield (
+        "Each node has its own settings in `/etc/pcsx/pcsx.toml`. To change a setting, uncomment "
+        "and edit its line, and then restart the daemon. Defaults are in brackets."
+    )
+    yield "\n".join(_node_setting(name, text) for name, text in NODE_SETTINGS.items())
+
+
+def _node_setting(name: str, text: str) -> str:
+    value = getattr(Settings(), name)
+    kind = {str: "string", int: "integer", bool: "boolean"}[type(value)]
+    default = f" [{str(value).lower() if kind == 'boolean' else value}]" if value != "" else ""
+    return f"- `{name}` ({_escape(kind + default)}): {_escape(text)}"

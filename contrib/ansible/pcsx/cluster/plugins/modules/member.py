@@ -22,7 +22,7 @@ options:
       - V(joined) creates the cluster from O(nodes), or joins it with O(token).
       - V(invited) returns a join token for one node. It can be used once, within an hour.
       - V(started) lets the node run resources, and V(stopped) moves all of them away.
-      - V(absent) removes the node permanently. A lost node must be known to be off first, through
+      - V(absent) removes the node permanently. A lost node must first be confirmed as off, through
         fencing or because an operator has checked it and run C(pcsx stonith confirm NODE --force).
     type: str
     choices: [joined, invited, started, stopped, absent]

@@ -1,6 +1,6 @@
 ---
 # The file on the controller that `make deb`, `make rpm` or `make onefile` builds.
-# If empty, an installed pcsx is used, or else the package from your own apt repository.
+# If empty, pcsx is installed from your own apt repository, unless it is already installed.
 pcsx_package: ""
 # The bootstrap key on the controller, which authenticates new nodes. It is created if missing.
 # It is a secret, so the role adds it to a .gitignore in its directory.

@@ -6,7 +6,7 @@ argument_specs:
       pcsx_package:
         description:
           - The Debian package, rpm or standalone binary on the controller.
-          - If empty, an installed pcsx is used, or else the package from your own apt repository.
+          - If empty, pcsx is installed from your own apt repository, unless it is already installed.
         type: str
         default: ""
       pcsx_key:

@@ -9,7 +9,7 @@
   become: false
   run_once: true
 
-# Whoever has the key can add machines to a new cluster, so it must not reach a repository.
+# Anyone who has the key can add machines to a new cluster, so it must not be committed.
 - name: Keep the key out of git
   ansible.builtin.shell:
     cmd: |
@@ -46,10 +46,10 @@
   register: pcsx_install_copied
   when: pcsx_package | length > 0
 
-- name: Install the units of the standalone binary, and restart a running daemon with it
+- name: Install the systemd units for the standalone binary, and restart the daemon if it is running
   ansible.builtin.command: /usr/local/bin/pcsx install-unit
   args:
-    # The unit is missing after a run that was interrupted here.
+    # Also run if the unit is missing because an earlier run was interrupted.
     creates: "{{ omit if pcsx_install_copied is changed else '/etc/systemd/system/pcsx.service' }}"
   when: pcsx_install_is_binary | bool and not ansible_check_mode
 
@@ -75,7 +75,7 @@
         deb: "{{ pcsx_install_file }}"
       when: pcsx_package.endswith('.deb')
 
-    # Ansible's modules for dnf and zypper need Python bindings or a further collection.
+    # Ansible's modules for dnf and zypper need Python bindings or an additional collection.
     - name: Install the rpm
       ansible.builtin.shell:
         cmd: |
@@ -102,7 +102,7 @@
       register: pcsx_install_installed
       when: pcsx_package | length == 0
   rescue:
-    - name: Report how to get pcsx
+    - name: Explain how to obtain pcsx
       ansible.builtin.fail:
         msg: >-
           pcsx could not be installed, and no distribution includes it. Set pcsx_package to the
@@ -115,7 +115,7 @@
     src: "{{ pcsx_key }}"
     dest: /etc/pcsx/bootstrap.key
     mode: "0600"
-  # The difference would show the key.
+  # The diff would reveal the key.
   diff: false
   # In check mode, a new key was not created.
   when: not ansible_check_mode or pcsx_key is file

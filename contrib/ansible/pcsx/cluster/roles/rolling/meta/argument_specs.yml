@@ -4,7 +4,7 @@ argument_specs:
     short_description: Update or reboot the nodes of a cluster, one at a time
     description:
       - Runs C(pcsx node rolling) on all hosts. The cluster updates one node at a time, so C(serial) is not needed.
-      - If a node's update fails, no other node starts, and the role fails for it and for all waiting nodes.
+      - If a node's update fails, no further updates start, and the role fails for that node and for all waiting nodes.
     options:
       pcsx_rolling_command:
         description: The command that updates a node, as a list of arguments. If empty, the node only reboots.

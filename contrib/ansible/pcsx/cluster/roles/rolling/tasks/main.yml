@@ -1,11 +1,11 @@
 ---
-- name: Update each node in its turn
+- name: Update the nodes one at a time
   ansible.builtin.command:
     argv: "{{ ['pcsx', 'node', 'rolling', '--wait=' ~ pcsx_rolling_timeout, '--'] + pcsx_rolling_command }}"
   changed_when: true
   when: not pcsx_rolling_reboot | bool
 
-- name: Update and reboot each node in its turn
+- name: Update and reboot the nodes one at a time
   ansible.builtin.reboot:
     reboot_command: >-
       pcsx node rolling --reboot --wait={{ pcsx_rolling_timeout }} --
@@ -15,7 +15,7 @@
     reboot_timeout: "{{ pcsx_rolling_timeout }}"
   when: pcsx_rolling_reboot | bool
 
-- name: Wait until each node has finished its turn
+- name: Wait until each node has finished its update
   ansible.builtin.command:
     argv: [pcsx, node, rolling-resume, "--wait={{ pcsx_rolling_timeout }}"]
   changed_when: false
