@@ -240,7 +240,9 @@ class Conflict(PcsxError):
     exit_status: ClassVar[int] = 3
 
     def __str__(self) -> str:
-        versions = f"{self.base}, now {self.current}{', in ' * bool(self.where)}{self.where}"
+        versions = f"version {self.base}, now {self.current}"
+        if self.where:
+            versions += f"; conflict in {self.where}"
         return f"the configuration changed since you read it ({versions}); nothing was saved"
 
     @property

@@ -61,8 +61,8 @@ def check_members(
     return [
         Finding.error(
             CHANGED, ", ".join(names),
-            "The cluster's membership cannot be changed by editing the configuration: "
-            f"{', '.join(names)}",
+            "Cluster nodes cannot be added, removed or renamed by editing the configuration "
+            f"(affected nodes: {', '.join(names)})",
             hint=(
                 "To add a node, use pcsx cluster join. To remove one, use pcsx cluster node "
                 "remove."

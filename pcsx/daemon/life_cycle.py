@@ -350,7 +350,7 @@ class LifeCycle:
             NodeTrigger.STATE_LOADED, NodeLife(self.life.phase, config.cluster, member)
         )
         self._observer.on_entered(config.name)
-        text = f"member of cluster {config.name}, incarnation {boot_record.boot.counter}"
+        text = f"member of cluster {config.name} (daemon run ID {boot_record.boot.counter})"
         entering = [*self.announce(on=False), Note("node", text), NotifyServiceManager(text, True)]
         return entering + member.begin(now)
 
@@ -432,7 +432,7 @@ class LifeCycle:
         if not keeps_cluster:
             self._transition(_TRIGGERS.get(verdict, NodeTrigger.REFUSED), life)
         effects: list[Effect] = [
-            *member.services.fail_requests(NoCluster("this node has left the ring"))
+            *member.services.fail_requests(NoCluster("this node has left the cluster"))
         ]
         effects += member.forwards.end()
         effects += self._observer.on_left()
@@ -496,15 +496,19 @@ class LifeCycle:
                 "this node's copy of the replicated log is no longer trusted, and will be fetched "
                 "again"
             )
-            note = Note("node", f"other nodes have seen a later incarnation of this node; {text}")
+            note = Note(
+                "node",
+                "other nodes have seen a newer state of this node than the one on its disk; "
+                f"{text}",
+            )
             return [note, ExitDaemon(EXIT_REFUSED)]
 
         if verdict != "CLONED":
             return [
                 Note(
                     "node",
-                    "restarting the daemon, because the other nodes rejected this node "
-                    f"({verdict})",
+                    "restarting the daemon, because the other nodes rejected this node: "
+                    f"{member.shutdown.reason}",
                 ),
                 ExitDaemon(EXIT_REFUSED),
             ]

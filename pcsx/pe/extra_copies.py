@@ -98,8 +98,8 @@ def _problem_of(
     elif elsewhere:
         text = (
             f"A second instance of {name} is running on {node}, in addition to the one on "
-            f"{', '.join(elsewhere)}. Stop it on {node} and run pcsx cluster check again, or "
-            f"refresh {id} so that the cluster recovers it."
+            f"{', '.join(elsewhere)}. Stop it on {node} and repeat the check, or refresh {id} so "
+            "that the cluster recovers it."
         )
         yield CopyProblem("critical", text, f"pcsx cluster check\n{refresh}", id)
     else:

@@ -123,7 +123,7 @@ _SENTENCES: Final[dict[Why, str]] = {
         "{rsc} stays on {node} because its health check {0} is failing on every node that could "
         "take over."
     ),
-    Why.CHECK_PENDING: "The health check {0} of {rsc} has not passed on {node} yet.",
+    Why.CHECK_PENDING: "Health check '{0}' for {rsc} has not yet passed on {node}.",
     Why.CHECK_FAILURES_WAIVED: (
         "The health checks of {rsc} have failed {0} times on {node}, but no other node can run "
         "the resource."

@@ -82,7 +82,8 @@ def without_node(config: RingConfig, name: str) -> RingConfig:
     nodes = tuple(other for other in config.nodes if other.id != node.id)
     if not any(other.votes for other in nodes):
         raise Failed(
-            f"{name} is the only voter; the other nodes are still catching up with the log"
+            f"{name} is the only voter; the other nodes are still catching up with the replicated "
+            "log"
         )
     config = replace(config, nodes=nodes)
     for option in (RESTORE, LEFT, MUST_REJOIN):

@@ -648,7 +648,7 @@ class Ring:
 
 def _reject_after_leaving(event: MachineEvent) -> list[MachineEffect]:
     """Return the rejection of *event* by a node that has left."""
-    reason = "this node has left the ring"
+    reason = "this node has left the cluster"
     match event:
         case Propose() | Reconfigure() | FenceProof() | ForceNew():
             return [Proposed(event.ticket, 0, reason)]

@@ -164,7 +164,10 @@ def _find_change(run: Run, history: ChangeHistory, word: str) -> Record:
     record = history.find(word)
     if not record.is_by_person:
         command = redacted_command(record.change.command)
-        text = f"change {record.name} was made by an agent or by the cluster itself: {command}"
+        text = (
+            f"change {record.name} was made by an agent or by the cluster itself (command: "
+            f"{command})"
+        )
         run.judge([Finding.error("not-by-person", record.name, text, force="not-by-person")])
     return record
 

@@ -49,23 +49,23 @@ def restart(
     ):
         if _find_node(current, name).get("maintenance"):
             raise Failed(
-                f"the old version is still running, because {name} is in maintenance and its "
-                "resources cannot move",
+                "the daemon was not restarted and is still running the old version. Resources "
+                f"must first move off {name}, which is in maintenance",
                 f"pcsx node unmaintenance {name}; pcsx install-unit --restart",
             )
         restart_daemon()
         return False
     if holds_locks:
         raise Failed(
-            f"the old version is still running, because {name} has a cluster file system mounted "
-            "and would be fenced after a restart",
+            f"the daemon was not restarted and is still running the old version, because {name} "
+            "has a cluster file system mounted and would be fenced after a restart",
             f"Drain the node before the restart: pcsx node standby {name}; pcsx install-unit "
             f"--restart; pcsx node unstandby {name}",
         )
     if not current["cluster"]["quorate"]:
         raise Failed(
-            "the old version is still running, because a restart without quorum would stop this "
-            "node's resources",
+            "the daemon was not restarted and is still running the old version, because a restart "
+            "without quorum would stop this node's resources",
             "Restart the daemon when the cluster has quorum: pcsx install-unit --restart",
         )
     needs_maintenance = not (

@@ -20,7 +20,7 @@ def test_a_machine_serves_as_a_remote_node_without_new_processes(town: Town):
         ran = town.run("n1", "cluster", "node", "add-remote", "n2", town["n2"].address, "--wait=30")
         assert ran.returncode == 0, ran.stderr + town.logs()
         town.until_online("n1", 2)
-        assert story.read_text().count("remote node n2 of cluster web, incarnation 1") == boot
+        assert story.read_text().count("remote node n2 of cluster web (daemon run ID 1)") == boot
         assert story.read_text().count("restarting the heart and brain") == boot - 1
         ran = town.run("n1", "cluster", "node", "delete-remote", "n2")
         assert ran.returncode == 0, ran.stderr + town.logs()

@@ -65,7 +65,7 @@ def test_resources_of_a_remote_node_are_left_alone_too(kind):
 def test_beside_an_old_member_a_remote_node_is_restarted_only_outside_of_maintenance():
     town = Town(maintenance=True)
     town.type, town.outdated = "remote", ["n1"]
-    with pytest.raises(Failed, match="cannot move"):
+    with pytest.raises(Failed, match="must first move off"):
         town.restart()
     town.maintenance = False
     assert town.restart() == ["restart"]

@@ -373,8 +373,8 @@ def test_a_node_restored_from_an_old_backup_votes_for_nothing_until_it_has_the_l
     made.boot(3)
     made.until(made.at_rest, 120_000)
     story = "\n".join(made.story)
-    assert "other nodes have seen a later incarnation of this node" in story
-    assert "copying the log from the leader" in story
+    assert "other nodes have seen a newer state of this node" in story
+    assert "copying the replicated log from the leader" in story
     node = made.machines[3].node
     assert node is not None and node.member is not None
     assert node.member.boot.counter > 1 << 16

@@ -287,7 +287,7 @@ class IncomingConnections:
         is_own = member is not None and caller.question.get("nonce") == member.boot.nonce
         if is_own or self._life_cycle.is_clone:
             return self._send(caller.stream, {original.ASK: False})
-        text = f"has a clone at {caller.host}, which was not allowed to join. Power off the clone"
+        text = f"has been cloned. The clone at {caller.host} was not allowed to join; power it off"
         note = Note("node", f"this node {text}", Priority.WARNING)
         shown = member.crash_reports.show(text, now) if member is not None else []
         return [*self._send(caller.stream, {original.ASK: True}), note, *shown]

@@ -55,6 +55,7 @@ def explain_move_refusal(
     if absent:
         names = " and ".join(state.name_of(id) for id in sorted(absent))
         return (
-            f"{name} might have quorum at its current address, together with {names}. Start {names}"
+            f"the address of {name} cannot be changed, because it might still be running at its "
+            f"current address and could form a quorum with {names}. Start {names} first"
         )
     return ""

@@ -125,7 +125,10 @@ class UnfencedTakeover:
             boot = self._cluster_state.newest_boot(node.id)
             self._proposed_ends.add((node.id, boot))
             seconds = (wait.wait_ms or 0) / 1000
-            text = f"waited {seconds:.1f} s ({wait.kind}: {wait.why}; {wait.row})"
+            text = (
+                f"waited {seconds:.1f} s (unfenced-takeover={wait.kind}; basis: {wait.why}; "
+                f"the node has {wait.row})"
+            )
             effects.append(CommitFact(BootEnded(node.id, boot, text)))
             effects.append(Note("controller", f"{node.name} is considered down: {text}"))
         return effects

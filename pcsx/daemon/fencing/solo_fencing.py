@@ -273,8 +273,8 @@ class SoloFencing:
         self._state = SoloAttempt(case, state.target, inputs.action, int(now.wall.timestamp()))
         _, boot = state.target
         note = (
-            f"fencing {inputs.name} ({inputs.action}) without quorum, because the node was lost "
-            f"(incarnation {boot})"
+            f"fencing {inputs.name} ({inputs.action}) without quorum, because contact with its "
+            f"daemon (run ID {boot}) was lost"
         )
         delay_ms = -1 if state.has_no_power else 0  # the devices' delays only decide the race
         fence = FenceTarget(

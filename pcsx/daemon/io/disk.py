@@ -543,7 +543,7 @@ class _Files:
 
     def _write_records(self, records: list[wal.Record]) -> None:
         if self._amnesiac:
-            raise OSError(errno.EIO, "the log is damaged")
+            raise OSError(errno.EIO, "the replicated log is damaged")
         self._append(records)
 
     def _append(self, records: list[wal.Record]) -> None:

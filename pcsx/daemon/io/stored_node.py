@@ -68,8 +68,8 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
     if not boot_record.recovered.snapshot.index:
         text = (
             f"there is no readable snapshot in {state.path / cluster / 'snap'}, so this node will "
-            "not vote until it has fetched the log from a leader. If no other node has the log, "
-            "stop pcsx and restore the files"
+            "not vote until it has fetched the replicated log from a leader. If no other node has "
+            "a copy, stop pcsx and restore the files"
         )
         log("main", text, Priority.ERROR)
     return StoredNode(boot_record=boot_record)

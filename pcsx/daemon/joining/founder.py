@@ -418,7 +418,7 @@ class Founder:
         name = peer.node.name
         hint = "Put the same 32-byte key in /etc/pcsx/bootstrap.key on every node, with mode 0600."
         if "missing" in reason:
-            hint += f" For the cause, see the log on {name}: journalctl -u pcsx"
+            hint += f" For the cause, see the journal on {name}: journalctl -u pcsx"
         if "cipher suite" in reason:
             hint = (
                 "If any node is in FIPS mode, all nodes need pcsx 0.4 or later, and "
@@ -469,7 +469,7 @@ class Founder:
             return self._yield_to_other_founder(peer)
         if "error" in answer:
             hint = (
-                f"See the log on {name}."
+                f"See the journal on {name}."
                 if peer.accepted or self._bootstrap_key
                 else CODE_MISMATCH_HINT
             )

@@ -140,8 +140,11 @@ class SharedSetup:
         if adoption is not self._followed or self._ring_wait is None:
             self._followed, self._ring_wait = adoption, RingWait(adoption.config, now)
             self._timeout_at_ms = now.ms + self._request.timeout_ms
-            nodes = (f"{node.name} is {node.addresses[0].host}" for node in adoption.config.nodes)
-            text = f"waiting for an identical setup on another node to finish ({', '.join(nodes)})"
+            nodes = (f"{node.name} at {node.addresses[0].host}" for node in adoption.config.nodes)
+            text = (
+                "another node is already setting up this cluster; waiting for it to finish "
+                f"(nodes: {', '.join(nodes)})"
+            )
             return [ProgressLine("await", text)]
         if now.ms >= self._timeout_at_ms:
             return [SetupFailed(self._ring_wait.timed_out(self._request.timeout_ms))]

@@ -725,8 +725,8 @@ class Member:
         if last_ended_boot > self.boot.counter:
             effects += self.shutdown.on_rejected(
                 "CLONED",
-                "this node's state on disk is out of date (the cluster has already seen "
-                f"incarnation {last_ended_boot} of this node)",
+                "this node's state on disk is out of date (the cluster has already seen this "
+                f"node's daemon with run ID {last_ended_boot})",
                 now,
             )
         elif last_ended_boot == self.boot.counter:

@@ -405,7 +405,7 @@ class Shutdown(MemberPart):
 
     def on_rejected(self, kind: str, reason: str, now: Now) -> list[Effect]:
         """Stop all resources and end this boot, because the other nodes reject it."""
-        note = port.Note("node", f"rejected by the other nodes: {kind} {reason}")
+        note = port.Note("node", f"the other nodes rejected this node: {reason} (code {kind})")
         if kind in ("EXCLUDED", "LINEAGE"):
             self._state_writer.set_left_out(reason)
         if kind in ("EXCLUDED", "LINEAGE") or self.verdict:
@@ -415,7 +415,7 @@ class Shutdown(MemberPart):
         if kind == "FENCED" and self._cluster_state.options.fence_reaction == "panic":
             return [note, ResetMachine(f"this node was fenced but is still running: {reason}")]
         self._set_stop_deadline(now)
-        why = f"the other nodes have rejected this node: {kind}"
+        why = f"the other nodes have rejected this node: {reason}"
         return [note, *self._stop_all(why, now), *self.update_watchdog(now)]
 
     def all_stopped(self, failed: tuple[str, ...], now: Now) -> list[Effect]:

@@ -22,5 +22,5 @@ def note(request: Request, user: str, error: dict[str, Any]) -> list[Note]:
     if (is_quiet and not is_serious) or error.get("code") == Conflict.code:
         return []
     command = without_arguments(request.command) if isinstance(request, Commit) else request.do
-    text = f"request from {user} was refused ({command}): {error.get('message', '')}"
+    text = f"the request '{command}' from {user} was refused: {error.get('message', '')}"
     return [Note("requests", text, Priority.WARNING if is_serious else Priority.NOTICE)]

@@ -48,7 +48,9 @@ def causes_of(fencings: FailureFencings, name_of: Callable[[int], str]) -> dict[
         nodes = " and ".join(dict.fromkeys(name_of(node) for node, _ in fenced))
         actions = " and ".join(dict.fromkeys(action for _, action in fenced))
         twice = " twice" if len({node for node, _ in fenced}) == 1 else ""
-        attributes[KEPT_OFF + id] = f"its failed {actions} caused {nodes} to be fenced{twice}"
+        attributes[KEPT_OFF + id] = (
+            f"its failed {actions} operations caused {nodes} to be fenced{twice}"
+        )
     return attributes
 
 

@@ -66,7 +66,8 @@ _CLEARED_BY_SUCCESS: Final = frozenset(
 )
 _EXIT_CODE_TEXTS: Final = {
     1: "it failed", 2: "its parameters are invalid", 3: "the agent does not support it",
-    4: "permission denied", 5: "it is not installed", 6: "it is not configured",
+    4: "permission denied", 5: "it is not installed",
+    6: "the agent returned 'not configured' (exit code 6)",
     7: "it was not running", 8: "it was promoted", 9: "it failed while promoted",
 }  # fmt: skip
 

@@ -241,7 +241,7 @@ class Snapshots:
         if state.amnesiac:
             self._out.truncate(1)
             state.amnesiac = False
-            state.note("copying the log from the leader")
+            state.note("copying the replicated log from the leader")
         elif not has_same_entry and state.last_index > snapshot.index:
             self._out.truncate(snapshot.index + 1)
         if has_same_entry:
@@ -273,7 +273,10 @@ class Snapshots:
             return
         index = snapshot.index
         if index < state.snapshot.index or state.entries.term_at(index) != snapshot.term:
-            state.note(f"the snapshot at entry {index} does not match the local log")
+            state.note(
+                f"the snapshot at entry {index} does not match this node's copy of the replicated "
+                "log"
+            )
             return
         state.diverged = False
         self._store_snapshot(snapshot)

@@ -57,7 +57,10 @@ from pcsx.ring.quorum import waits_for_all, weights
 from pcsx.ring.transport.frames import Boot, FeatureOffer
 from pcsx.values import Now, earlier
 
-_NOT_APPLYING = "this node is not applying the log, because its disk failed or its state diverged"
+_NOT_APPLYING = (
+    "this node is not applying changes, because its disk failed or its state has diverged from "
+    "the replicated log"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -358,7 +361,7 @@ class Log(RaftState):
         """Transfer leadership, and fail all pending requests."""
         self._elections.hand_over(now)
         self._elections.abandon_proposals()
-        self.reads.refuse_all("this node is leaving the ring")
+        self.reads.refuse_all("this node is leaving the cluster")
 
     def unblock(self, by: str, now: Now) -> None:
         """Override `wait_for_all` for this boot, at the request of the administrator *by*."""
@@ -383,4 +386,4 @@ class Log(RaftState):
         The log itself is intact, so this node still stores it and votes.
         """
         self.diverged = True
-        self.resign("the local state has diverged from the log", now)
+        self.resign("the local state has diverged from the replicated log", now)

@@ -139,7 +139,8 @@ def automatic_change(config: RingConfig, facts: LeaderFacts) -> tuple[RingConfig
             continue
         if node in facts.amnesiacs and can_commit:
             reason = (
-                f"node {node} has lost its log or its disk, and cannot vote until it has recovered"
+                f"node {node} has lost its disk or its copy of the replicated log, and cannot "
+                "vote until it has recovered"
             )
             return without_vote(config, node), reason
         # The last step, from two voters to one, needs fencing (the solo rule).
@@ -262,13 +263,13 @@ class Reconfiguration:
             if node not in old_voters and node not in (state.me, WITNESS):
                 progress = leading.progress.get(node)
                 if progress is None:
-                    return f"node {node} must replicate the log before it can vote"
+                    return f"node {node} must receive the replicated log before it can vote"
                 # A voter that is far behind would block commits until it has caught up.
                 if (
                     progress.match + LEARNER_LAG_MAX < state.commit_index
                     or node not in state.members
                 ):
-                    return f"node {node} has not caught up with the log"
+                    return f"node {node} has not caught up with the replicated log"
         return ""
 
     def _append_change(self, config: RingConfig, ticket: int) -> None:

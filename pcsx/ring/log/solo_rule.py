@@ -216,7 +216,10 @@ class SoloRule:
         refusal = ""
         # The new cluster would start from a log with unknown gaps.
         if not state.can_vote:
-            refusal = "this node's log is damaged, so force-new cannot restart the cluster from it"
+            refusal = (
+                "this node's copy of the replicated log is damaged, so force-new cannot restart "
+                "the cluster from it"
+            )
         elif isinstance(state.role, Leading):
             refusal = "this node is the leader of a quorate partition"
         # The administrator has confirmed that all others are off, which is evidently wrong.
@@ -225,7 +228,7 @@ class SoloRule:
         if refusal:
             self._out.emit(Proposed(event.ticket, 0, refusal))
             return
-        state.note(f"restarting the cluster with the new lineage ID {event.lineage:016x}")
+        state.note(f"restarting the cluster with the new history ID {event.lineage:016x}")
         state.blocked, state.known_commit_index = False, 0
         for node, _ in event.boots:
             state.promises.void_boot(node)

@@ -113,7 +113,9 @@ class PeerChanges:
             if association.current is not None and association.newest_boot == peer.health.boot:
                 association.close()  # Otherwise the fenced boot could return without a handshake.
             return
-        reason = f"node {peer.id} (incarnation {boot}) was declared down and must restart to rejoin"
+        reason = (
+            f"node {peer.id} (daemon run ID {boot}) was declared down and must restart to rejoin"
+        )
         self._state.send_control(peer, Refusal("FENCED", reason), now_ms, out)
         peer.association.close()
         report(self._state.detector.record_exit(peer.health, ReachReason.SILENCE, now_ms), out)

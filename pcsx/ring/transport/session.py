@@ -671,7 +671,7 @@ class Association:
         if 0 < boot.counter == self.peer.over:
             return Refusal(
                 "FENCED",
-                f"node {self.peer.id} (incarnation {boot.counter}) was declared down and must "
+                f"node {self.peer.id} (daemon run ID {boot.counter}) was declared down and must "
                 "restart to rejoin",
             )
         newest = self.newest_boot
@@ -681,10 +681,13 @@ class Association:
         if boot.counter < floor:
             return Refusal(
                 "CLONED",
-                f"boot counter {boot.counter} is lower than the expected minimum of {floor}",
+                f"the daemon's run ID is {boot.counter}, but at least {floor} was expected",
             )
         if newest is not None and boot.counter == newest.counter and boot.nonce != newest.nonce:
-            return Refusal("CLONED", f"another node is running with boot counter {boot.counter}")
+            return Refusal(
+                "CLONED",
+                f"another daemon is already running as this node with run ID {boot.counter}",
+            )
         return self.rivals.refusal(boot, self.current.boot if self.current is not None else None)
 
     def _check_features(self, features: Range) -> Refusal | None:
@@ -784,10 +787,14 @@ def _lineage_refusal(ours: int, theirs: int) -> Refusal:
     if generation_of(ours) > generation_of(theirs):
         return Refusal(
             "SUPERSEDED",
-            f"the cluster was restarted with force-new without this node "
-            f"(new lineage ID {ours:016x})",
+            "the cluster was restarted with force-new, without this node (new history ID "
+            f"{ours:016x})",
         )
-    return Refusal("LINEAGE", f"cluster lineage mismatch (local {theirs:016x}, remote {ours:016x})")
+    return Refusal(
+        "LINEAGE",
+        "the nodes have different cluster histories as a result of force-new (local history ID "
+        f"{theirs:016x}, remote history ID {ours:016x})",
+    )
 
 
 class Gate:

@@ -29,7 +29,7 @@ command = changes_command(
     usage="[ID]",
     body=list_changes,
     options={
-        "all": "Show all kinds of events, even with --json or when the output is piped.",
+        "all": "Show all event types, even with --json or when the output is piped.",
         "changes": "Show only configuration changes.",
         "since": "Show events since TIME, such as 2h, 18:30, today or 2026-12-24T18:30.",
         "limit": "Show at most N entries.",

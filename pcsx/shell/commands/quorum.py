@@ -99,8 +99,8 @@ def _format_takeover_wait(wait: dict[str, Any]) -> str:
         )
     return (
         f"Takeover: resources will be taken over from {wait['node']} in "
-        f"{wait['left_ms'] / 1000:.1f} s, after a total wait of {wait['wait_ms'] / 1000:.1f} s "
-        f"({wait['kind']}: {wait['why']}; {wait['row']})"
+        f"{wait['left_ms'] / 1000:.1f} s. The full delay is {wait['wait_ms'] / 1000:.1f} s "
+        f"(unfenced-takeover={wait['kind']}; basis: {wait['why']}; the node has {wait['row']})."
     )
 
 

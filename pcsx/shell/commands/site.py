@@ -7,7 +7,7 @@ from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
     "site",
-    """Manage this site's tickets. This is crm's name for `pcsx ticket`.
+    """Manage this site's tickets. This is a crmsh-compatible alias for `pcsx ticket`.
 
     \b
     Example:

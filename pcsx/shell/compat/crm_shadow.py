@@ -30,7 +30,9 @@ def crm_shadow(call: ToolCall) -> ToolResult:
     name, force = options[command], ["--force"] if "force" in options else []
     active = call.env.get(shadows.VARIABLES[1]) or name
     if command in ("commit", "delete") and active != name and not force:
-        raise ToolError(f"{name} is not the active shadow ({active}); use --force to {command} it")
+        raise ToolError(
+            f"{name} is not the active shadow (that is {active}); use --force to {command} it"
+        )
     if command == "switch":
         shadows.existing(name)
     elif command == "create-empty":

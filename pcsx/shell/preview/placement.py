@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from datetime import datetime
 
 from pcsx.cib.document import Cib
@@ -55,14 +55,18 @@ def check_move(
     nodes = nodes_of(moved, id)
     if node not in nodes:
         raise Failed(
-            f"'{id}' would not run on {node}; it would run on: {', '.join(nodes) or 'no node'}",
+            f"'{id}' would not run on {node}; it would {_describe_placement(nodes)}",
             f"pcsx why {id} --on {node}",
         )
     after = nodes_of(settled(back(moved), wall), id)
     if node not in after:
         raise Failed(
-            f"'{id}' would not stay on {node}: once the move constraint is removed, it would run "
-            f"on: {', '.join(after) or 'no node'}",
+            f"'{id}' would not stay on {node}. Once the move constraint is removed, it would "
+            f"{_describe_placement(after)}",
             f"To keep it there, run pcsx resource move {id} {node} --keep-constraint, or set "
             "resource-stickiness on the resource.",
         )
+
+
+def _describe_placement(nodes: Collection[str]) -> str:
+    return f"run on {', '.join(nodes)}" if nodes else "be stopped"

@@ -196,7 +196,7 @@ def test_a_node_without_a_key_is_told():
         "n2 could not be authenticated: its bootstrap key is missing, is not 32 bytes long, "
         "or does not have mode 0600"
     )
-    assert "For the cause, see the log on n2" in error.hint
+    assert "For the cause, see the journal on n2" in error.hint
 
 
 def test_without_a_key_and_a_terminal_there_is_no_way_to_trust():

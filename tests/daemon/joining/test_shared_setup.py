@@ -85,7 +85,7 @@ def test_a_setup_that_is_undone_fails_on_the_nodes_that_waited_for_it():
     town.begin(late)
     town.stand(house=late)
     assert late.founded is None, "the founder has not confirmed the cluster"
-    assert "another node to finish (n2 is 192.0.2.1, n1 is 192.0.2.2" in late.lines[-1]
+    assert "for it to finish (nodes: n2 at 192.0.2.1, n1 at 192.0.2.2" in late.lines[-1]
     town.interrupt(town.home)
     town.settle()
     town.pass_time(1000)

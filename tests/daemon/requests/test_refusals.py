@@ -14,7 +14,7 @@ def test_a_refused_change_is_told_with_its_command():
     error = NotAuthorised("alice", "delete www")
     assert note(DELETE, "alice", error.to_json()) == [
         Note("requests",
-             "request from alice was refused (pcsx resource delete www): "
+             "the request 'pcsx resource delete www' from alice was refused: "
              "alice is not allowed to delete www",
              Priority.WARNING)
     ]  # fmt: skip
@@ -22,7 +22,7 @@ def test_a_refused_change_is_told_with_its_command():
 
 def test_other_requests_are_told_by_their_word():
     (noted,) = note(Fence("n2"), "root", NoQuorum("no quorum").to_json())
-    assert noted.text.startswith("request from root was refused (fence): ")
+    assert noted.text.startswith("the request 'fence' from root was refused: ")
     assert noted.priority is Priority.NOTICE
 
 

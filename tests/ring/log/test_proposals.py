@@ -106,7 +106,7 @@ def test_leaving_node_answers_its_proposals_and_reads() -> None:
     effects = site.machine.step(Leave(), world.now(site))
     assert Proposed(ticket, 0, NOT_KNOWN) in effects
 
-    refusal = "this node has left the ring"
+    refusal = "this node has left the cluster"
     after = [
         Propose(71, b"y"),
         Reconfigure(72, world.config),

@@ -737,7 +737,7 @@ def test_renewed_sessions_cause_no_report() -> None:
 def test_clone_of_a_node_gets_the_verdict_cloned() -> None:
     network = settled(3)
     running = network.sites[1]
-    for counter, text in ((0, "lower than the expected minimum"), (1, "another node")):
+    for counter, text in ((0, "run ID is 0, but at least"), (1, "another daemon is already")):
         network.kill(1)
         copy = network.boot(1, counter)
         network.run(3000)

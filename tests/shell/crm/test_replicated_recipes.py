@@ -79,7 +79,11 @@ def test_ready_nodes_pass(recipe: str, n1: dict, given: dict):
         ("galera", {"/var/log/mysql/error.log": None}, "install -d -o mysql -g adm /var/log/mysql"),
         ("galera", {"unit": "UnitFileState=enabled"}, "systemctl disable --now mariadb"),
         ("galera", {"host": "127.0.1.1 STREAM"}, "on n1, the name n2 does not resolve"),
-        ("galera", SHOP, "n1 has data (shop), which a state transfer from n3 would overwrite"),
+        (
+            "galera",
+            SHOP,
+            "n1 contains databases (shop) that a state transfer from n3 would overwrite",
+        ),
         ("redis", {"unit": "ActiveState=active"}, "systemctl disable --now redis-server"),
         ("redis", {"host": ""}, "on n1, the name n3 does not resolve"),
         ("redis", {CONFIG: f"{SETTINGS}bind 127.0.0.1 -::1"}, "echo 'bind * -::*' >>"),

@@ -51,7 +51,7 @@ def test_a_move_that_reaches_its_node_and_lasts_is_let_through():
 
 def test_a_move_to_where_it_may_not_run_is_refused():
     never = '<rsc_location id="l" rsc="a" node="n2" score="-INFINITY"/>'
-    with pytest.raises(Failed, match="'a' would not run on n2; it would run on: n1"):
+    with pytest.raises(Failed, match="'a' would not run on n2; it would run on n1"):
         check(running_on_n1(stickiness=1, constraints=never), "n2")
 
 

@@ -95,7 +95,7 @@ def test_a_resource_stays_off_after_the_second_fencing_until_it_is_cleaned_up(co
     settle(made, count)
     assert len(offs(made)) == 2 and made.active("web") and not made.active("bad")
     names = " and ".join(dict.fromkeys(offs(made)))
-    cause = f"its failed stop caused {names} to be fenced"
+    cause = f"its failed stop operations caused {names} to be fenced"
     assert f"bad is suspended, because {cause}" in problems(made)
     assert "pcsx resource cleanup bad" in problems(made)
     kept = Ledger.restored(member(made).ledger.snapshot()).failure_fencings.kept_off
@@ -131,7 +131,7 @@ def test_on_fail_fence_of_a_monitor_ends_too():
     settle(made, 3)
     assert len(offs(made)) == 2 and not made.active("bad")
     names = " and ".join(dict.fromkeys(offs(made)))
-    assert f"because its failed monitor caused {names} to be fenced" in problems(made)
+    assert f"because its failed monitor operations caused {names} to be fenced" in problems(made)
 
 
 @pytest.mark.parametrize("count", [2, 3, 5])

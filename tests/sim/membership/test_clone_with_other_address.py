@@ -51,7 +51,7 @@ def test_a_copy_stays_out_and_its_original_reports_it(count: int, id: int, optio
         f"another machine, at 10.0.0.{id}, is already running as node n{id}"
         in copy.node.life_cycle.rejection_reason
     )
-    assert f"has a clone at {copy.host}" in original.local.attributes[LOG]
+    assert f"has been cloned. The clone at {copy.host}" in original.local.attributes[LOG]
     assert original.cluster_state.view == view and hosts(made, id) == before
     assert not made.judge.fencings and not copy.services
 

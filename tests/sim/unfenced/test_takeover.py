@@ -46,9 +46,10 @@ def test_a_cut_off_node_stops_all_before_anything_starts_elsewhere():
     stopped_ms = made.now_ms
     made.until(lambda: bool(made.active("vip")), 30_000, 10)
     assert made.now_ms > stopped_ms and place_of(made, "vip") != lost
-    assert "likely: three times the longest observed stop durations; no watchdog" in shown_by(
-        made, lost
-    )
+    assert (
+        "unfenced-takeover=likely; basis: three times the longest observed stop durations; "
+        "the node has no watchdog"
+    ) in shown_by(made, lost)
 
 
 def test_a_cut_off_daemon_that_restarts_stops_what_its_crash_left_running():

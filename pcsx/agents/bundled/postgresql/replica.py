@@ -219,7 +219,8 @@ class ReplicaRole:
             with contextlib.suppress(OSError):
                 self._evidence.publish(record.system)
             warnings.append(
-                "has less WAL than before, so it cannot be relied on for a failover yet"
+                "this replica is behind a WAL position that it had already reached, so it cannot "
+                "be relied on for a failover yet"
             )
         standbys = record.replicas & set(self._cluster.addresses)
         warnings += check_peers(self._server, self._peers, standbys)

@@ -197,8 +197,8 @@ class RemoteNode:
         """Report that the remote node is running."""
         self._confirmed_ms = now.ms
         text = (
-            f"remote node {self.seat.name} of cluster {self.seat.config.name}, incarnation "
-            f"{self.boot.counter}"
+            f"remote node {self.seat.name} of cluster {self.seat.config.name} (daemon run ID "
+            f"{self.boot.counter})"
         )
         return [Note("remote", text), NotifyServiceManager(text, True)]
 

@@ -45,7 +45,7 @@ class GuestDomain:
             raise ValueError(f"its XML is not well-formed ({error})") from None
         self.name = root.findtext("name") or ""
         if root.tag != "domain" or not self.name:
-            raise ValueError("it is not a <domain> with a <name>")
+            raise ValueError("expected a <domain> root element that contains a <name> element")
         uuid = root.findtext("uuid")
         try:
             self.uuid = "" if uuid is None else str(UUID("".join(uuid.split())))

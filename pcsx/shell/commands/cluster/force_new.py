@@ -73,7 +73,7 @@ def force_new(run: Run, words: list[str]) -> None:
     run.changed = True
     run.give(answer)
     run.print(
-        f"The cluster {name} is restarting with {me} as its only node (new lineage ID "
+        f"The cluster {name} is restarting with {me} as its only node (new history ID "
         f"{answer['lineage']})."
     )
     if others:

@@ -154,7 +154,10 @@ def join(run: Run, words: list[str]) -> None:
         raise
     run.changed = True
     run.give(answer)
-    run.print(f"This node has joined the cluster {answer['cluster']}: {' '.join(answer['nodes'])}.")
+    run.print(
+        f"This node has joined the cluster {answer['cluster']} (nodes: "
+        f"{', '.join(answer['nodes'])})."
+    )
 
 
 def discover(run: Run, words: list[str]) -> None:

@@ -94,10 +94,8 @@ def move(run: Run, words: list[str]) -> None:
     run.settle(wait_s)
     nodes = _current_nodes(run, id)
     if node and node not in nodes:
-        raise Failed(
-            f"'{id}' did not move to {node}; it is running on: {', '.join(nodes) or 'no node'}",
-            f"pcsx why {id}",
-        )
+        state = f"running on {', '.join(nodes)}" if nodes else "not running"
+        raise Failed(f"'{id}' did not move to {node}; it is {state}", f"pcsx why {id}")
     run.print(f"'{id}' is now running on {', '.join(nodes) or 'no node'}.")
 
 

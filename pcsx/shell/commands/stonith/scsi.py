@@ -41,7 +41,7 @@ def update(run: Run, words: list[str]) -> None:
     id = words[0]
     agent = read.agent_of(run.cib(), id)
     if agent is None or agent[0] != "stonith" or agent[2] not in AGENTS:
-        text = f"'{id}' is not a storage fence device ({' or '.join(AGENTS)})"
+        text = f"'{id}' is not a storage fence device; its agent must be {' or '.join(AGENTS)}"
         raise Refused([Finding.error("not-scsi", id, text)])
     present = [
         disk for disk in read.parameters(run.cib(), id).get("devices", "").split(",") if disk

@@ -101,7 +101,7 @@ def _conflicts(values: Values, nodes: Sequence[MachineFacts]) -> Iterator[str]:
         if databases and node.name not in bootstrap_nodes:
             fix = "" if members else f"list {node.name} last in nodes=, or "
             yield (
-                f"{node.name} has data ({listed(databases)}), which a state transfer from "
+                f"{node.name} contains databases ({listed(databases)}) that a state transfer from "
                 f"{listed(bootstrap_nodes, 'or')} would overwrite; {fix}dump and drop those "
                 "databases"
             )
