@@ -96,7 +96,7 @@ def test_ready_nodes_pass(recipe: str, n1: dict, given: dict):
         ("redis", {CONFIG: f"{SETTINGS}port 7000"}, "the nodes differ in port"),
         ("redis", {CONFIG: f"{SETTINGS}appendonly no"}, "a cluster-wide power failure loses"),
         ("redis", {DUMP: "x" * 200}, "Redis would start empty"),
-        ("redis", {DUMP: "x" * 200}, "a sync from the first primary may overwrite"),
+        ("redis", {DUMP: "x" * 200}, "may be overwritten when this node syncs with the initial"),
     ],
 )
 def test_a_fault_is_named_with_its_cure_and_without_the_password(recipe, n1, expected):
