@@ -17,6 +17,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import PcsxError
 from pcsx.pe.reserve.verdict import assess_readiness
 from pcsx.ring.feature_levels import STORY
+from pcsx.ring.transport.frames import Reach
 from pcsx.values import Now
 
 CHECK_MS: Final = 5000
@@ -70,6 +71,11 @@ class ReserveEvents(MemberPart):
             return "", ""
         task = _TASKS.get(readiness["state"], "")
         if not task or task == self._history_writer.last_task(_TASKS.values(), "reserve-lost"):
+            return "", ""
+        # The verdict counts a silent node until it is declared lost. The history would then show
+        # "failover is ready" right after that node's failure.
+        state = self._cluster_state
+        if task == _TASKS["whole"] and Reach.SUSPECT in map(state.reaches, state.members):
             return "", ""
         reasons = dict.fromkeys(node["why"] for node in readiness["nodes"] if node["why"])
         return task, f"{readiness['text']} ({'; '.join(reasons)})" if reasons else ""
