@@ -38,7 +38,7 @@ def drill(run: Run, words: list[str]) -> None:
     Example: see the plan
         pcsx drill --dry-run
     Example: run unattended, from a timer or in CI
-        pcsx drill web --yes --json
+        pcsx drill website --yes --json
     """
     from pcsx.cib.edit.upkeep import with_failed_drill, with_last_drill, with_move_results
     from pcsx.shell.readiness import check_start_readiness
