@@ -74,7 +74,7 @@ def test_stopping_a_node_that_takes_quorum_needs_force_and_names_what_would_stop
 
 def test_another_node_is_restarted_from_here(cluster: Town):
     done(cluster, "n1", "cluster", "restart", "n2", "--wait=30")
-    assert "boot 2" in cluster["n2"].log.read_text()
+    assert "daemon run ID 2" in cluster["n2"].log.read_text()
 
 
 @pytest.mark.parametrize("taken", ["n2", "n3"])

@@ -63,7 +63,7 @@ def test_a_transition_is_made_around_a_slow_operation():
     assert not run.ended("r2")
     assert not any(isinstance(effect, ControllerIdle) for effect in run.effects)
     run.step(Tick(), 3000)
-    assert "start of r1 on n2, 4 of 60 s elapsed" in run.dc.controller.waits_for
+    assert "start of r1 on n2, 4 of 60 s" in run.dc.controller.waits_for
     (plan,) = run.ended("r1")
     assert not plan.busy
     run.plan()
