@@ -172,6 +172,9 @@ class Cluster:
         for command in CALM:
             self.run(command)
         if redis:
+            # A replica finds its primary by name, and `found_by` has removed the names.
+            hosts = "".join(f"{self.machines.address(n)} {n}\\n" for n in self.machines.nodes)
+            self.machines.everywhere(f"printf '{hosts}' >>/etc/hosts")
             self.run(REDIS)
             until(self.whole, 300, "the database runs on two machines")
             with_data = (self.place("db", "Promoted"), self.place("db", "Unpromoted"))
