@@ -90,7 +90,7 @@ def test_access_lists_hold_for_whoever_asks_at_the_socket(
     asked("root", "stonith fence nosuch")
     assert asked("nobody", "node attribute n1 site=A")[0] == 0
     status, printed = asked("nobody", "property set batch-limit=3")
-    assert status == 4 and "nobody may not" in printed, printed
+    assert status == 4 and "nobody is not allowed to" in printed, printed
     assert "looks" in asked("nobody", "acl config")[1]
     assert "looks" not in asked("daemon", "acl config")[1]
     assert asked("nobody", "stonith fence n2")[0] == 4
