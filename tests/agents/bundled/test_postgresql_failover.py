@@ -9,6 +9,7 @@ import pytest
 
 from pcsx.agents.bundled.postgresql import candidate
 from pcsx.agents.bundled.postgresql.cluster import FORCE, REBUILD
+from pcsx.shell.commands.postgresql.recovery import _KEPT
 from tests.agents.bundled.postgresql_fakes import WalRecord, World, without_waits  # noqa: F401
 
 
@@ -138,7 +139,7 @@ def test_replica_promoted_by_hand_neither_changes_the_record_nor_wins(world):
     assert world.promote("n3")
     world.settle()
     assert commit in world["n3"].wal
-    assert stray in world["n2"].wal and "its data has been preserved" in world["n2"].health
+    assert stray in world["n2"].wal and _KEPT in world["n2"].health
 
 
 def test_promotion_waits_if_only_a_hand_promoted_standby_has_a_commit(world):
@@ -301,7 +302,7 @@ def test_only_copy_is_kept_after_a_snapshot_was_promoted(pair, restored, absent)
     assert pair.promote(restored)
     pair.start(absent)
     pair.settle()
-    assert commit in pair[absent].wal and "its data has been preserved" in pair[absent].health
+    assert commit in pair[absent].wal and _KEPT in pair[absent].health
 
     pair.requests[absent, REBUILD] = f"rewind {pair.record.timeline - 1}"
     pair.settle()
@@ -335,7 +336,7 @@ def test_other_wal_at_the_same_position_is_kept(pair):
     commit = pair.commit("n1", "n2")
     pair["n1"].wal[-1:] = [WalRecord(commit.timeline, -1), WalRecord(commit.timeline, -2)]
     pair.settle()
-    assert "its data has been preserved" in pair["n2"].health and commit in pair["n2"].wal
+    assert _KEPT in pair["n2"].health and commit in pair["n2"].wal
 
 
 def test_standby_that_advances_during_the_survey_has_not_diverged(world, monkeypatch):

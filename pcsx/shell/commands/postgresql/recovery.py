@@ -31,7 +31,7 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
 POLL_S: Final = 0.5
-_KEPT: Final = "its data is kept"
+_KEPT: Final = "its data has been preserved"
 """The phrase in the health report of a server that is waiting for `rejoin` or `reinit`."""
 
 
