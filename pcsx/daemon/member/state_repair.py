@@ -38,8 +38,11 @@ FETCH_RETRY_MS: Final = 5_000
 ABSENT_WAIT_MS: Final = 60_000
 """Longest wait in ms for absent voters, if no member has a usable state."""
 
-DIVERGED: Final = "has diverged from the replicated state, and is fetching it again"
-"""The value of the attribute `LOG` on a node that cannot apply an entry."""
+DIVERGED: Final = "has a state that is not what was decided, and fetches it anew"
+"""The value of the attribute `LOG` on a node that cannot apply an entry.
+
+Nodes of all releases compare it. With another text, a mixed cluster could never skip such an entry.
+"""
 
 
 class StateRepair(MemberPart):

@@ -86,7 +86,8 @@ def test_who_diverged_says_so_to_all_and_leads_no_more_before_it_is_mended():
     member = next(m for m in members_of(cluster) if m.me == odd)
     assert member.cluster_state.diverged and not member.ring.log.caught_up
     seen = members_of(cluster)[leader - 1].cluster_state.node_table.nodes[odd].attributes
-    assert "fetching it again" in seen[LOG]
+    # Nodes of release 0.3 compare this text.
+    assert seen[LOG] == "has a state that is not what was decided, and fetches it anew"
     call = cluster.ask(odd, GetCib())
     cluster.until(lambda: call.done, SOON_MS)
     assert call.ok is not None and call.ok["behind"]
