@@ -79,7 +79,7 @@ def test_the_loss_of_the_dc_is_in_each_history_and_gives_one_message(cluster: To
         assert hook.received.pop()[2]["title"].startswith("TEST")
         must(cluster, one, "quorum update profile=vm")
         cluster.nodes.strike(cluster[dc])
-        recovered = "web was running again"
+        recovered = "web was back up"
         until(lambda: recovered in str([m["Subject"] for _, m in mail.received]), 240, "mail")
         until(lambda: len(hook.received) == len(mail.received), 60, "the webhook")
     assert sum(f"{dc} is lost" in each["Subject"] for _, each in mail.received) == 1

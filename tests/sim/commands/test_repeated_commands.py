@@ -130,7 +130,7 @@ def test_a_wait_after_a_restart_ends_with_a_leader(count, killed, typed):
     [
         ("stop-all-resources", ("y", "n"), "has changed in the meantime"),
         pytest.param(
-            "is-of-no-effect", ("y",), "Committed in the meantime", marks=pytest.mark.slow
+            "is-of-no-effect", ("y",), "committed in the meantime", marks=pytest.mark.slow
         ),
     ],
 )
