@@ -57,7 +57,7 @@ import shlex
 import subprocess
 
 from ansible.errors import AnsibleParserError
-from ansible.module_utils.common.message.converters import to_native
+from ansible.module_utils.common.text.converters import to_native
 from ansible.plugins.inventory import BaseInventoryPlugin, Constructable
 
 COMMANDS = ("status", "cluster info", "cluster link status")
@@ -124,7 +124,7 @@ class InventoryModule(BaseInventoryPlugin, Constructable):
             ]
         timeout_s = self.get_option("timeout")
         result = subprocess.run(
-            arguments, capture_output=True, message=True, timeout=timeout_s, check=False
+            arguments, capture_output=True, text=True, timeout=timeout_s, check=False
         )
         try:
             response = json.loads(result.stdout)
