@@ -35,7 +35,7 @@ address to have a host name.</longdesc>
 <content type="string"/>
 </parameter>
 <parameter name="export">
-<longdesc lang="en">A directory that will be exported. It is created once, if it does not exist.</longdesc>
+<longdesc lang="en">A directory that will be exported. It is created if it does not exist.</longdesc>
 <shortdesc lang="en">Exported directory</shortdesc>
 <content type="string" default=""/>
 </parameter>
@@ -109,12 +109,6 @@ link_clients() {
         { mkdir -p "$directory/nfs/statd" && ln -s statd "$directory/nfs/sm.ha"; }
 }
 
-# If the directory has been renamed since, an empty one in its place would hide the clients' files.
-create_export() {
-    [ -z "$exported" ] || [ "$(cat "$directory/export" 2> /dev/null)" = "$exported" ] ||
-        { mkdir -p "$exported" && { printf '%s\n' "$exported" > "$directory/export" || :; }; }
-}
-
 start() {
     validate
     umask 022
@@ -122,7 +116,7 @@ start() {
     # If it is inside an export, a client may have replaced it.
     [ ! -L "$directory" ] && [ -O "$directory" ] ||
         fail 1 "$directory is a link or belongs to another user; move it aside"
-    chmod 700 "$directory" && mkdir -p "$directory/nfs" && create_export && link_clients ||
+    chmod 700 "$directory" && mkdir -p "$directory/nfs" ${exported:+"$exported"} && link_clients ||
         fail 1 "cannot prepare $directory"
     if [ -d "$units" ]; then
         add_dropins || fail 1 "cannot add settings to the units in $units"
@@ -153,15 +147,20 @@ report_health() {
         health="critical: the exported directory $exported does not exist"
     elif [ "$result" = pending ]; then
         health="warning: writes to its file system hang; it may be frozen"
-    elif [ "$result" = failed ] || [ "$(stat -f -c %a "$directory")" -lt 256 ]; then
+    elif ! free_blocks=$(stat -f -c %a "$directory"); then
+        health="warning: the free space of its file system cannot be read"
+    elif [ "$result" = failed ] || [ "$free_blocks" -lt 256 ]; then
         health="warning: its file system is full, or rejects writes"
     else
         health=
     fi
     [ ! -e "$started.health" ] || [ "$(cat "$started.health")" != "$health" ] || return 0
     [ -n "$health" ] && change=--update=$health || change=--delete
-    attrd_updater --private --name="pcsx-health-$OCF_RESOURCE_INSTANCE" "$change" &&
+    if attrd_updater --private --name="pcsx-health-$OCF_RESOURCE_INSTANCE" "$change"; then
         printf '%s\n' "$health" > "$started.health"
+    else
+        echo "cannot report the health (${health:-good}); the next monitor tries again" >&2
+    fi
 }
 
 has_mountd() {

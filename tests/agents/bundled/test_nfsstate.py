@@ -84,21 +84,24 @@ def health(ask, tmp_path: Path, **given: str) -> str:
     return (tmp_path / "health").read_text().splitlines()[-1]
 
 
-def test_a_renamed_export_is_reported_and_not_replaced_by_an_empty_one(ask, tmp_path: Path):
+def test_a_renamed_export_is_reported(ask, tmp_path: Path):
     share = tmp_path / "disk/share"
     assert ask("start", export=str(share)).rc == 0
     share.rename(tmp_path / "disk/renamed")
     assert health(ask, tmp_path, export=str(share)).startswith("--update=critical: the exported")
-    assert [ask(task, export=str(share)).rc for task in ("stop", "start")] == [0, 0]
-    assert not share.exists()
-    assert ask("start", export=f"{share}2").rc == 0 and Path(f"{share}2").is_dir()
 
 
 @pytest.mark.parametrize(
-    ("dd", "text"), [("while [ -e $0 ]; do sleep 0.1; done", "hang"), ("exit 1", "is full")]
+    ("name", "script", "text"),
+    [
+        ("dd", "while [ -e $0 ]; do sleep 0.1; done", "hang"),
+        ("dd", "exit 1", "is full"),
+        ("stat", "echo 255", "is full"),
+        ("stat", "exit 1", "cannot be read"),
+    ],
 )
-def test_writes_that_hang_or_fail_are_reported_without_a_restart(ask, tmp_path: Path, dd, text):
-    (program := tmp_path / "bin/dd").write_text(f"#!/bin/sh\n{dd}\n")
+def test_faults_of_the_disk_are_reported_without_a_restart(ask, tmp_path: Path, name, script, text):
+    (program := tmp_path / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
     program.chmod(0o755)
     try:
         assert ask("start").rc == 0
