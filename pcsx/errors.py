@@ -8,7 +8,8 @@ them.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from dataclasses import field, fields
 from enum import StrEnum
 from typing import Any, ClassVar, Final, NotRequired, TypedDict
@@ -127,6 +128,23 @@ class Finding:
             Severity(value["severity"]), value["code"], value["subject"], value["message"],
             value["hint"], value["force_code"],
         )  # fmt: skip
+
+
+def added_findings(before: Iterable[Finding], after: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield the findings of *after* that are new; a renamed element keeps its old findings."""
+    known, present = dict.fromkeys(before), dict.fromkeys(after)
+    vanished = Counter(_without_subject(finding) for finding in known if finding not in present)
+    for finding in present:
+        if finding in known:
+            continue
+        if vanished[_without_subject(finding)]:
+            vanished[_without_subject(finding)] -= 1
+        else:
+            yield finding
+
+
+def _without_subject(finding: Finding) -> tuple[str, str]:
+    return finding.code, finding.text.removeprefix(finding.subject)
 
 
 class FindingJson(TypedDict):

@@ -872,6 +872,15 @@ class FailedMigration:
         return self.outcome in (MigrationOutcome.UNPROBED, MigrationOutcome.UNKNOWN)
 
     @property
+    def is_probed_again(self) -> bool:
+        """Return whether every end has been probed, and the doubt has still not ended."""
+        return self.is_in_doubt and len(self.probes) == len(self.ends)
+
+    def is_in_doubt_on(self, node: Node) -> bool:
+        """Return whether *node* is probed to find out where the resource runs."""
+        return self.is_in_doubt and node in self.ends
+
+    @property
     def is_resolved(self) -> bool:
         """Return whether the probes have shown where the resource runs, if anywhere."""
         return not self.is_in_doubt and self.outcome is not MigrationOutcome.ABANDONED

@@ -48,20 +48,12 @@ def held_scopes(work: WorkingSet) -> frozenset[str]:
     for rsc in _services(work):
         nodes = [node.name for node in rsc.active if _is_in_maintenance(node)]
         held.update(scopes.held_scope(history_name(rsc), node) for node in nodes)
-        if rsc.blocked or _is_probed_again(work, rsc) or (lacks_fencing and rsc.known):
+        # While the probes after a failed migration are repeated, the resource is not blocked.
+        migration = work.failed_migrations.get(rsc)
+        is_probed_again = migration is not None and migration.is_probed_again
+        if rsc.blocked or is_probed_again or (lacks_fencing and rsc.known):
             held.add(scopes.held_scope(history_name(rsc)))
     return frozenset(held)
-
-
-def _is_probed_again(work: WorkingSet, rsc: Primitive) -> bool:
-    """Return whether the probes after a failed migration of *rsc* are being repeated.
-
-    It is not blocked while only one host has answered, but the doubt has not ended.
-    """
-    migration = work.failed_migrations.get(rsc)
-    return bool(
-        migration and migration.is_in_doubt and len(migration.probes) == len(migration.ends)
-    )
 
 
 def held_scopes_among(work: WorkingSet, held: Iterable[str]) -> frozenset[str]:
@@ -107,17 +99,10 @@ def due_reprobes(work: WorkingSet) -> list[ProbeTarget]:
         and scopes.node_scope(node.name) not in done
         and f"{node.name}/{history_name(rsc)}" not in done
         and (rsc.id, node.name) not in changed
-        and not _is_in_doubt_on(work, rsc, node)
+        # An ordinary probe would replace the one that follows a failed migration, and its failure
+        # would get a healthy guest stopped.
+        and not ((migration := work.failed_migrations.get(rsc)) and migration.is_in_doubt_on(node))
     ]
-
-
-def _is_in_doubt_on(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
-    """Return whether *node* probes *rsc* after a failed migration anyway.
-
-    An ordinary probe would replace that record, and its failure would get a healthy guest stopped.
-    """
-    migration = work.failed_migrations.get(rsc)
-    return migration is not None and migration.is_in_doubt and node in migration.ends
 
 
 def as_busy(targets: Sequence[ProbeTarget]) -> list[tuple[str, str]]:

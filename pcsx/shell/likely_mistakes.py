@@ -8,15 +8,15 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import node_names
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.options import META
-from pcsx.errors import Finding
+from pcsx.errors import Finding, added_findings
 from pcsx.shell.hazards import hazards
 
 
 def new_mistakes(base: Cib | None, new: Cib) -> list[Finding]:
     """Return the warnings for *new* that *base* does not have."""
-    current = dict.fromkeys(_find_mistakes(new))
-    known = set(_find_mistakes(base)) if current and base is not None else set()
-    return [finding for finding in current if finding not in known]
+    current = list(_find_mistakes(new))
+    known = _find_mistakes(base) if current and base is not None else ()
+    return list(added_findings(known, current))
 
 
 def _find_mistakes(cib: Cib) -> Iterator[Finding]:

@@ -24,7 +24,7 @@ from pcsx.cib.editable import Element, seal, unseal
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.status import bare
 from pcsx.cib.upgrade import read_document
-from pcsx.errors import Different, Failed, Finding, Refused
+from pcsx.errors import Different, Failed, Finding, Refused, added_findings
 from pcsx.shell.change_check import with_members
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.files import read_text
@@ -38,7 +38,7 @@ from pcsx.shell.crm.workspace import name_of
 from pcsx.shell.keep_state import with_state_kept
 from pcsx.shell.likely_mistakes import new_mistakes
 from pcsx.shell.secrets import private_in
-from pcsx.shell.validation.change import added_findings, as_warning, validate_change
+from pcsx.shell.validation.change import as_warning, validate_change
 from pcsx.shell.validation.crmsh import is_accepted_by_crmsh
 from pcsx.shell.validation.virtual_ips import check_virtual_ips
 from pcsx.values import parse_bool, parse_role

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.change_check import check_change
-from pcsx.errors import Finding, Severity
+from pcsx.errors import Finding, Severity, added_findings
 from pcsx.shell.agents import Agents
 from pcsx.shell.keep_state import with_state_kept
 from pcsx.shell.validation.constraints import check_constraints
@@ -62,23 +60,6 @@ def validated(run: CommandContext, old: Cib, new: Cib) -> Cib:
         findings = [as_warning(finding) for finding in (*tolerated, *findings)]
     run.judge(findings)
     return new
-
-
-def added_findings(before: Iterable[Finding], after: Iterable[Finding]) -> Iterator[Finding]:
-    """Yield the findings of *after* that are new; a renamed element keeps its old findings."""
-    known, present = dict.fromkeys(before), dict.fromkeys(after)
-    vanished = Counter(_without_subject(finding) for finding in known if finding not in present)
-    for finding in present:
-        if finding in known:
-            continue
-        if vanished[_without_subject(finding)]:
-            vanished[_without_subject(finding)] -= 1
-        else:
-            yield finding
-
-
-def _without_subject(finding: Finding) -> tuple[str, str]:
-    return finding.code, finding.text.removeprefix(finding.subject)
 
 
 def as_warning(finding: Finding) -> Finding:

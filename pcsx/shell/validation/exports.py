@@ -7,7 +7,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from pcsx.cib.edit.read import every_parameter
-from pcsx.errors import Finding
+from pcsx.errors import Finding, added_findings
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
@@ -15,18 +15,13 @@ if TYPE_CHECKING:
 
 def check_exports(base: Cib, new: Cib) -> list[Finding]:
     """Return an error for each fault of the NFS servers that *new* has and *base* has not."""
-    faults = dict.fromkeys(_find_faults(new))
-    known = set(_find_faults(base)) if faults else set()
-    return [
-        Finding.error("nfs-export", id, text, force="nfs-export")
-        for id, text in faults
-        if (id, text) not in known
-    ]
+    faults = list(_find_faults(new))
+    return list(added_findings(_find_faults(base), faults)) if faults else []
 
 
-def _find_faults(cib: Cib) -> Iterator[tuple[str, str]]:
-    yield from _ambiguous_exports(cib)
-    yield from _paths_off_the_disk(cib)
+def _find_faults(cib: Cib) -> Iterator[Finding]:
+    for id, text in (*_ambiguous_exports(cib), *_paths_off_the_disk(cib)):
+        yield Finding.error("nfs-export", id, text, force="nfs-export")
 
 
 def _ambiguous_exports(cib: Cib) -> Iterator[tuple[str, str]]:
