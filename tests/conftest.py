@@ -11,6 +11,8 @@ from hypothesis import settings
 
 from pcsx.common.lean import guard_frozen
 
+pytest_plugins = ["tests.figures"]
+
 guard_frozen()
 
 # A shell has what it starts in the background ignore these, and its children inherit that.

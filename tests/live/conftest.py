@@ -1,20 +1,17 @@
-"""Live tests need root and network namespaces; the figures that they see are printed at the end."""
+"""Live tests need root and network namespaces."""
 
 from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Callable, Generator
-from typing import Any, Final
+from collections.abc import Generator
+from typing import Final
 
 import pytest
-from tabulate import tabulate
 
 from tests.live.lab import Lab
 
 NEEDED: Final = ("ip", "nft", "nsenter", "unshare", "crm_verify", "nginx")
-FIGURE: Final = "figure"
-"""The property by which a test's report carries a figure to the process that prints them."""
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -35,35 +32,9 @@ def _path() -> str:
     return f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"
 
 
-@pytest.fixture
-def figure(request: pytest.FixtureRequest) -> Callable[[str, str, float | str], None]:
-    """Return what notes a figure: of which situation, of what, and how much."""
-
-    def note(situation: str, what: str, value: float | str) -> None:
-        text = value if isinstance(value, str) else f"{value:.2f} s"
-        request.node.user_properties.append((FIGURE, (situation, what, text)))
-
-    return note
-
-
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """Keep the machines' logs once a test has failed."""
     report = yield
     Lab.keep = Lab.keep or report.failed
     return report
-
-
-def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """Print the figures."""
-    reports = [*terminalreporter.getreports("passed"), *terminalreporter.getreports("failed")]
-    figures = [
-        value
-        for report in reports
-        if report.when == "call"
-        for name, value in report.user_properties
-        if name == FIGURE
-    ]
-    if figures:
-        terminalreporter.write_sep("=", "figures seen")
-        terminalreporter.write_line(tabulate(figures, ("situation", "what", "figure")))

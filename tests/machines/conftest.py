@@ -1,23 +1,21 @@
-"""The cluster that the tests of this directory share, and the table of the times that they saw."""
+"""The cluster that the tests of this directory share."""
 
 from __future__ import annotations
 
 import fcntl
 import os
 import time
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Generator, Iterator
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import pytest
-from tabulate import tabulate
 
+from tests.figures import Figure
 from tests.machines.bare import BareCluster
 from tests.machines.cluster import Cluster, package
 from tests.machines.images import image
 from tests.machines.rig import Machines, missing
-
-_TIMES: Final[list[tuple[str, str, float]]] = []
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -29,27 +27,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
                 item.add_marker(pytest.mark.skip(reason=reason))
 
 
-@pytest.fixture(scope="session")
-def took() -> Callable[[str, str, float], None]:
-    """Return what notes a time: of which scenario, until what, in seconds."""
-    return lambda scenario, what, seconds: _TIMES.append((scenario, what, seconds))
-
-
-def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """Print the times."""
-    reports = (report for group in terminalreporter.stats.values() for report in group)
-    if times := [row for report in reports for row in getattr(report, "times", ())]:
-        terminalreporter.write_sep("=", "times seen")
-        terminalreporter.write_line(
-            tabulate(times, ("scenario", "what", "seconds"), floatfmt=".1f")
-        )
-
-
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: Any) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Add the test's times to its report, and keep the machines' journals if it has failed."""
+    """Keep the machines' journals if a test has failed."""
     report = yield
-    report.times, _TIMES[:] = _TIMES[:], []  # another process may print them
     arguments = getattr(item, "funcargs", {}).values()
     made = next((arg for arg in arguments if type(arg) in (Cluster, BareCluster)), None)
     if report.failed and made is not None:
@@ -60,7 +41,7 @@ def pytest_runtest_makereport(item: Any) -> Generator[None, pytest.TestReport, p
 
 
 @pytest.fixture(scope="session")
-def deb(tmp_path_factory: pytest.TempPathFactory, took: Callable[[str, str, float], None]) -> Path:
+def deb(tmp_path_factory: pytest.TempPathFactory, figure: Figure) -> Path:
     """Our Debian package, built from this checkout, once for all of pytest's workers."""
     own = tmp_path_factory.getbasetemp()
     place = own.parent if "PYTEST_XDIST_WORKER" in os.environ else own
@@ -70,18 +51,18 @@ def deb(tmp_path_factory: pytest.TempPathFactory, took: Callable[[str, str, floa
             return built
         began = time.monotonic()
         file = package(place)
-    took("set-up", "the package is built", time.monotonic() - began)
+    figure("set-up", "the package is built", time.monotonic() - began)
     return file
 
 
 @pytest.fixture(scope="module")
-def cluster(deb: Path, took: Callable[[str, str, float], None]) -> Iterator[Cluster]:
+def cluster(deb: Path, figure: Figure) -> Iterator[Cluster]:
     """Three machines with our package, a web service behind an address, and a redis pair."""
     began = time.monotonic()
 
     def step(what: str) -> None:
         nonlocal began
-        took("set-up", what, time.monotonic() - began)
+        figure("set-up", what, time.monotonic() - began)
         began = time.monotonic()
 
     image()
@@ -100,7 +81,7 @@ def cluster(deb: Path, took: Callable[[str, str, float], None]) -> Iterator[Clus
         step("the daemons are on")
         made.found_by_the_manual()
         step("the commands of the manual's first cluster are done")
-        took("first hour", "from the installation to the web page", time.monotonic() - first)
+        figure("first hour", "from the installation to the web page", time.monotonic() - first)
         made.calm()
         step("a database runs on two machines")
         yield made

@@ -7,9 +7,10 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines.cluster import WEB, Cluster
 from tests.machines.rig import until
-from tests.machines.scenario import PATIENCE_S, Took, move_by
+from tests.machines.scenario import PATIENCE_S, move_by
 from tests.machines.watch import Client
 
 pytestmark = pytest.mark.live
@@ -26,17 +27,17 @@ def whole(cluster: Cluster) -> Iterator[None]:
         cluster.check_ran_once()
 
 
-def test_power_cut_of_the_leader(cluster: Cluster, took: Took):
+def test_power_cut_of_the_leader(cluster: Cluster, figure: Figure):
     leader, before = cluster.dc(), cluster.fenced()
     began = time.monotonic()
     cluster.machines.cut_power(leader)
     until(lambda: cluster.dc() not in ("", leader), PATIENCE_S, "another node leads")
-    took("power cut of the leader", "another node leads", time.monotonic() - began)
+    figure("power cut of the leader", "another node leads", time.monotonic() - began)
     until(lambda: cluster.fenced() == [leader, *before], PATIENCE_S, "the leader is fenced")
-    took("power cut of the leader", "the lost node is fenced", time.monotonic() - began)
+    figure("power cut of the leader", "the lost node is fenced", time.monotonic() - began)
 
 
-def test_power_cut_of_the_primary_loses_no_data(cluster: Cluster, took: Took):
+def test_power_cut_of_the_primary_loses_no_data(cluster: Cluster, figure: Figure):
     primary, replica = cluster.place("db", "Promoted"), cluster.place("db", "Unpromoted")
     cluster.run("redis-cli -e set told before", primary)
     until(
@@ -52,7 +53,7 @@ def test_power_cut_of_the_primary_loses_no_data(cluster: Cluster, took: Took):
             PATIENCE_S,
             "another machine is the primary",
         )
-    took("power cut of the primary", "the replica is promoted", time.monotonic() - began)
+    figure("power cut of the primary", "the replica is promoted", time.monotonic() - began)
     heir = cluster.place("db", "Promoted")
     assert cluster.run("redis-cli get told; redis-cli -e set told after", heir).split() == [
         "before",
@@ -60,30 +61,33 @@ def test_power_cut_of_the_primary_loses_no_data(cluster: Cluster, took: Took):
     ]
 
 
-def test_cable_cut_of_the_active_machine(cluster: Cluster, took: Took):
+def test_cable_cut_of_the_active_machine(cluster: Cluster, figure: Figure):
     before = cluster.fenced()
-    lost = move_by(cluster, took, "cable cut", cluster.machines.cut_cable)
+    lost = move_by(cluster, figure, "cable cut", cluster.machines.cut_cable)
     assert cluster.fenced() == [lost, *before]
     cluster.machines.mend_cable(lost)
 
 
-def test_reboot_of_the_active_machine_fences_nothing(cluster: Cluster, took: Took):
+def test_reboot_of_the_active_machine_fences_nothing(cluster: Cluster, figure: Figure):
     before = cluster.fenced()
-    move_by(cluster, took, "reboot", lambda node: cluster.run("systemctl reboot", node))
+    move_by(cluster, figure, "reboot", lambda node: cluster.run("systemctl reboot", node))
     until(cluster.whole, PATIENCE_S, "all nodes and services are back")
     assert cluster.fenced() == before
 
 
-def test_stop_of_the_daemon_moves_its_services(cluster: Cluster, took: Took):
+def test_stop_of_the_daemon_moves_its_services(cluster: Cluster, figure: Figure):
     before = cluster.fenced()
     stopped = move_by(
-        cluster, took, "systemctl stop pcsx", lambda node: cluster.run("systemctl stop pcsx", node)
+        cluster,
+        figure,
+        "systemctl stop pcsx",
+        lambda node: cluster.run("systemctl stop pcsx", node),
     )
     cluster.run("systemctl start pcsx", stopped)
     assert cluster.fenced() == before
 
 
-def test_restart_of_the_daemon_while_services_run(cluster: Cluster, took: Took):
+def test_restart_of_the_daemon_while_services_run(cluster: Cluster, figure: Figure):
     active, before = cluster.place("nginx"), cluster.fenced()
     with Client(cluster.machines, WEB) as client:
         until(lambda: client.last, 60, "the service answers before the scenario")
@@ -91,13 +95,13 @@ def test_restart_of_the_daemon_while_services_run(cluster: Cluster, took: Took):
         until(cluster.whole, PATIENCE_S, "all nodes and services are back")
         ended = time.monotonic()
         until(lambda: client.last > ended, 60, "the service answers after the scenario")
-    took("systemctl restart pcsx", "longest time without an answer", client.longest_s)
+    figure("systemctl restart pcsx", "longest time without an answer", client.longest_s)
     assert cluster.fenced() == before
 
 
-def test_report_and_journal_tell_the_failovers(cluster: Cluster, took: Took):
+def test_report_and_journal_tell_the_failovers(cluster: Cluster, figure: Figure):
     if not cluster.fenced():
-        move_by(cluster, took, "power cut, reported", cluster.machines.cut_power)
+        move_by(cluster, figure, "power cut, reported", cluster.machines.cut_power)
     lost = cluster.fenced()[0]
     journals = cluster.machines.everywhere("journalctl -t pcsx --no-pager")
     logged = "".join(journal.out for journal in journals)

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines.cluster import Cluster
 from tests.machines.rig import Machines, until
-from tests.machines.scenario import PATIENCE_S, Took, move_by
+from tests.machines.scenario import PATIENCE_S, move_by
 from tests.rigs import RIGS
 
 pytestmark = pytest.mark.live
@@ -85,9 +86,9 @@ def test_keys_backup_web_ui_and_passwords_work(cluster: Cluster):
     assert cluster.run(certificate, "n3").strip()
 
 
-def test_power_cut_is_fenced_and_the_service_fails_over(cluster: Cluster, took: Took):
+def test_power_cut_is_fenced_and_the_service_fails_over(cluster: Cluster, figure: Figure):
     try:
-        lost = move_by(cluster, took, "power cut in FIPS mode", cluster.machines.cut_power)
+        lost = move_by(cluster, figure, "power cut in FIPS mode", cluster.machines.cut_power)
         assert cluster.fenced() == [lost]
         until(lambda: cluster.online() == NODES, PATIENCE_S, f"{lost} is back")
     finally:

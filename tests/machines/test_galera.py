@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines.cluster import Cluster
 from tests.machines.pages import PATIENCE_S, fenced_cluster, follow, section, standby_warnings
 from tests.machines.rig import NET, until
-from tests.machines.scenario import Took
 from tests.machines.writes import NumberWriter
 
 pytestmark = pytest.mark.live
@@ -54,7 +54,7 @@ def failures(cluster: Cluster) -> list[dict]:
 
 
 @pytest.fixture(scope="module")
-def cluster(deb: Path, took: Took) -> Iterator[Cluster]:
+def cluster(deb: Path, figure: Figure) -> Iterator[Cluster]:
     """A cluster that only had Debian's packages, after the page's commands."""
     with fenced_cluster(deb, "galera", 4, light=True, packages=PACKAGES) as made:
         if "galera-server" not in made.run("pcsx status --full"):
@@ -67,7 +67,7 @@ def cluster(deb: Path, took: Took) -> Iterator[Cluster]:
             follow(made, preparation)
             began = time.monotonic()
             follow(made, [recipe])
-            took("Galera", "from the recipe to three servers", time.monotonic() - began)
+            figure("Galera", "from the recipe to three servers", time.monotonic() - began)
             assert promoted(made) == SERVERS and not failures(made)
             follow(made, [user])
             made.run("mariadb -e 'CREATE TABLE app.seen (id bigint PRIMARY KEY)'")
@@ -92,12 +92,12 @@ def writer(cluster: Cluster) -> Iterator[NumberWriter]:
 
 
 @contextlib.contextmanager
-def outage(writer: NumberWriter, took: Took, what: str) -> Iterator[None]:
+def outage(writer: NumberWriter, figure: Figure, what: str) -> Iterator[None]:
     """Note the longest time without a write, until one succeeds after the block."""
     began = time.monotonic()
     yield
     writer.wait_for_a_success()
-    took("Galera", f"no write {what}", writer.longest_gap_s(began))
+    figure("Galera", f"no write {what}", writer.longest_gap_s(began))
 
 
 @contextlib.contextmanager
@@ -133,30 +133,32 @@ def test_changed_setting_on_a_standby_raises_a_warning(cluster: Cluster):
     assert not standby_warnings(cluster)
 
 
-def test_the_address_leaves_a_node_in_standby(cluster: Cluster, writer: NumberWriter, took: Took):
+def test_the_address_leaves_a_node_in_standby(
+    cluster: Cluster, writer: NumberWriter, figure: Figure
+):
     cluster.run("pcsx resource move galera-ip n1 --wait; pcsx resource clear galera-ip")
     standby, back = section(PAGE, "Maintenance and failures")
-    with outage(writer, took, "in a planned move"):
+    with outage(writer, figure, "in a planned move"):
         follow(cluster, [standby])
     place = cluster.place("galera-ip")
     cluster.run("rm /var/lib/mysql/grastate.dat")  # so a donor must give a whole copy
-    with outage(writer, took, "while a server is copied"):
+    with outage(writer, figure, "while a server is copied"):
         follow(cluster, [back])
         wait_for(cluster, SERVERS)
     assert cluster.place("galera-ip") == place != "n1" and not failures(cluster)
 
 
-def test_a_node_that_lost_power_rejoins(cluster: Cluster, writer: NumberWriter, took: Took):
+def test_a_node_that_lost_power_rejoins(cluster: Cluster, writer: NumberWriter, figure: Figure):
     with cluster.machines.unplugged(lost := cluster.place("galera-ip")):
-        with outage(writer, took, "after a power cut"):
+        with outage(writer, figure, "after a power cut"):
             pass
         assert cluster.place("galera-ip") != lost
     wait_for(cluster, SERVERS)
 
 
-def test_a_killed_server_is_restarted(cluster: Cluster, writer: NumberWriter, took: Took):
+def test_a_killed_server_is_restarted(cluster: Cluster, writer: NumberWriter, figure: Figure):
     fenced = cluster.fenced()
-    with outage(writer, took, "after a crash of the server"):
+    with outage(writer, figure, "after a crash of the server"):
         cluster.run("kill -KILL $(cat /run/mysqld/mysqld.pid)", cluster.place("galera-ip"))
     until(lambda: failures(cluster), PATIENCE_S, "the crash is reported", 2)
     wait_for(cluster, SERVERS)
@@ -164,15 +166,17 @@ def test_a_killed_server_is_restarted(cluster: Cluster, writer: NumberWriter, to
     cluster.run("pcsx resource cleanup galera")
 
 
-def test_all_come_back_after_an_orderly_stop(cluster: Cluster, writer: NumberWriter, took: Took):
-    with outage(writer, took, "in a stop and start of all"):
+def test_all_come_back_after_an_orderly_stop(
+    cluster: Cluster, writer: NumberWriter, figure: Figure
+):
+    with outage(writer, figure, "in a stop and start of all"):
         cluster.run("pcsx cluster stop --all && pcsx cluster start --all")
         wait_for(cluster, SERVERS)
     assert not failures(cluster)
 
 
-def test_all_come_back_after_a_blackout(cluster: Cluster, writer: NumberWriter, took: Took):
-    with outage(writer, took, "after a blackout"):
+def test_all_come_back_after_a_blackout(cluster: Cluster, writer: NumberWriter, figure: Figure):
+    with outage(writer, figure, "after a blackout"):
         for switch in (cluster.machines.cut_power, cluster.machines.power_on):
             for node in SERVERS:
                 switch(node)
@@ -199,14 +203,14 @@ def test_two_of_three_are_forced_and_the_third_is_copied(cluster: Cluster):
 
 
 def test_a_new_node_stops_nothing_and_becomes_a_server(
-    cluster: Cluster, writer: NumberWriter, took: Took
+    cluster: Cluster, writer: NumberWriter, figure: Figure
 ):
     def processes() -> list[str]:
         found = cluster.machines.everywhere("cat /run/mysqld/mysqld.pid", SERVERS)
         return [ran.out for ran in found]
 
     before = processes()
-    with outage(writer, took, "when a node joins"):
+    with outage(writer, figure, "when a node joins"):
         token = cluster.data("pcsx cluster token")["token"]
         cluster.run(f"pcsx cluster join {token}", "n4")
         until(lambda: "n4" in cluster.online(), PATIENCE_S, "n4 is online", 2)
@@ -219,6 +223,6 @@ def test_a_new_node_stops_nothing_and_becomes_a_server(
     cures = re.findall(r"Run on n4:\n +(.*)", refused.out)
     assert refused.status == 1 and len(cures) == 2, refused.out
     cluster.run(" && ".join(cures), "n4")
-    with outage(writer, took, "when a server is added"):
+    with outage(writer, figure, "when a server is added"):
         follow(cluster, [grow])
     assert promoted(cluster) == [*SERVERS, "n4"]

@@ -117,19 +117,19 @@ def complaints(checked: str) -> list[str]:
 
 
 def kill_lock_manager(
-    cluster: BareCluster, nodes: list[str], took: Callable[[str, str, float], None]
+    cluster: BareCluster, nodes: list[str], figure: Callable[[str, str, float], None]
 ) -> None:
     """End the lock manager of the last of *nodes*, and check that the others go on without it."""
     *others, killed = nodes
     cluster.run("kill -KILL $(pidof dlm_controld)", killed)
     seconds = corosync_cases.wait_for_fencing(cluster, killed)
-    took("dlm_controld killed with a GFS2", "the others go on", seconds)
+    figure("dlm_controld killed with a GFS2", "the others go on", seconds)
     for node in others:
         cluster.run(f"echo {node} >{PLACE}/last-{node} && sync {PLACE}/last-{node}", node)
 
 
 def test_file_system_goes_on_after_the_fencing_of_a_lost_node(
-    cluster: BareCluster, took: Callable[[str, str, float], None]
+    cluster: BareCluster, figure: Callable[[str, str, float], None]
 ):
     write(cluster, PLACE, cluster.nodes)
     assert corosync_cases.differences(cluster, "three") == []
@@ -138,10 +138,10 @@ def test_file_system_goes_on_after_the_fencing_of_a_lost_node(
     cluster.run(f"pcsx stonith disable power-{lost} --wait=60")
     with cluster.machines.unplugged(lost):
         seconds = check_that_locks_wait(cluster, lost)
-        took("power cut with a GFS2, without fencing", "the status says what to do", seconds)
+        figure("power cut with a GFS2, without fencing", "the status says what to do", seconds)
         cluster.run(f"pcsx stonith enable power-{lost}")
         seconds = corosync_cases.wait_for_fencing(cluster, lost)
-    took("power cut with a GFS2", "the lock manager goes on once fencing works", seconds)
+    figure("power cut with a GFS2", "the lock manager goes on once fencing works", seconds)
     check_that_writing_goes_on(cluster, PLACE, others, "after")
     assert corosync_cases.differences(cluster, "three-lost") == []
 
@@ -150,7 +150,7 @@ def test_file_system_goes_on_after_the_fencing_of_a_lost_node(
 
 
 def test_both_file_systems_go_on_after_the_leader_lost_its_network_or_its_power(
-    cluster: BareCluster, took: Callable[[str, str, float], None]
+    cluster: BareCluster, figure: Callable[[str, str, float], None]
 ):
     if not synced(cluster, cluster.nodes[0], PLACE):  # this test runs alone
         write(cluster, PLACE, cluster.nodes)
@@ -164,7 +164,7 @@ def test_both_file_systems_go_on_after_the_leader_lost_its_network_or_its_power(
             seconds = corosync_cases.wait_for_fencing(cluster, lost)
         else:
             seconds = corosync_cases.lose(cluster, lost)
-        took(f"the leader's {loss} with a GFS2 and an OCFS2", "the lock manager goes on", seconds)
+        figure(f"the leader's {loss} with a GFS2 and an OCFS2", "the lock manager goes on", seconds)
         for place in (PLACE, SECOND_PLACE):
             check_that_writing_goes_on(cluster, place, others, loss)
         if loss == "cable":
@@ -173,7 +173,7 @@ def test_both_file_systems_go_on_after_the_leader_lost_its_network_or_its_power(
         for place in (PLACE, SECOND_PLACE):
             check_return(cluster, place, lost)
 
-    kill_lock_manager(cluster, others, took)
+    kill_lock_manager(cluster, others, figure)
 
     # This ends the writers, too.
     cluster.run("pcsx resource disable data more --wait=180")

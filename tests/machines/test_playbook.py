@@ -84,7 +84,7 @@ def cluster() -> Iterator[Cluster]:
 
 
 def test_blank_machines_become_a_fenced_service(
-    cluster: Cluster, deb: Path, tmp_path: Path, took: Callable[[str, str, float], None]
+    cluster: Cluster, deb: Path, tmp_path: Path, figure: Callable[[str, str, float], None]
 ):
     machines = cluster.machines
     site = Site(machines, deb, tmp_path)
@@ -92,7 +92,7 @@ def test_blank_machines_become_a_fenced_service(
     def play(what: str, *options: str) -> tuple[dict[str, int], str]:
         began = time.monotonic()
         played = site.play(*options)
-        took("playbook", what, time.monotonic() - began)
+        figure("playbook", what, time.monotonic() - began)
         return played
 
     changed, out = play("first run")

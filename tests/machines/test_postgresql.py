@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines import readme
 from tests.machines.pages import fenced_cluster
 from tests.machines.postgresql import PATIENCE_S, Database, Writer
 from tests.machines.rig import until
-from tests.machines.scenario import Took
 
 pytestmark = pytest.mark.live
 
@@ -22,7 +22,7 @@ DATA = "/var/lib/postgresql/db"
 
 
 @pytest.fixture(scope="module")
-def database(deb: Path, took: Took) -> Iterator[Database]:
+def database(deb: Path, figure: Figure) -> Iterator[Database]:
     """Three machines that only had Debian's package, after the page's commands."""
     with fenced_cluster(deb, "postgresql", light=True, packages="postgresql") as cluster:
         made = Database(cluster)
@@ -36,7 +36,7 @@ def database(deb: Path, took: Took) -> Iterator[Database]:
             began = time.monotonic()
             assert "psql -h 10.77.0.81" in cluster.run(recipe)
             made.wait_until_whole()
-            took("PostgreSQL", "from the recipe to two replicas", time.monotonic() - began)
+            figure("PostgreSQL", "from the recipe to two replicas", time.monotonic() - began)
         if not made.sql(made.wait_until_whole(), "SELECT 1"):
             made.make_table()
         yield made
@@ -72,13 +72,13 @@ def test_the_recipe_is_repeated_without_a_change_and_shows_no_password(database:
 
 @pytest.mark.gate
 def test_a_switchover_keeps_the_former_primary_as_a_replica(
-    database: Database, writer: Writer, took: Took
+    database: Database, writer: Writer, figure: Figure
 ):
     before, began = database.primary(), time.monotonic()
     target = others(database, before)[0]
     database.cluster.run(f"pcsx resource move db {target} --promoted --wait")
     writer.wait_for_a_row()
-    took("PostgreSQL", "no write in a switchover", writer.longest_gap_s(began))
+    figure("PostgreSQL", "no write in a switchover", writer.longest_gap_s(began))
     assert database.wait_until_whole() == target
     database.cluster.run("pcsx resource clear db")
     assert database.cluster.machines.run(before, f"ls -d {DATA}.old*", check=False).status
@@ -86,12 +86,12 @@ def test_a_switchover_keeps_the_former_primary_as_a_replica(
 
 @pytest.mark.gate
 def test_a_primary_that_lost_power_is_replaced_and_rejoins(
-    database: Database, writer: Writer, took: Took
+    database: Database, writer: Writer, figure: Figure
 ):
     lost, began = database.primary(), time.monotonic()
     with database.machines.unplugged(lost):
         writer.wait_for_a_row()
-        took("PostgreSQL", "no write after a power cut", writer.longest_gap_s(began))
+        figure("PostgreSQL", "no write after a power cut", writer.longest_gap_s(began))
     assert database.wait_until_whole() != lost
 
 

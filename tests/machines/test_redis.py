@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines.cluster import Cluster
 from tests.machines.pages import PATIENCE_S, fenced_cluster, follow, section, standby_warnings
 from tests.machines.rig import NET, until
-from tests.machines.scenario import Took
 from tests.machines.writes import NumberWriter
 
 pytestmark = pytest.mark.live
@@ -51,7 +51,7 @@ def failures(cluster: Cluster) -> list[dict]:
 
 
 @pytest.fixture(scope="module")
-def cluster(deb: Path, took: Took) -> Iterator[Cluster]:
+def cluster(deb: Path, figure: Figure) -> Iterator[Cluster]:
     """A cluster that only had Debian's package, after the page's commands."""
     with fenced_cluster(deb, "redis", light=True) as made:
         if "cache-server" not in made.run("pcsx status --full"):
@@ -65,7 +65,7 @@ def cluster(deb: Path, took: Took) -> Iterator[Cluster]:
             began = time.monotonic()
             assert f"redis-cli -h {NET}.85" in follow(made, [recipe])
             wait_until_whole(made)
-            took("Redis", "from the recipe to two replicas", time.monotonic() - began)
+            figure("Redis", "from the recipe to two replicas", time.monotonic() - began)
         yield made
 
 
@@ -121,36 +121,36 @@ def test_changed_password_on_a_standby_raises_a_warning(cluster: Cluster):
     assert not standby_warnings(cluster)
 
 
-def test_a_planned_move_loses_nothing(cluster: Cluster, writer: NumberWriter, took: Took):
+def test_a_planned_move_loses_nothing(cluster: Cluster, writer: NumberWriter, figure: Figure):
     cluster.run("pcsx resource move cache n1 --promoted --wait")
     writer.wait_for_a_success()
     began = time.monotonic()
     follow(cluster, section(PAGE, "Switchover and failover"))
     assert not lost_writes(cluster, writer) and primary(cluster) == "n2"
-    took("Redis", "no write in a planned move", writer.longest_gap_s(began))
+    figure("Redis", "no write in a planned move", writer.longest_gap_s(began))
     cluster.run("pcsx resource clear cache")
     assert not failures(cluster)
 
 
 def test_a_primary_that_lost_power_is_replaced_and_rejoins(
-    cluster: Cluster, writer: NumberWriter, took: Took
+    cluster: Cluster, writer: NumberWriter, figure: Figure
 ):
     lost, began, old = primary(cluster), time.monotonic(), set(writer.acknowledged)
     assert not lost_writes(cluster, writer)
     with cluster.machines.unplugged(lost):
         writer.wait_for_a_success()
-        took("Redis", "no write after a power cut", writer.longest_gap_s(began))
+        figure("Redis", "no write after a power cut", writer.longest_gap_s(began))
     assert not lost_writes(cluster, writer) & old and primary(cluster) != lost
 
 
 def test_a_killed_primary_is_replaced_and_rejoins(
-    cluster: Cluster, writer: NumberWriter, took: Took
+    cluster: Cluster, writer: NumberWriter, figure: Figure
 ):
     lost, began, old = primary(cluster), time.monotonic(), set(writer.acknowledged)
     assert not lost_writes(cluster, writer)
     cluster.run(KILL, lost)
     writer.wait_for_a_success()
-    took("Redis", "no write after a crash of the server", writer.longest_gap_s(began))
+    figure("Redis", "no write after a crash of the server", writer.longest_gap_s(began))
     assert not lost_writes(cluster, writer) & old
 
 

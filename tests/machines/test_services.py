@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines.cluster import Cluster
 from tests.machines.pages import (
     PATIENCE_S,
@@ -20,7 +21,6 @@ from tests.machines.pages import (
 )
 from tests.machines.postgresql import Database, Writer
 from tests.machines.rig import NET, until
-from tests.machines.scenario import Took
 
 pytestmark = pytest.mark.live
 
@@ -56,7 +56,7 @@ def has_page(cluster: Cluster, address: str, port: int) -> bool:
 
 
 def test_apache_and_haproxy_serve_through_a_move_a_power_cut_and_a_freeze(
-    services: Cluster, took: Took
+    services: Cluster, figure: Figure
 ):
     machines = services.machines
     machines.everywhere(SERVER, ["n2", "n3"])
@@ -74,7 +74,7 @@ def test_apache_and_haproxy_serve_through_a_move_a_power_cut_and_a_freeze(
         def measure(what: str, began: float, *ids: str) -> None:
             for id in ids:
                 visitors[id].wait_for_a_success()
-                took(id, f"no page {what}", visitors[id].longest_gap_s(began))
+                figure(id, f"no page {what}", visitors[id].longest_gap_s(began))
 
         for id, visitor in visitors.items():
             if services.place(f"{id}-server") != "n1":
@@ -116,7 +116,7 @@ def set_up_pgsql(services: Cluster) -> None:
 
 
 def test_pgsql_loses_no_row_and_its_former_primaries_come_back_by_the_page(
-    services: Cluster, took: Took
+    services: Cluster, figure: Figure
 ):
     machines, database = services.machines, Database(services)
     if "db-server" not in services.run("pcsx status --full || :"):
@@ -139,7 +139,7 @@ def test_pgsql_loses_no_row_and_its_former_primaries_come_back_by_the_page(
         began = time.monotonic()
         follow(services, section("services/pgsql", "Switch over"))
         writer.wait_for_a_row()
-        took("pgsql", "no write in a switchover", writer.longest_gap_s(began))
+        figure("pgsql", "no write in a switchover", writer.longest_gap_s(began))
         bring_back("n1")
         lost, began = database.primary(), time.monotonic()
         assert lost != "n1"
@@ -147,7 +147,7 @@ def test_pgsql_loses_no_row_and_its_former_primaries_come_back_by_the_page(
         database.sql(lost, "SET synchronous_commit = local; INSERT INTO seen VALUES (-1)")
         with machines.unplugged(lost):
             writer.wait_for_a_row()
-            took("pgsql", "no write after a power cut", writer.longest_gap_s(began))
+            figure("pgsql", "no write after a power cut", writer.longest_gap_s(began))
         status = partial(services.run, "pcsx status || :", database.primary())
         until(lambda: "might have diverged" in status(), PATIENCE_S, "status has the cure")
         services.run("rm /var/lib/pgsql/tmp/PGSQL.lock; pcsx resource cleanup db --wait", lost)

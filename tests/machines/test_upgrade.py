@@ -12,13 +12,14 @@ import pytest
 
 import pcsx
 from pcsx.ring.feature_levels import FEATURES
+from tests.figures import Figure
 from tests.machines import readme
 from tests.machines.cluster import WEB, Cluster, package
 from tests.machines.images import cached_directory
 from tests.machines.pages import fenced_cluster
 from tests.machines.postgresql import Database, SingleSession
 from tests.machines.rig import NET, Machines, until
-from tests.machines.scenario import PATIENCE_S, Took, move_by
+from tests.machines.scenario import PATIENCE_S, move_by
 from tests.machines.watch import Client
 from tests.released.tree import COMMITS, RELEASED_VERSION, UPGRADE_SOURCES, unpack_released
 
@@ -47,7 +48,7 @@ def released_package(version: str) -> Path:
 
 
 @pytest.fixture(scope="module", params=[pytest.param("light", marks=pytest.mark.gate), "kernels"])
-def cluster(request: pytest.FixtureRequest, took: Took) -> Iterator[Cluster]:
+def cluster(request: pytest.FixtureRequest, figure: Figure) -> Iterator[Cluster]:
     """Three machines with the package of the last release, and a web service behind an address."""
     began = time.monotonic()
     released = released_package(RELEASED_VERSION)
@@ -59,23 +60,23 @@ def cluster(request: pytest.FixtureRequest, took: Took) -> Iterator[Cluster]:
         made.start()
         made.found(redis=False)
         until(lambda: made.place("nginx"), PATIENCE_S, "the web service runs")
-        took("set-up", "the last release serves", time.monotonic() - began)
+        figure("set-up", "the last release serves", time.monotonic() - began)
         yield made
 
 
 def test_upgrade_restarts_no_service_and_a_power_cut_is_recovered_afterwards(
-    cluster: Cluster, deb: Path, took: Took
+    cluster: Cluster, deb: Path, figure: Figure
 ):
     try:
-        upgrade(cluster, deb, took)
-        lost = move_by(cluster, took, "power cut", cluster.machines.cut_power)
+        upgrade(cluster, deb, figure)
+        lost = move_by(cluster, figure, "power cut", cluster.machines.cut_power)
         assert cluster.fenced() == [lost]
         until(lambda: cluster.online() == cluster.machines.nodes, PATIENCE_S, f"{lost} is back")
     finally:
         cluster.check_ran_once()
 
 
-def upgrade(cluster: Cluster, deb: Path, took: Took) -> None:
+def upgrade(cluster: Cluster, deb: Path, figure: Figure) -> None:
     """Install our package on one machine after the other."""
     machines, active = cluster.machines, cluster.place("nginx")
     server = cluster.run("cat /run/nginx.pid", active)
@@ -85,12 +86,12 @@ def upgrade(cluster: Cluster, deb: Path, took: Took) -> None:
             cluster.install(deb, [node])
             until(lambda: cluster.online() == machines.nodes, PATIENCE_S, f"{node} is back")
             assert f'"version": "{pcsx.__version__}"' in cluster.run("pcsx status --json", node)
-            took("upgrade", f"{node} is upgraded and online", time.monotonic() - began)
+            figure("upgrade", f"{node} is upgraded and online", time.monotonic() - began)
         level = f"Feature level: {FEATURES[1]} ("
         until(lambda: level in cluster.run("pcsx ring status"), PATIENCE_S, "the new level starts")
         ended = time.monotonic()
         until(lambda: client.last > ended, 60, "the web service answers")
-    took("upgrade", "longest time without an answer", client.longest_s)
+    figure("upgrade", "longest time without an answer", client.longest_s)
     assert (cluster.place("nginx"), cluster.run("cat /run/nginx.pid", active)) == (active, server)
     assert cluster.fenced() == []
 
@@ -99,7 +100,7 @@ def upgrade(cluster: Cluster, deb: Path, took: Took) -> None:
     ("version", "at_once"), [*((version, False) for version in UPGRADE_SOURCES), ("0.4.0", True)]
 )
 def test_upgrade_of_postgresql_under_load_restarts_no_service_and_fails_no_write(
-    version: str, at_once: bool, deb: Path, took: Took
+    version: str, at_once: bool, deb: Path, figure: Figure
 ):
     scenario = f"upgrade from {version}" + ", all nodes at once" * at_once
     released, options = released_package(version), {"packages": "postgresql iputils-ping"}
@@ -115,13 +116,13 @@ def test_upgrade_of_postgresql_under_load_restarts_no_service_and_fails_no_write
             began = time.monotonic()
             for nodes in [machines.nodes] if at_once else [[node] for node in machines.nodes]:
                 cluster.install(deb, nodes)
-            took(scenario, "all nodes are upgraded", time.monotonic() - began)
+            figure(scenario, "all nodes are upgraded", time.monotonic() - began)
             level = f"Feature level: {FEATURES[1]} ("
             until(lambda: level in cluster.run("pcsx ring status"), PATIENCE_S, "the new level")
             cluster.run("pcsx status --wait=120")
             assert database.wait_until_whole() == primary
             session.wait_for_a_row()
-        took(scenario, f"longest of {len(session.acknowledged)} writes", session.longest_s)
+        figure(scenario, f"longest of {len(session.acknowledged)} writes", session.longest_s)
         assert not session.error
         assert database.rows(primary) == set(session.acknowledged)
         assert [ran.out for ran in machines.everywhere(SERVER)] == servers

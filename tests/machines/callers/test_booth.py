@@ -7,11 +7,12 @@ import time
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines import readme
 from tests.machines.callers.support import found, is_up
 from tests.machines.cluster import Cluster
 from tests.machines.rig import NET, until
-from tests.machines.scenario import PATIENCE_S, Took
+from tests.machines.scenario import PATIENCE_S
 
 pytestmark = pytest.mark.live
 
@@ -27,7 +28,7 @@ def manual(start: str) -> str:
     return line.replace("198.51.100.", f"{NET}.").replace("203.0.113.", f"{NET}.")
 
 
-def test_the_ticket_moves_after_the_loss_of_a_site(waiting_nodes: Cluster, took: Took):
+def test_the_ticket_moves_after_the_loss_of_a_site(waiting_nodes: Cluster, figure: Figure):
     machines, run = waiting_nodes.machines, waiting_nodes.run
 
     def serving() -> list[str]:
@@ -84,7 +85,7 @@ def test_the_ticket_moves_after_the_loss_of_a_site(waiting_nodes: Cluster, took:
 
     machines.cut_power("n1")
     seconds = until(lambda: is_serving("n2"), PATIENCE_S, "the second site serves")
-    took("booth", f"a site is lost, and its ticket expires within {EXPIRE_S} s", seconds)
+    figure("booth", f"a site is lost, and its ticket expires within {EXPIRE_S} s", seconds)
 
     # The first site returns with the ticket in its log. It must not use it.
     since = run("date +@%s", "n2").strip()

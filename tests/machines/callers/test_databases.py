@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines.cluster import Cluster
 from tests.machines.rig import NET, until
-from tests.machines.scenario import PATIENCE_S, Took
+from tests.machines.scenario import PATIENCE_S
 
 pytestmark = pytest.mark.live
 
@@ -66,7 +67,7 @@ def failures(cluster: Cluster) -> str:
     return "\n".join(line for line in status.splitlines() if "fail-count" in line)
 
 
-def test_paf_switches_over_and_elects_a_primary_after_a_power_cut(cluster: Cluster, took: Took):
+def test_paf_switches_over_and_elects_a_primary_after_a_power_cut(cluster: Cluster, figure: Figure):
     machines = cluster.machines
 
     def sql(node: str, query: str) -> str:
@@ -100,14 +101,14 @@ def test_paf_switches_over_and_elects_a_primary_after_a_power_cut(cluster: Clust
 
     with machines.unplugged("n2"):
         seconds = until(lambda: cluster.place("address") in ("n1", "n3"), PATIENCE_S, "a primary")
-        took("PAF", "the primary lost power", seconds)
+        figure("PAF", "the primary lost power", seconds)
         primary = cluster.place("db", "Promoted")
         write(primary, 3)
         assert sql(primary, "select n from t order by n").split() == ["1", "2", "3"]
         assert cluster.fenced() == ["n2"]
 
 
-def test_galera_founds_its_cluster_at_the_first_try(cluster: Cluster, took: Took):
+def test_galera_founds_its_cluster_at_the_first_try(cluster: Cluster, figure: Figure):
     machines = cluster.machines
 
     def is_whole() -> bool:
@@ -116,12 +117,12 @@ def test_galera_founds_its_cluster_at_the_first_try(cluster: Cluster, took: Took
 
     machines.everywhere(GALERA)
     cluster.run("pcsx recipe run galera id=galera nodes=n1,n2,n3")
-    took("galera", "three new servers", until(is_whole, PATIENCE_S, "all are promoted", 2))
+    figure("galera", "three new servers", until(is_whole, PATIENCE_S, "all are promoted", 2))
     cluster.run("mariadb -e 'create or replace database shop'", "n2")
 
     cluster.run(f"pcsx resource disable galera --wait={PATIENCE_S}")
     cluster.run("pcsx resource enable galera")
-    took("galera", "after a stop of all", until(is_whole, PATIENCE_S, "all are promoted", 2))
+    figure("galera", "after a stop of all", until(is_whole, PATIENCE_S, "all are promoted", 2))
     for ran in machines.everywhere(
         "mariadb -Ne \"use shop; show status like 'wsrep_cluster_size'\""
     ):

@@ -6,10 +6,11 @@ import time
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines.callers.support import put
 from tests.machines.cluster import Cluster
 from tests.machines.rig import until
-from tests.machines.scenario import PATIENCE_S, Took
+from tests.machines.scenario import PATIENCE_S
 
 pytestmark = pytest.mark.live
 
@@ -75,13 +76,13 @@ class Mirror:
 
 
 @pytest.mark.parametrize("suffix", [".9", ""], ids=["9", "8.4"])
-def test_a_peer_with_old_data_is_not_promoted(cluster: Cluster, suffix: str, took: Took):
+def test_a_peer_with_old_data_is_not_promoted(cluster: Cluster, suffix: str, figure: Figure):
     mirror = Mirror(cluster, suffix)
     primary, peer, title = mirror.primary, mirror.peer, f"crm-fence-peer{suffix}.sh"
 
     for disk in ("Consistent", "UpToDate"):
         assert mirror.handle("fence", primary, disk, "DUnknown") == OUTDATED
-        took(title, f"the link is cut, the disk {disk}", mirror.seconds)
+        figure(title, f"the link is cut, the disk {disk}", mirror.seconds)
         assert mirror.is_banned()
         assert mirror.handle("fence", primary, disk, "DUnknown") == OUTDATED
         assert mirror.handle("fence", peer, "UpToDate", "DUnknown") == 1
@@ -101,5 +102,5 @@ def test_a_peer_with_old_data_is_not_promoted(cluster: Cluster, suffix: str, too
     cluster.run(f"pcsx node unstandby {primary} --wait={PATIENCE_S}")
     with cluster.machines.unplugged(primary):
         assert mirror.handle("fence", peer, "UpToDate", "DUnknown") == FENCED
-        took(title, "the peer lost power and is fenced first", mirror.seconds)
+        figure(title, "the peer lost power and is fenced first", mirror.seconds)
         assert cluster.fenced() == [primary] and mirror.is_banned()

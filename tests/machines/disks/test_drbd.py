@@ -10,12 +10,13 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines.cluster import Cluster
 from tests.machines.disks.support import calm, other, power_on
 from tests.machines.pages import Visitor, follow, section
 from tests.machines.postgresql import PSQL
 from tests.machines.rig import NET, until
-from tests.machines.scenario import PATIENCE_S, Took
+from tests.machines.scenario import PATIENCE_S
 
 pytestmark = pytest.mark.live
 
@@ -141,7 +142,7 @@ def client(database: MirroredDatabase) -> Iterator[Visitor]:
 
 
 def test_a_planned_move_takes_the_data_along(
-    database: MirroredDatabase, client: Visitor, took: Took
+    database: MirroredDatabase, client: Visitor, figure: Figure
 ):
     cluster, (_, peer) = database.cluster, database.wait_until_whole()
     score = f"crm_attribute -q -l reboot -N {peer} -n master-crm-drbd"
@@ -151,7 +152,7 @@ def test_a_planned_move_takes_the_data_along(
     fenced, began = cluster.fenced(), time.monotonic()
     database.follow("Switch over", n2=peer)
     client.wait_for_a_success()
-    took("DRBD", "no write in a planned move", client.longest_gap_s(began))
+    figure("DRBD", "no write in a planned move", client.longest_gap_s(began))
     assert cluster.place("crm-ip") == peer and cluster.fenced() == fenced
 
 
@@ -173,22 +174,22 @@ def test_a_primary_without_a_disk_hands_over(database: MirroredDatabase, client:
     cluster.run("drbdadm attach r0", primary)
 
 
-def test_a_power_cut_loses_no_row(database: MirroredDatabase, client: Visitor, took: Took):
+def test_a_power_cut_loses_no_row(database: MirroredDatabase, client: Visitor, figure: Figure):
     cluster, (lost, peer), began = database.cluster, database.wait_until_whole(), time.monotonic()
     with cluster.machines.unplugged(lost):
         until(lambda: cluster.place("crm-ip") == peer, PATIENCE_S, f"{peer} serves", 10)
         client.wait_for_a_success()
-    took("DRBD", "no write after a power cut", client.longest_gap_s(began))
+    figure("DRBD", "no write after a power cut", client.longest_gap_s(began))
 
 
 def test_a_node_with_old_data_is_not_promoted(
-    database: MirroredDatabase, client: Visitor, took: Took
+    database: MirroredDatabase, client: Visitor, figure: Figure
 ):
     cluster, (lost, peer), began = database.cluster, database.wait_until_whole(), time.monotonic()
     cluster.run("pcsx resource meta crm-ip note=1 && pcsx cluster cib /host/saved.xml", peer)
     database.break_link(peer)
     client.wait_for_a_success()
-    took("DRBD", "no write after the link broke", client.longest_gap_s(began))
+    figure("DRBD", "no write after the link broke", client.longest_gap_s(began))
     database.wait_for_status("replication link is down", ONE_COPY, f"{lost} must not fail")
     cluster.run("pcsx undo && pcsx cluster cib-push /host/saved.xml --config", peer)
     fenced = cluster.fenced()

@@ -11,11 +11,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines.cluster import Cluster
 from tests.machines.disks.support import calm, other, power_on
 from tests.machines.pages import follow, section
 from tests.machines.rig import NET, until
-from tests.machines.scenario import PATIENCE_S, Took
+from tests.machines.scenario import PATIENCE_S
 
 pytestmark = pytest.mark.live
 
@@ -68,11 +69,11 @@ class Share:
             lines = self.cluster.run(f"head -n {count} {SHARE}/{version}", node)
             assert lines.split() == [*map(str, range(count))]
 
-    def report(self, took: Took, what: str, since: float) -> None:
+    def report(self, figure: Figure, what: str, since: float) -> None:
         for version in ("3", "4.2"):
             for task, missing in (("write", "no write"), ("compete", "no new lock")):
                 gaps = (b - a for a, b in pairwise(self.answers(f"{task}-{version}")) if b > since)
-                took(f"NFS {version}", f"{missing} {what}", max(gaps))
+                figure(f"NFS {version}", f"{missing} {what}", max(gaps))
 
     def move(self, target: str) -> None:
         commands = section(PAGE, "Move the server")
@@ -131,41 +132,41 @@ def test_a_frozen_disk_and_a_renamed_export_are_reported_and_restart_nothing(sha
     assert not cluster.status()["failures"]
 
 
-def test_a_planned_move_keeps_locks_and_fences_nobody(share: Share, took: Took):
+def test_a_planned_move_keeps_locks_and_fences_nobody(share: Share, figure: Figure):
     cluster, began = share.cluster, time.time()
     fenced, target = cluster.fenced(), other(share.server())
     share.move(target)
     share.check_whole(target)
-    share.report(took, "in a planned move", began)
+    share.report(figure, "in a planned move", began)
     assert cluster.fenced() == fenced and not cluster.status()["failures"]
 
 
-def test_a_move_back_within_the_grace_period_keeps_locks(share: Share, took: Took):
+def test_a_move_back_within_the_grace_period_keeps_locks(share: Share, figure: Figure):
     began, home = time.time(), share.server()
     share.move(other(home))
     share.move(home)
     share.check_whole(home)
-    share.report(took, "in a move there and back", began)
+    share.report(figure, "in a move there and back", began)
 
 
-def test_a_server_that_does_not_answer_is_restarted(share: Share, took: Took):
+def test_a_server_that_does_not_answer_is_restarted(share: Share, figure: Figure):
     cluster, began = share.cluster, time.time()
     fenced, node = cluster.fenced(), share.server()
     cluster.run("rpc.nfsd 0", node)  # its unit stays active, so that only the check notices
     share.check_whole(node)
-    share.report(took, "in a restart by the check", began)
+    share.report(figure, "in a restart by the check", began)
     assert cluster.fenced() == fenced
 
 
-def test_a_power_cut_keeps_locks_and_acknowledged_lines(share: Share, took: Took):
+def test_a_power_cut_keeps_locks_and_acknowledged_lines(share: Share, figure: Figure):
     cluster, began, lost = share.cluster, time.time(), share.server()
     with cluster.machines.unplugged(lost):
         share.check_whole(other(lost))
-    share.report(took, "after a power cut", began)
+    share.report(figure, "after a power cut", began)
     until(lambda: cluster.online() == ["n1", "n2"], PATIENCE_S, f"{lost} is back", 10)
 
 
-def test_a_cold_start_with_the_standby_first_keeps_locks(share: Share, took: Took):
+def test_a_cold_start_with_the_standby_first_keeps_locks(share: Share, figure: Figure):
     cluster, began, last = share.cluster, time.time(), share.server()
     for node in (other(last), last):
         cluster.machines.cut_power(node)
@@ -175,14 +176,14 @@ def test_a_cold_start_with_the_standby_first_keeps_locks(share: Share, took: Too
     until(share.server, 2 * PATIENCE_S, "a node serves", 10)
     assert "/srv/files" in cluster.run("cat /proc/mounts", share.server())
     share.check_whole(share.server())
-    share.report(took, "in a cold start", began)
+    share.report(figure, "in a cold start", began)
 
 
-def test_a_restart_of_the_unit_by_a_package_upgrade_keeps_locks(share: Share, took: Took):
+def test_a_restart_of_the_unit_by_a_package_upgrade_keeps_locks(share: Share, figure: Figure):
     began, node = time.time(), share.server()
     share.cluster.run("systemctl restart nfs-server", node)
     share.check_whole(node)
-    share.report(took, "in a restart of the unit", began)
+    share.report(figure, "in a restart of the unit", began)
 
 
 def test_a_server_whose_disk_has_failed_is_replaced(share: Share):
