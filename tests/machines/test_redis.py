@@ -220,7 +220,8 @@ def test_a_resource_with_the_stock_agent_is_switched_without_a_restart(cluster: 
         return [ran.out for ran in cluster.machines.everywhere(f"{CLIENT} info | grep run_id")]
 
     cluster.run("pcsx resource delete cache cache-ip --force --wait")
-    cluster.run("pcsx property unset cache-server-data-status --force")
+    # The agent's records outlive the resource, as its data does.
+    cluster.run("pcsx property unset cache-server-data-status cache-server_REPL_INFO --force")
     unquote = 's/^\\(requirepass\\) "\\(.*\\)"/\\1 \\2/; /^replicaof/d; /redis.conf.pcsx/d'
     cluster.machines.everywhere(
         f"sed -i '{unquote}' /etc/redis/redis.conf; rm -rf /var/lib/redis/*"

@@ -198,7 +198,10 @@ def test_virtual_ip_leaves_a_primary_that_does_not_serve_but_never_stops():
     cluster.report(**{first: {"serves": False}})
     (second,) = cluster.active("vip")
     assert second != first
-    cluster.report(**{node: {"serves": False} for node in ("n1", "n2", "n3")})
+    # The nodes report at different moments, so the one with the address stops serving last.
+    (third,) = {"n1", "n2", "n3"} - {first, second}
+    for nodes in ((first, third), (first, second, third)):
+        cluster.report(**{node: {"serves": False} for node in nodes})
     assert cluster.active("vip") == [second]
 
 
@@ -215,7 +218,6 @@ def test_peer_is_gone_only_once_it_is_fenced_and_was_the_only_one(primaries: int
     assert cluster.peers["n1"] == ("gone" if primaries == 2 else "watched")
 
 
-@pytest.mark.slow
 @pytest.mark.slow
 def test_primaries_that_do_not_count_each_other_are_split(typed):
     cluster = Replicated(3)
