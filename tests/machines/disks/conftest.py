@@ -10,7 +10,6 @@ import pytest
 
 from tests.machines.callers.support import found
 from tests.machines.cluster import Cluster
-from tests.machines.disks.support import pin
 from tests.machines.rig import Machines
 
 PACKAGES = "drbd-utils nfs-kernel-server postgresql xfsprogs"
@@ -31,7 +30,6 @@ these machines only root can write to a new file; a database needs a real disk f
 def pair(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """The cluster. Its `machines.nodes` leave the client out, so that `each` means its nodes."""
     with Machines(3, "disks", release=13, packages=PACKAGES, disk="1201M", memory="512M") as made:
-        pin(made)
         servers = copy.copy(made)
         servers.nodes = ["n1", "n2"]
         cluster = Cluster(servers)
@@ -53,9 +51,3 @@ def pair(request: pytest.FixtureRequest) -> Iterator[Cluster]:
                     f"username=admin password=secret pcmk_host_list={node}"
                 )
         yield cluster
-
-
-@pytest.fixture(autouse=True)
-def pinned(pair: Cluster) -> None:
-    """A machine may have booted in the test before."""
-    pin(pair.machines)

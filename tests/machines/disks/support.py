@@ -2,31 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
-import os
-
 from lxml import etree
 
 from tests.machines.cluster import Cluster
-from tests.machines.rig import Machines, until
+from tests.machines.rig import until
 from tests.machines.scenario import PATIENCE_S
-
-
-def pin(machines: Machines) -> None:
-    """Keep the processes of each machine on one processor, until its next boot.
-
-    They hand over to each other at each system call. On a busy host, this is three times as fast.
-    """
-    processors = sorted(os.sched_getaffinity(0))
-    chosen = {
-        int((machines.folder(node) / "pid").read_text()): processors[at % len(processors)]
-        for at, node in enumerate(machines.nodes)
-    }
-    for process in filter(str.isdigit, os.listdir("/proc")):
-        with contextlib.suppress(OSError, KeyError):
-            processor = chosen[os.getsid(int(process))]
-            for task in os.listdir(f"/proc/{process}/task"):
-                os.sched_setaffinity(int(task), {processor})
 
 
 def other(node: str) -> str:
@@ -39,7 +19,6 @@ def power_on(cluster: Cluster, node: str) -> None:
     machines.power_on(node)
 
     def answers() -> bool:
-        pin(machines)
         return '"quorate"' in machines.run(node, "pcsx status --json", check=False).out
 
     until(answers, PATIENCE_S, f"the daemon of {node} answers", 10)

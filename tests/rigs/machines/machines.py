@@ -28,6 +28,7 @@ import socket
 import subprocess
 import sys
 import time
+import zlib
 from pathlib import Path
 
 DIR = Path(os.environ.get("MACHINES_DIR", "/var/tmp/machines"))
@@ -45,6 +46,8 @@ Restart=always
 [Install]
 WantedBy=sysinit.target
 """
+WITH_MEMORY = 'mount -t tmpfs memory "$TMPDIR" && exec "$@"'
+"""A machine's memory is a file, which is slow on a disk. The mount ends with the machine."""
 
 
 def sh(line, check=True):
@@ -111,8 +114,14 @@ def start(node):
     else:
         root, init, access = "/", HERE / "quick-init.sh", "ro"
     disk = f"ubd0sc={DIR}/disk" if (DIR / "disk").exists() else ""
+    # A machine's processes hand over to each other at each system call. On a busy host, that is
+    # three times as fast on one processor.
+    processors = sorted(os.sched_getaffinity(0))
+    processor = processors[(zlib.crc32(NETNS.encode()) + number) % len(processors)]
+    (DIR / "memory").mkdir(exist_ok=True)
     words = (
-        f"ip netns exec {NETNS} /usr/bin/linux.uml umid={node} uml_dir={DIR}/umid mem={rig['mem']} "
+        f"ip netns exec {NETNS} taskset -c {processor} sh -c {shlex.quote(WITH_MEMORY)} - "
+        f"/usr/bin/linux.uml umid={node} uml_dir={DIR}/umid mem={rig['mem']} "
         f"root=/dev/root rootfstype=hostfs rootflags={root} {access} init={init} "
         f"node={node} number={number} home={home} con=null con0=null,fd:1 eth0=tuntap,{tap} {disk}"
     )
@@ -123,7 +132,7 @@ def start(node):
             stdout=console,
             stderr=console,
             start_new_session=True,
-            env={**os.environ, "TMPDIR": "/tmp"},
+            env={**os.environ, "TMPDIR": str(DIR / "memory")},
         )
     (home / "pid").write_text(str(child.pid))
 
