@@ -77,8 +77,8 @@ class Writer:
         self,
         machines: Machines | None,
         address: str = ADDRESS,
-        pause_s: float = 0.02,
-        retry_s: float = 0.15,
+        pause_s: float = 0.05,
+        retry_s: float = 0.5,
     ) -> None:
         self._pause_s, self._retry_s = pause_s, retry_s
         self.acknowledged: dict[int, float] = {}

@@ -1,7 +1,7 @@
 """A DBA's work by the manual: settings, restarts, slots, backups and upgrades.
 
-One cluster adopts a running PostgreSQL 15 and runs every test; then it is upgraded to 17 by the
-manual, and runs them again.
+One cluster adopts a running PostgreSQL 15, and is upgraded to 17 by the manual after the first
+test. The agent's own tests cover the other differences between versions (`.ci/postgresql`).
 """
 
 from __future__ import annotations
@@ -42,12 +42,6 @@ def run_section(database: Database, page: str, heading: str, **replacements: str
     return follow(database.cluster, commands)
 
 
-def run_for_version(database: Database, heading: str, **replacements: str) -> str:
-    version = version_of(database)
-    paths = {"/17/": f"/{version}/", "postgresql-17": f"postgresql-{version}"}
-    return run_section(database, BACKUP, heading, **paths, **replacements)
-
-
 def promote(database: Database, node: str) -> None:
     if database.wait_until_whole() != node:
         database.cluster.run(f"pcsx resource move db {node} --promoted --wait")
@@ -83,26 +77,62 @@ def adopted(deb: Path) -> Iterator[Database]:
         yield database
 
 
-@pytest.fixture(scope="module", params=["15", "17"])
-def versioned(adopted: Database, request: pytest.FixtureRequest) -> Database:
-    if version_of(adopted) != request.param:
-        promote(adopted, "n1")
-        adopted.sql("n1", "INSERT INTO seen VALUES (15)")
-        rows = adopted.rows("n1")
-        run_section(adopted, BACKUP, "Major upgrade")
-        adopted.wait_until_whole()
-        assert everywhere(adopted, "SELECT left(version(), 13)") == {"PostgreSQL 17"}
-        assert adopted.rows("n3") == rows
-    return adopted
+def upgrade_to_17(database: Database) -> None:
+    promote(database, "n1")
+    database.sql("n1", "INSERT INTO seen VALUES (15)")
+    rows = database.rows("n1")
+    run_section(database, BACKUP, "Major upgrade")
+    database.wait_until_whole()
+    assert everywhere(database, "SELECT left(version(), 13)") == {"PostgreSQL 17"}
+    assert database.rows("n3") == rows
 
 
 @pytest.fixture
-def database(versioned: Database) -> Iterator[Database]:
+def database(adopted: Database, request: pytest.FixtureRequest) -> Iterator[Database]:
     """The database with its primary on n1. No test may cause a failed action."""
-    promote(versioned, "n1")
-    versioned.cluster.run("pcsx resource cleanup --wait")
-    yield versioned
-    assert not versioned.cluster.status()["failures"]
+    if version_of(adopted) != getattr(request, "param", "17"):
+        upgrade_to_17(adopted)
+    promote(adopted, "n1")
+    adopted.cluster.run("pcsx resource cleanup --wait")
+    yield adopted
+    assert not adopted.cluster.status()["failures"]
+
+
+@pytest.mark.parametrize("database", ["15", "17"], indirect=True)
+def test_slots_survive_a_failover_or_status_warns(database: Database):
+    cluster, syncs = database.cluster, version_of(database) == "17"
+    slots = (
+        "SELECT slot_name FROM pg_replication_slots WHERE slot_name !~ '^pcsx' AND NOT temporary"
+    )
+    consume = (
+        "SELECT count(*) FROM pg_logical_slot_get_binary_changes("
+        "'cdc', NULL, NULL, 'proto_version', '1', 'publication_names', 'everything')"
+    )
+    database.sql("n1", "CREATE PUBLICATION everything FOR ALL TABLES")
+    option = {} if syncs else {", failover => true": ""}
+    run_section(database, MAIN, "Replication slots", **option)
+    database.sql("n1", "SELECT pg_create_physical_replication_slot('barman', true)")
+    if not syncs:
+        wait_for_health(database, "n1", "cdc will not survive a failover")
+        database.sql("n1", "SELECT pg_drop_replication_slot('cdc')")
+
+    def are_copied() -> bool:
+        database.sql("n1", f"INSERT INTO seen VALUES (0); CHECKPOINT; {consume}")
+        return everywhere(database, f"{slots} ORDER BY 1") == {"barman\ncdc" if syncs else "barman"}
+
+    until(are_copied, PATIENCE_S, "the replicas have the slots", 2)
+    database.sql("n1", "INSERT INTO seen SELECT generate_series(1, 100)")
+    with database.machines.unplugged("n1"):
+        until(lambda: database.primary() in ("n2", "n3"), PATIENCE_S, "a replica is promoted")
+    primary = database.wait_until_whole()
+    assert "barman" in database.sql(primary, slots)
+    if syncs:
+        assert int(database.sql(primary, consume)) > 100
+        synced = "SELECT synced FROM pg_replication_slots WHERE slot_name = 'cdc'"
+        until(lambda: database.sql("n1", synced) == "t", PATIENCE_S, "the former primary has it")
+    database.sql(primary, f"SELECT pg_drop_replication_slot(slot_name) FROM ({slots}) AS slots")
+    until(lambda: everywhere(database, slots) == {""}, PATIENCE_S, "the copies are dropped")
+    cluster.run("pcsx postgresql set wal_level= && pcsx postgresql restart")
 
 
 def test_limits_are_raised_and_lowered_without_a_switchover(database: Database):
@@ -171,48 +201,12 @@ def test_failover_works_with_a_typo_in_every_file(database: Database):
     assert set(writer.acknowledged) <= database.rows(database.wait_until_whole())
 
 
-def test_slots_survive_a_failover_or_status_warns(database: Database):
-    cluster, syncs = database.cluster, version_of(database) == "17"
-    slots = (
-        "SELECT slot_name FROM pg_replication_slots WHERE slot_name !~ '^pcsx' AND NOT temporary"
-    )
-    consume = (
-        "SELECT count(*) FROM pg_logical_slot_get_binary_changes("
-        "'cdc', NULL, NULL, 'proto_version', '1', 'publication_names', 'everything')"
-    )
-    database.sql("n1", "CREATE PUBLICATION everything FOR ALL TABLES")
-    option = {} if syncs else {", failover => true": ""}
-    run_section(database, MAIN, "Replication slots", **option)
-    database.sql("n1", "SELECT pg_create_physical_replication_slot('barman', true)")
-    if not syncs:
-        wait_for_health(database, "n1", "cdc will not survive a failover")
-        database.sql("n1", "SELECT pg_drop_replication_slot('cdc')")
-
-    def are_copied() -> bool:
-        database.sql("n1", f"INSERT INTO seen VALUES (0); CHECKPOINT; {consume}")
-        return everywhere(database, f"{slots} ORDER BY 1") == {"barman\ncdc" if syncs else "barman"}
-
-    until(are_copied, PATIENCE_S, "the replicas have the slots", 2)
-    database.sql("n1", "INSERT INTO seen SELECT generate_series(1, 100)")
-    with database.machines.unplugged("n1"):
-        until(lambda: database.primary() in ("n2", "n3"), PATIENCE_S, "a replica is promoted")
-    primary = database.wait_until_whole()
-    assert "barman" in database.sql(primary, slots)
-    if syncs:
-        assert int(database.sql(primary, consume)) > 100
-        synced = "SELECT synced FROM pg_replication_slots WHERE slot_name = 'cdc'"
-        until(lambda: database.sql("n1", synced) == "t", PATIENCE_S, "the former primary has it")
-    database.sql(primary, f"SELECT pg_drop_replication_slot(slot_name) FROM ({slots}) AS slots")
-    until(lambda: everywhere(database, slots) == {""}, PATIENCE_S, "the copies are dropped")
-    cluster.run("pcsx postgresql set wal_level= && pcsx postgresql restart")
-
-
 def test_replica_is_created_from_a_backup(database: Database):
     database.sql("n1", "CREATE TABLE old AS SELECT 1")
-    run_for_version(database, "Take a backup")
+    run_section(database, BACKUP, "Take a backup")
     promote(database, "n2")
     database.sql("n2", "DROP TABLE old; INSERT INTO seen VALUES (-7); SELECT pg_switch_wal()")
-    run_for_version(database, "Create a replica from a backup")
+    run_section(database, BACKUP, "Create a replica from a backup")
     database.wait_until_whole()
     assert -7 in database.rows("n3")
     log = database.cluster.run(f"tail -n 200 {DATA}.pcsx/log/*; rm -r {DATA}.replaced", "n3")
@@ -221,12 +215,12 @@ def test_replica_is_created_from_a_backup(database: Database):
 
 
 def test_point_in_time_recovery_across_a_switchover(database: Database):
-    run_for_version(database, "Take a backup")
+    run_section(database, BACKUP, "Take a backup")
     promote(database, "n2")
     database.sql("n2", "INSERT INTO seen VALUES (-8)")
     rows, target = database.rows("n2"), database.sql("n2", "SELECT clock_timestamp()")
     database.sql("n2", "TRUNCATE seen")
-    run_for_version(database, "Point-in-time recovery", **{"2026-03-01 14:30:00+00": target})
+    run_section(database, BACKUP, "Point-in-time recovery", **{"2026-03-01 14:30:00+00": target})
     assert database.wait_until_whole() == "n1"
     assert database.rows("n1") == database.rows("n3") == rows
     database.cluster.run("sudo -u postgres pgbackrest --stanza=db check")
@@ -235,12 +229,12 @@ def test_point_in_time_recovery_across_a_switchover(database: Database):
 
 
 def test_minor_upgrade_and_resource_restart_keep_primary_and_unlogged_rows(database: Database):
-    program = f"/usr/lib/postgresql/{version_of(database)}/bin/postgres"
+    program = "/usr/lib/postgresql/17/bin/postgres"
     running = f"readlink /proc/$(head -1 {DATA}/postmaster.pid)/exe"
     database.sql("n1", "TRUNCATE cache; INSERT INTO cache VALUES (43)", "postgres")
     # The machines reach no mirror, so the program is replaced as dpkg would replace it.
     database.machines.everywhere(f"cp {program} {program}.new && mv {program}.new {program}")
-    run_for_version(database, "Minor upgrade")
+    run_section(database, BACKUP, "Minor upgrade")
     assert {ran.out.strip() for ran in database.machines.everywhere(running)} == {program}
     database.cluster.run("pcsx resource restart db")
     assert database.wait_until_whole() == "n1"

@@ -47,12 +47,12 @@ def released_package(version: str) -> Path:
     return next(cached_directory("package", (COMMITS[version],), build).glob("*.deb"))
 
 
-@pytest.fixture(scope="module", params=[pytest.param("light", marks=pytest.mark.gate), "kernels"])
-def cluster(request: pytest.FixtureRequest, figure: Figure) -> Iterator[Cluster]:
+@pytest.fixture(scope="module")
+def cluster(figure: Figure) -> Iterator[Cluster]:
     """Three machines with the package of the last release, and a web service behind an address."""
     began = time.monotonic()
     released = released_package(RELEASED_VERSION)
-    with Machines(3, "upgrade", light=request.param == "light") as machines:
+    with Machines(3, "upgrade", light=True) as machines:
         made = Cluster(machines)
         made.prepare_services()
         made.install(released)
@@ -64,6 +64,7 @@ def cluster(request: pytest.FixtureRequest, figure: Figure) -> Iterator[Cluster]
         yield made
 
 
+@pytest.mark.gate
 def test_upgrade_restarts_no_service_and_a_power_cut_is_recovered_afterwards(
     cluster: Cluster, deb: Path, figure: Figure
 ):

@@ -95,9 +95,7 @@ class DatabaseStorm(WritingStorm):
         self._dba = Dba(lab, given.programs)
         self._faults = DatabaseFaults(lab, self._dba)
         hosts = (ADDRESS, ",".join(node.address for node in lab.nodes))
-        writers: list[WritingClient] = [
-            Writer(None, each, pause_s=0.05, retry_s=1) for each in hosts
-        ]
+        writers: list[WritingClient] = [Writer(None, each, retry_s=1) for each in hosts]
         super().__init__(given, lab, self._faults, writers)
 
     def run(self) -> None:
