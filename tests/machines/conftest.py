@@ -67,7 +67,7 @@ def cluster(deb: Path, figure: Figure) -> Iterator[Cluster]:
 
     image()
     step("the image is there")
-    with Machines(3, "tests") as machines:
+    with Machines(3, "tests", light=True) as machines:
         made = Cluster(machines)
         if machines.kept:
             yield made
