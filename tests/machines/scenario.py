@@ -1,13 +1,16 @@
-"""A fault on the machine that runs the web service, while a client uses the service."""
+"""Faults and reboots of machines, while a client uses the web service."""
 
 from __future__ import annotations
 
+import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
 
 from tests.figures import Figure
 from tests.machines.cluster import WEB, Cluster
-from tests.machines.rig import until
+from tests.machines.rig import Machines, until
 from tests.machines.watch import Client
 
 PATIENCE_S = 300
@@ -29,3 +32,42 @@ def move_by(
         until(lambda: client.last > moved, 60, "the service answers after the scenario")
     figure(scenario, "longest time without an answer", client.longest_s)
     return active
+
+
+@contextmanager
+def repeated(work: Callable[[], object], pause_s: float) -> Iterator[None]:
+    """Call *work* again and again in a thread."""
+    ended = threading.Event()
+
+    def repeat() -> None:
+        while not ended.wait(pause_s):
+            work()
+
+    thread = threading.Thread(target=repeat)
+    thread.start()
+    try:
+        yield
+        assert thread.is_alive()
+    finally:
+        ended.set()
+        thread.join()
+
+
+@contextmanager
+def switched_on_again(machines: Machines) -> Iterator[list[str]]:
+    """Start each machine that has gone down, as hardware does; yield the order of the reboots."""
+    order: list[str] = []
+
+    def look() -> None:
+        for node in machines.nodes:
+            stat = Path(f"/proc/{(machines.folder(node) / 'pid').read_text()}/stat")
+            try:
+                is_on = stat.read_text().rpartition(") ")[2][0] != "Z"
+            except OSError:
+                is_on = False
+            if not is_on:
+                order.append(node)
+                machines.power_on(node)
+
+    with repeated(look, 0.3):
+        yield order

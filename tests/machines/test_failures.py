@@ -10,7 +10,7 @@ import pytest
 from tests.figures import Figure
 from tests.machines.cluster import WEB, Cluster
 from tests.machines.rig import until
-from tests.machines.scenario import PATIENCE_S, move_by
+from tests.machines.scenario import PATIENCE_S, move_by, switched_on_again
 from tests.machines.watch import Client
 
 pytestmark = pytest.mark.live
@@ -70,8 +70,9 @@ def test_cable_cut_of_the_active_machine(cluster: Cluster, figure: Figure):
 
 def test_reboot_of_the_active_machine_fences_nothing(cluster: Cluster, figure: Figure):
     before = cluster.fenced()
-    move_by(cluster, figure, "reboot", lambda node: cluster.run("systemctl reboot", node))
-    until(cluster.whole, PATIENCE_S, "all nodes and services are back")
+    with switched_on_again(cluster.machines) as rebooted:
+        move_by(cluster, figure, "reboot", lambda node: cluster.run("systemctl reboot", node))
+        until(lambda: rebooted and cluster.whole(), PATIENCE_S, "all nodes and services are back")
     assert cluster.fenced() == before
 
 

@@ -7,10 +7,8 @@ from __future__ import annotations
 
 import json
 import os
-import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -18,6 +16,7 @@ import pytest
 from tests.machines import readme
 from tests.machines.cluster import WEB, Cluster
 from tests.machines.rig import Machines, until
+from tests.machines.scenario import repeated, switched_on_again
 from tests.machines.test_playbook import Site
 from tests.machines.watch import Client
 
@@ -53,24 +52,6 @@ def sound(web: Cluster) -> None:
 def is_sound(web: Cluster) -> bool:
     status = web.status()
     return not status.get("problems") and status.get("reserve", {}).get("state") == "whole"
-
-
-@contextmanager
-def repeated(work, pause_s: float) -> Iterator[None]:
-    ended = threading.Event()
-
-    def repeat() -> None:
-        while not ended.wait(pause_s):
-            work()
-
-    thread = threading.Thread(target=repeat)
-    thread.start()
-    try:
-        yield
-        assert thread.is_alive()
-    finally:
-        ended.set()
-        thread.join()
 
 
 def test_a_sound_cluster_shows_no_warning_through_checks_and_a_drill(web: Cluster):
@@ -121,26 +102,6 @@ def test_a_drill_fences_the_other_nodes(web: Cluster):
     print(shown := web.run(of_manual("--fence --yes"), at))
     assert f"pcsx drill --fence --node={at}" in shown and "The drill passed" in shown
     assert len(web.fenced()) == before + 2 and web.place("nginx") == home
-
-
-@contextmanager
-def switched_on_again(machines: Machines) -> Iterator[list[str]]:
-    """Start each machine that has gone down, as hardware does; yield the order of the reboots."""
-    order: list[str] = []
-
-    def look() -> None:
-        for node in machines.nodes:
-            stat = Path(f"/proc/{(machines.folder(node) / 'pid').read_text()}/stat")
-            try:
-                is_on = stat.read_text().rpartition(") ")[2][0] != "Z"
-            except OSError:
-                is_on = False
-            if not is_on:
-                order.append(node)
-                machines.power_on(node)
-
-    with repeated(look, 0.3):
-        yield order
 
 
 def test_a_rolling_reboot_typed_on_all_nodes_never_has_two_away(web: Cluster):

@@ -14,7 +14,7 @@ from tests.machines.cluster import Cluster
 from tests.machines.hosts import HypervisorHosts, hypervisor_cluster
 from tests.machines.pages import PATIENCE_S, follow, section
 from tests.machines.rig import until
-from tests.machines.test_procedures import repeated, switched_on_again
+from tests.machines.scenario import repeated, switched_on_again
 
 pytestmark = pytest.mark.live
 
