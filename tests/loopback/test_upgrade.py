@@ -72,12 +72,17 @@ class Releases(Town):
         self.until_online(name, 3)
         self.must(f"node unmaintenance {name} --wait=60")
 
-    def upgrade_itself(self, name: str) -> None:
-        """Run the steps of `pcsx install-unit --restart` on the node *name*."""
+    def upgrade_itself(self, name: str, *, leader: str = "") -> None:
+        """Run the steps of `pcsx install-unit --restart` on the node *name*.
+
+        Its daemon stays down until *leader* leads. Otherwise either node may win the election.
+        """
 
         def restart_daemon() -> None:
             self[name].daemon.terminate()
             assert self[name].daemon.wait(60) == 0
+            if leader:
+                until(lambda: self.json(leader, "status")["cluster"]["dc"] == leader, self.logs)
             self.start_from(HERE, name)
 
         with self.monkeypatch.context() as patch:
@@ -184,7 +189,7 @@ def test_maintenance_of_a_killed_upgrade_ends_under_an_old_leader(
     town.replace_witness(HERE)
     monkeypatch.setattr(restarting, "REJOIN_TIMEOUT_S", 0)
     with pytest.raises(Failed, match="remains in maintenance"):
-        town.upgrade_itself("n1")
+        town.upgrade_itself("n1", leader="n2")
     town.until_online("n1", 3)
     assert town.json("n1", "status")["cluster"]["dc"] == "n2"
     until(lambda: "Nothing is in maintenance" in town.must("maintenance status"), town.logs)
