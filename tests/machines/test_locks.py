@@ -94,7 +94,7 @@ def check_that_locks_wait(cluster: BareCluster, lost: str) -> float:
 
     def advice() -> list[str]:
         problems = cluster.status()["problems"]
-        return [each["next"] for each in problems if f"wait until {lost} is fenced" in each["text"]]
+        return [each["next"] for each in problems if f"until {lost} is fenced" in each["text"]]
 
     confirm = f"pcsx stonith confirm {lost}"
     seconds = until(lambda: advice() == [confirm], 90, "the status says what to do")
