@@ -1,16 +1,12 @@
 """The cost of failover readiness after one of many resources was changed, on three daemons.
 
-    python -m tests.bench.readiness [RESOURCES [COMMIT]]
-
-It measures a release and then this version, each with its own sources and test helpers.
+    python -m tests.bench.readiness [RESOURCES]
 """
 
 from __future__ import annotations
 
 import os
-import subprocess
 import sys
-import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -23,7 +19,6 @@ from pcsx.readiness.verdict import assess_readiness
 from tests.loopback.conftest import Town
 from tests.waiting import until
 
-HERE = Path(__file__).resolve().parents[2]
 POLL_S = 0.1
 QUIET_S = 14
 """Time after a change by which all work is done, also the plans that are made when idle."""
@@ -109,33 +104,10 @@ def summary(seconds: list[float]) -> str:
     return f"{median(seconds):.2f} s ({min(seconds):.2f} to {max(seconds):.2f})"
 
 
-def measure_in(source: Path, name: str, count: int) -> None:
-    """Run this file with the packages `pcsx` and `tests` of *source*."""
-    subprocess.run([sys.executable, "-m", "compileall", "-q", source / "pcsx"], check=True)
-    print(f"{name}: ", end="", flush=True)
-    subprocess.run(
-        [sys.executable, "-P", __file__, "--one", str(count)],
-        cwd=source, env=os.environ | {"PYTHONPATH": str(source)}, check=True,
-    )  # fmt: skip
-
-
-def compare(count: int, commit: str) -> None:
-    from tests.released.tree import RELEASED  # the release's tests may lack it
-
-    commit = commit or RELEASED
-    with tempfile.TemporaryDirectory(prefix="pcsx-readiness-") as place:
-        archive = subprocess.check_output(["git", "archive", commit], cwd=HERE)
-        subprocess.run(["tar", "x"], cwd=place, input=archive, check=True)
-        measure_in(Path(place), commit, count)
-    measure_in(HERE, "this version", count)
-
-
 def main(words: list[str]) -> None:
-    if words[:1] != ["--one"]:
-        return compare(int(words[0]) if words else 500, "".join(words[1:2]))
     town = Town(3)
     try:
-        return print(measure(town, int(words[1])))
+        print(measure(town, int(words[0]) if words else 500))
     finally:
         town.nodes.clear()
 
