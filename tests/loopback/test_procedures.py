@@ -129,7 +129,8 @@ def test_standby_warns_of_a_service_that_cannot_start_elsewhere(cluster: Town):
     done(cluster, f"configure primitive app ocf:pcsx:dummy params {rule}")
     done(cluster, f"constraint location app prefers {node} --wait=60")
     cluster.run("n1", "cluster", "check")
-    assert "moving app to" in cluster.run("n1", "node", "standby", node, "--dry-run").stderr
+    warning = cluster.run("n1", "node", "standby", node, "--dry-run").stderr
+    assert "app would stop, because app cannot start on" in warning
 
 
 def test_update_that_breaks_a_service_stops_at_the_first_idle_node(cluster: Town, tmp_path: Path):
