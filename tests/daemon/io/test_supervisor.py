@@ -360,7 +360,7 @@ def test_a_recorded_group_is_left_alone_if_its_number_was_reused(tmp_path: Path,
 def test_no_new_life_begins_beside_an_operation_that_cannot_be_killed(
     story: Story, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("pcsx.daemon.io.process_groups._members", lambda group: [["D"]])
+    monkeypatch.setattr(os, "killpg", lambda group, number: None)
 
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
         running = spawn()
@@ -370,7 +370,8 @@ def test_no_new_life_begins_beside_an_operation_that_cannot_be_killed(
 
     story.begin(heart_of(story), brain, group_wait_s=0.1)
     assert story.status() == EXIT_STUCK
-    assert len(story.lines("brain")) == 1
+    (line,) = story.lines("brain")
+    os.kill(int(line.split()[1]), signal.SIGKILL)
 
 
 def test_a_group_whose_number_went_to_somebody_else_is_left_alone() -> None:
