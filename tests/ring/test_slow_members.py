@@ -21,9 +21,24 @@ class SlowWorld(World):
             carry(sender, receiver, payload)
 
 
+class StalledWorld(SlowWorld):
+    """A world in which node *slow* neither sends nor receives for *lag_ms*, except heartbeats."""
+
+    until_ms = 0
+
+    def _carry(self, sender: Site, receiver: Site, payload: bytes) -> None:
+        carry = super(SlowWorld, self)._carry
+        if self.slow in (sender.id, receiver.id):
+            self.until_ms = self.until_ms or self.now_ms + self.lag_ms
+            self._at(max(0, self.until_ms - self.now_ms), lambda: carry(sender, receiver, payload))
+        else:
+            carry(sender, receiver, payload)
+
+
+@pytest.mark.parametrize(("kind", "lag_ms"), [(SlowWorld, 900), (StalledWorld, 2200)])
 @pytest.mark.parametrize("slow", [1, 2])
-def test_a_slow_member_keeps_its_place_when_a_node_joins(slow: int) -> None:
-    world = SlowWorld(3)
+def test_a_slow_member_keeps_its_place_when_a_node_joins(slow: int, kind, lag_ms: int) -> None:
+    world = kind(3)
     world.start(1)
     world.start(2)
     world.run(
@@ -32,7 +47,7 @@ def test_a_slow_member_keeps_its_place_when_a_node_joins(slow: int) -> None:
     world.run(1000)
     seen = [site.view.nodes for site in world.lives()]
     assert seen == [(1, 2), (1, 2)], world.story()
-    world.slow, world.lag_ms = slow, 900
+    world.slow, world.lag_ms = slow, lag_ms
     world.start(3)
     views = set()
     for _ in range(200):

@@ -349,12 +349,16 @@ class Views:
         Its heartbeats still arrive, so it is probably just busy. The others would form a view
         sooner without it, but it could then lose quorum and stop its resources. It gets as much
         time as a node without heartbeats: `down_ms`.
+
+        A node that joins a larger group is as patient with every peer. The others adopt its report,
+        so it could otherwise push one of their members out.
         """
         peer = self.peers.states.get(node)
+        is_joining = 2 * len(self.members) <= len(self.peers.reachable())
         return (
             peer is not None
             and peer.reach in (Reach.UP, Reach.SUSPECT)
-            and self.members.get(node) == peer.boot
+            and (is_joining or self.members.get(node) == peer.boot)
             and now.ms < self._forming_since_ms + self._timers.down_ms
         )
 
