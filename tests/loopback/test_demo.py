@@ -77,6 +77,7 @@ def test_an_interrupt_leaves_no_process_and_no_file(event: str, place: Path):
     assert left_of(place) == []
 
 
+@pytest.mark.slow
 def test_failed_demonstration_keeps_the_logs(place: Path):
     demo = begin(place)
     assert demo.stdout is not None

@@ -227,6 +227,7 @@ DOCUMENTS = {
 }  # fmt: skip
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("words", [("simulate", "-R", "-s", "-x"), ("cluster", "verify", "-f")],
                          ids=["simulate", "verify"])  # fmt: skip
 @pytest.mark.parametrize("name", DOCUMENTS)
@@ -292,6 +293,7 @@ def steps(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
     return taken
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("name", TIED)
 def test_wishes_are_not_followed_for_ever_and_that_is_told(name: str, steps: Counter[str]) -> None:
     resources, colocations = TIED[name]

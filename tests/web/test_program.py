@@ -74,6 +74,7 @@ async def served(socket: str, *options: str, **env: str) -> AsyncIterator[tuple[
     assert process.returncode == 0
 
 
+@pytest.mark.slow
 def test_the_last_node_shows_what_it_knows_and_no_key_is_printed(cluster: Town):
     async def visit() -> None:
         async with served(cluster["n3"].socket) as (page, link), ClientSession() as session:

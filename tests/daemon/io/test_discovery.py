@@ -40,6 +40,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("address", ["10.7.0.1/24", "2001:db8:7::1/64"])
 def test_nodes_of_one_name_are_found_once_each(address: str) -> None:
     unshare = ("unshare", "--net", "--map-root-user")

@@ -197,6 +197,7 @@ def test_a_worker_that_fails_is_replaced_and_the_cause_is_named(monkeypatch, fau
     assert any("in _raise" in line for line in lines) == (fault is _raise)
 
 
+@pytest.mark.sample(3)
 @pytest.mark.usefixtures("impatient")
 @pytest.mark.parametrize(("fault", "cause"), FAULTS)
 def test_a_trial_names_the_cause_and_holds_up_no_other_job(monkeypatch, fault, cause):

@@ -34,6 +34,7 @@ def is_node(made: Cluster, name: str) -> bool:
     return made.machines[1].node.member.cluster_state.config.named(name) is not None
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("same_token", [True, False])
 def test_machine_that_was_admitted_and_never_heard_of_it_joins_again(same_token: bool):
     made = cluster(3)
@@ -109,6 +110,7 @@ def test_join_that_times_out_waiting_for_the_ring_closes_its_connection(monkeypa
     assert not joiners[-1]._dialogue.is_open
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_five_nodes_join_at_the_same_moment(seed: int):
     made = Cluster(seed, 3)

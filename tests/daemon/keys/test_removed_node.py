@@ -48,6 +48,7 @@ def answer(made: Cluster, id: int, request) -> dict:
     return call.ok
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("moment", ["removed", "prepared", "rotating"])
 def test_key_is_changed_although_the_leader_crashes(moment):
     made = without_n4()

@@ -9,6 +9,7 @@ from pcsx.ring.transport.first_trust import Token
 from tests.sim.cluster import Cluster
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(("seed", "offset_ms"), [(0, 342), (5, 342)])
 def test_a_node_removed_by_force_while_it_comes_back_ends_nobody(seed: int, offset_ms: int):
     made = Cluster(seed, 4, properties=(("stonith-enabled", "false"),))

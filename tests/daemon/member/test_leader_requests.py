@@ -30,6 +30,7 @@ def changes(made: Cluster, id: int, count: int, step_ms: int) -> list[Call]:
     return calls
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("way", ["stopped", "lost"])
 def test_every_change_is_made_while_the_leader_goes_away(way: str):
     made = cluster()

@@ -20,6 +20,7 @@ def written(cluster: Cluster, name: str) -> None:
     assert call.ok is not None
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(("count", "away"), [(1, 0), (2, 0), (3, 0), (3, 1)])
 def test_a_cluster_starts_and_changes_with_an_entry_that_nobody_can_apply(
     monkeypatch: pytest.MonkeyPatch, count: int, away: int

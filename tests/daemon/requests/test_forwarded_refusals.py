@@ -17,6 +17,7 @@ def made():
     return made
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     "call",
     [

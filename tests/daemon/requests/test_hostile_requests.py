@@ -58,6 +58,7 @@ def value_of(kind: str, chance: Random) -> Any:
             return [{"name": chance.choice(TEXTS), "addresses": [chance.choice(TEXTS)]}]
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("seed", range(3))
 def test_requests_without_sense_are_answered_and_everybody_lives(seed: int) -> None:
     chance = Random(seed)

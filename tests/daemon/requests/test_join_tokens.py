@@ -41,6 +41,7 @@ def test_a_revoked_token_admits_nobody_and_the_others_stay(made):
     assert "revoked" in admission(made, ids[1])
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("features", [RELEASED, NEW])
 def test_a_removal_ends_the_tokens_that_the_node_can_read_and_a_refused_one_none(features):
     made = Cluster(1, 3)

@@ -76,6 +76,7 @@ def containers(made):
     ]
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("at", [1, 2, 3])
 def test_an_operator_s_tools_work_on_the_readable_part(made, at):
     for line in ("cibadmin -Q", "crm_mon -1", "crm_resource -L", "crm_resource -O"):

@@ -30,6 +30,7 @@ def _begin(path: Path, head: bytes) -> str:
     return str(path)
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     "head",
     [b"primitive a ocf:test:Service\n", b'{"schema": "pcsx-config/1", ', b"<cib><configuration/>"],

@@ -42,6 +42,7 @@ def test_made_twice_is_made_once(shell: Shell, line: str) -> None:
     assert shell.cib == once
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("line", "other"),
     [

@@ -354,6 +354,7 @@ def test_snapshot_contains_the_removals(site):
     assert restored.entries == ledger.removals.entries and restored.gone == {"fs", "app"}
 
 
+@pytest.mark.sample(4)
 @pytest.mark.gate
 @pytest.mark.parametrize("seed", [*range(6), 40, 71, 97, 120])
 def test_random_edits_break_no_order_and_run_nothing_twice(seed):

@@ -7,6 +7,7 @@ import pytest
 from tests.sim.commands.test_removals import Site
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("line", "fate"),
     [

@@ -190,6 +190,7 @@ def rebuilt(typed, tmp_path) -> Site:
     return Site(typed, tmp_path, "")
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "line", ["config restore ~/old", "config load --replace ~/old.crm --force"]
 )

@@ -7,6 +7,7 @@ import pytest
 from tests.sim.resources.test_left_running import made_of
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("alone_ms", [0, 20_000])
 def test_wait_without_quorum_fails_and_says_so(typed, alone_ms):
     made = made_of()

@@ -93,6 +93,7 @@ def site(typed, monkeypatch) -> Site:
     return Site(typed, monkeypatch)
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     "line",
     ["restart web", "restart db n2", "move web", "move web {other} --force"],
@@ -108,6 +109,7 @@ def test_killed_command_leaves_nothing_behind(site, line):
     assert site.cluster.active("web") and len(site.cluster.active("sql")) == 3
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("line", "save", "restore"),
     [
@@ -152,6 +154,7 @@ def test_restart_ends_after_the_loss_of_the_dc_that_ran_it(site):
     site.cluster.until(lambda: bool(site.cluster.active("web")), EXPIRY_MS + 10_000)
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("event", ["none", "election", "old-dc"])
 def test_slow_restart_is_not_cut_short(typed, monkeypatch, event):
     site = Site(typed, monkeypatch, is_dc_old=event == "old-dc")
@@ -170,6 +173,7 @@ def test_slow_restart_is_not_cut_short(typed, monkeypatch, event):
     assert not any("its command has ended" in line for line in site.cluster.story)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("is_node_lost", [False, True])
 def test_killed_restart_ends_soon_under_an_old_dc(typed, monkeypatch, is_node_lost):
     site = Site(typed, monkeypatch, is_dc_old=True)
@@ -181,6 +185,7 @@ def test_killed_restart_ends_soon_under_an_old_dc(typed, monkeypatch, is_node_lo
     assert b"target-role" not in site.configuration and not site.state.ledger.trials
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("killed", "meanwhile", "kept", "gone"),
     [
@@ -230,6 +235,7 @@ def test_confirmed_does_not_bring_a_temporary_change_back(site, line):
     assert site.configuration == before
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("scope", "ending"),
     [

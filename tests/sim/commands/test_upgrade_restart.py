@@ -206,6 +206,7 @@ def test_maintenance_of_an_administrator_stays(typed, upgrade):
     assert node_attributes(cluster, "n2") == {"maintenance": "on"}
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("kind", ["member", "remote"])
 def test_service_stopped_by_hand_in_maintenance_puts_off_the_restart(
     typed, upgrade, monkeypatch, kind

@@ -114,6 +114,7 @@ def test_standby_is_powered_off_at_its_second_fencing(typed, monkeypatch, layout
     assert not site.cluster.machines[count].powered and not site.ledger.failure_fencings.resources
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layout", ["group", pytest.param("promotable", marks=pytest.mark.slow)])
 def test_advice_lets_the_standby_rejoin_for_its_repair(typed, monkeypatch, layout):
     site = Site(typed, monkeypatch, layout)
@@ -133,6 +134,7 @@ def test_advice_lets_the_standby_rejoin_for_its_repair(typed, monkeypatch, layou
     assert site.cluster.active("db") == ["n3"] and len(site.fencings) == 2
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(("layout", "code"), [("group", 6), ("promotable", 1)])
 def test_failed_probe_alone_costs_a_stop_on_the_standby(typed, monkeypatch, layout, code):
     site = Site(typed, monkeypatch, layout)
@@ -158,6 +160,7 @@ def test_move_waits_for_the_stop_on_the_standby(typed, monkeypatch):
     assert stop.id in start.inputs
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_service_stays_in_place_without_fencing(typed, monkeypatch, layout):
     site = Site(typed, monkeypatch, layout, stonith_enabled="false")
@@ -185,6 +188,7 @@ def test_standby_that_starts_the_service_at_boot_is_powered_off(typed, monkeypat
     assert "outside the cluster's control" in status and "resource-discovery" not in status
 
 
+@pytest.mark.slow
 def test_standby_is_kept_out_beside_a_node_of_the_last_release(typed, monkeypatch):
     site = Site(typed, monkeypatch, level=RELEASE_0_4)
     site.boot_broken(monitor=1, stop=1)

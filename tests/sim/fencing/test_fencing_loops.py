@@ -87,6 +87,7 @@ def problems(made: Cluster) -> str:
     return "\n".join(f"{each['text']} {each['next']}" for each in value["problems"])
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("count", [2, 3])
 def test_a_resource_stays_off_after_the_second_fencing_until_it_is_cleaned_up(count):
     made = cluster(count, PLAIN)
@@ -113,6 +114,7 @@ def test_a_resource_stays_off_after_the_second_fencing_until_it_is_cleaned_up(co
     assert "is suspended" not in problems(made)
 
 
+@pytest.mark.slow
 def test_a_deleted_resource_leaves_no_count_behind():
     made = cluster(3, PLAIN)
     fail(made, "stop")

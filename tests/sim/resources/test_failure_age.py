@@ -33,6 +33,7 @@ def made_of() -> Cluster:
     return made
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("seconds", [-3600, -40, 40, 3600])
 @pytest.mark.parametrize("new_view", [False, True])
 def test_a_failure_counts_for_its_time_with_any_clock(seconds: int, new_view: bool):
@@ -57,6 +58,7 @@ def test_a_failure_counts_for_its_time_with_any_clock(seconds: int, new_view: bo
     assert len(decided) < 20
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seconds", [-3600, 3600])
 def test_a_failure_counts_for_its_time_when_the_clock_of_the_dc_is_set(seconds: int):
     made = made_of()

@@ -113,6 +113,7 @@ def test_a_service_that_migrated_and_is_being_stopped_is_not_started_elsewhere(
     assert len(made.active("db")) == 1
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_a_migrated_service_is_stopped_on_its_target_before_its_source(seed: int) -> None:
     """Until its source is stopped, that one tells where the service went."""
