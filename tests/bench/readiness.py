@@ -1,6 +1,8 @@
 """The cost of failover readiness after one of many resources was changed, on three daemons.
 
     python -m tests.bench.readiness [RESOURCES]
+
+The default is 500 resources.
 """
 
 from __future__ import annotations
