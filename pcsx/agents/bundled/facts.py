@@ -212,7 +212,22 @@ def query(request: str) -> dict[str, object]:
         sys.exit(f"ocf-exit-reason:{argv[0]} did not finish within {TIMEOUT_S} s")
     if result.returncode < 0:
         sys.exit(f"ocf-exit-reason:{argv[0]} was killed by signal {-result.returncode}")
+    try:
+        drop_probed_blocks(name, argument, result.stdout)
+    except OSError as error:
+        sys.exit(f"ocf-exit-reason:cannot drop the cache of {argument}: {error.strerror}")
     return {"status": result.returncode, "out": result.stdout, "err": result.stderr}
+
+
+def drop_probed_blocks(name: str, device: str, output: str) -> None:
+    """If the query *name* has found an OCFS2, drop what it has read from the page cache.
+
+    blkid reads a few blocks that belong to a node's journal. When that node fails, the kernel would
+    replay its journal only up to the first of these stale blocks, and lose the writes after it.
+    """
+    if name == "file-system" and "TYPE=ocfs2" in output.splitlines():
+        with open(device, "rb", buffering=0) as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def virsh(request: str, search_path: str = PATH) -> dict[str, object]:

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from pcsx.agents import Host, Invocation
-from pcsx.agents.bundled.facts import QUERIES, QUESTIONS, virsh
+from pcsx.agents.bundled.facts import QUERIES, QUESTIONS, drop_probed_blocks, virsh
 from pcsx.agents.invoke import base_environment
 from pcsx.errors import Failed, TimedOut
 from pcsx.readiness.machine.facts import MachineFacts
@@ -63,6 +63,10 @@ def _query(path: str, text: str) -> dict[str, object]:
     if exit.code is None and exit.errno != errno.ENOENT:
         raise Failed(f"{argv[0]} cannot be run")
     out, err = (output.decode(errors="replace") for output in (exit.stdout, exit.stderr))
+    try:
+        drop_probed_blocks(name, argument, out)
+    except OSError as error:
+        raise Failed(f"cannot drop the cache of {argument}: {error.strerror}") from None
     return {"status": 127 if exit.code is None else exit.code, "out": out, "err": err}
 
 
