@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from tests.figures import Figure
 from tests.machines import corosync_cases
 from tests.machines.bare import DISK, PLACE, SECOND_DISK, SECOND_PLACE, BareCluster
 from tests.machines.rig import Machines, until
@@ -116,9 +117,7 @@ def complaints(checked: str) -> list[str]:
     return [line for line in structure.splitlines() if not re.fullmatch(EXPECTED, line)]
 
 
-def kill_lock_manager(
-    cluster: BareCluster, nodes: list[str], figure: Callable[[str, str, float], None]
-) -> None:
+def kill_lock_manager(cluster: BareCluster, nodes: list[str], figure: Figure) -> None:
     """End the lock manager of the last of *nodes*, and check that the others go on without it."""
     *others, killed = nodes
     cluster.run("kill -KILL $(pidof dlm_controld)", killed)
@@ -128,9 +127,18 @@ def kill_lock_manager(
         cluster.run(f"echo {node} >{PLACE}/last-{node} && sync {PLACE}/last-{node}", node)
 
 
-def test_file_system_goes_on_after_the_fencing_of_a_lost_node(
-    cluster: BareCluster, figure: Callable[[str, str, float], None]
-):
+def lose_first_journal(cluster: BareCluster) -> None:
+    """A readiness check reads a block of the first OCFS2 journal, which line 160 overwrites."""
+    mounts = cluster.everywhere("dmesg | grep 'ocfs2: Mounting'")
+    (lost,) = (node for node, line in zip(cluster.nodes, mounts, strict=True) if "slot 0" in line)
+    until(lambda: synced(cluster, lost, SECOND_PLACE) > 200, 120, f"{lost} writes past that block")
+    corosync_cases.lose(cluster, lost)
+    cluster.wait_for_boot(lost)
+    for place in (PLACE, SECOND_PLACE):
+        check_return(cluster, place, lost)
+
+
+def test_file_system_goes_on_after_the_fencing_of_a_lost_node(cluster: BareCluster, figure: Figure):
     write(cluster, PLACE, cluster.nodes)
     assert corosync_cases.differences(cluster, "three") == []
 
@@ -150,12 +158,14 @@ def test_file_system_goes_on_after_the_fencing_of_a_lost_node(
 
 
 def test_both_file_systems_go_on_after_the_leader_lost_its_network_or_its_power(
-    cluster: BareCluster, figure: Callable[[str, str, float], None]
+    cluster: BareCluster, figure: Figure
 ):
     if not synced(cluster, cluster.nodes[0], PLACE):  # this test runs alone
         write(cluster, PLACE, cluster.nodes)
     cluster.share_second_disk()
+    cluster.run("pcsx cluster check", check=False)
     write(cluster, SECOND_PLACE, cluster.nodes)
+    lose_first_journal(cluster)
     for loss in ("cable", "power"):
         lost = cluster.status()["cluster"]["dc"]
         others = [node for node in cluster.nodes if node != lost]
