@@ -229,9 +229,13 @@ class Machines:
         """Start the machine, unless its BMC just has; its disk is as it was."""
         with (self.folder(node) / "switch").open("w") as switch:
             fcntl.flock(switch, fcntl.LOCK_EX)
-            if not _is_alive(int((self.folder(node) / "pid").read_text())):
+            if not self.is_on(node):
                 self._rig("start", node)
         self._hurry(node)
+
+    def is_on(self, node: str) -> bool:
+        """Return whether the machine has power."""
+        return _is_alive(int((self.folder(node) / "pid").read_text()))
 
     def cut_cable(self, node: str) -> None:
         """Pull the network cable."""

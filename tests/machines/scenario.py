@@ -6,7 +6,6 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 from tests.figures import Figure
 from tests.machines.cluster import WEB, Cluster
@@ -60,12 +59,7 @@ def switched_on_again(machines: Machines) -> Iterator[list[str]]:
 
     def look() -> None:
         for node in machines.nodes:
-            stat = Path(f"/proc/{(machines.folder(node) / 'pid').read_text()}/stat")
-            try:
-                is_on = stat.read_text().rpartition(") ")[2][0] != "Z"
-            except OSError:
-                is_on = False
-            if not is_on:
+            if not machines.is_on(node):
                 order.append(node)
                 machines.power_on(node)
 

@@ -95,7 +95,8 @@ def check_that_locks_wait(cluster: BareCluster, lost: str) -> float:
 
     def advice() -> list[str]:
         problems = cluster.status()["problems"]
-        return [each["next"] for each in problems if f"until {lost} is fenced" in each["text"]]
+        blocked = f"shared volumes are blocked until {lost} is fenced"
+        return [each["next"] for each in problems if blocked in each["text"]]
 
     confirm = f"pcsx stonith confirm {lost}"
     seconds = until(lambda: advice() == [confirm], 90, "the status says what to do")
@@ -163,7 +164,7 @@ def test_both_file_systems_go_on_after_the_leader_lost_its_network_or_its_power(
     if not synced(cluster, cluster.nodes[0], PLACE):  # this test runs alone
         write(cluster, PLACE, cluster.nodes)
     cluster.share_second_disk()
-    cluster.run("pcsx cluster check", check=False)
+    cluster.run("pcsx cluster check")
     write(cluster, SECOND_PLACE, cluster.nodes)
     lose_first_journal(cluster)
     for loss in ("cable", "power"):

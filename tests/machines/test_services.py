@@ -109,7 +109,8 @@ def set_up_pgsql(services: Cluster) -> None:
     services.run("pg_dropcluster 17 main && pg_createcluster 17 main -- --no-sync", "n3")
     services.machines.everywhere("systemctl enable --now postgresql")
     refused = refusal(services, commands)
-    for fault in ("disable --now postgresql", "listen_addresses", "host replication", "identifier"):
+    faults = ("disable --now postgresql", "listen_addresses", "host replication")
+    for fault in (*faults, "not replicas of the same database"):
         assert fault in refused, refused
     assert "pgsql RA" not in services.run("cat /etc/postgresql/17/main/postgresql.conf")
     assert "db-server on n1: promoted" in follow(services, commands[1:])

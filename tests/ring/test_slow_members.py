@@ -21,13 +21,15 @@ class SlowWorld(World):
             carry(sender, receiver, payload)
 
 
-class StalledWorld(SlowWorld):
+class StalledWorld(World):
     """A world in which node *slow* neither sends nor receives for *lag_ms*, except heartbeats."""
 
+    slow = 0
+    lag_ms = 0
     until_ms = 0
 
     def _carry(self, sender: Site, receiver: Site, payload: bytes) -> None:
-        carry = super(SlowWorld, self)._carry
+        carry = super()._carry
         if self.slow in (sender.id, receiver.id):
             self.until_ms = self.until_ms or self.now_ms + self.lag_ms
             self._at(max(0, self.until_ms - self.now_ms), lambda: carry(sender, receiver, payload))
