@@ -13,7 +13,7 @@ LEVEL ?=
 SEED ?= 1
 # `make qualify STEPS="live storm"` runs only those steps.
 STEPS ?=
-STORM ?= --nodes 3 --seed 1 --minutes $(if $(filter gate,$(LEVEL)),1,10)
+STORM ?= --nodes 3 --seed 1 --minutes 10
 # A test that hangs in the gate prints its stack and fails, instead of blocking the run.
 HANG_LIMIT = $(if $(IN_GATE),-o faulthandler_timeout=400 -o faulthandler_exit_on_timeout=true)
 PYTEST = $(BIN)/python -m tests.twice --durations=10 $(HANG_LIMIT)

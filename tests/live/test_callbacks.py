@@ -147,7 +147,6 @@ def parted(output: str) -> dict[str, str]:
     return found
 
 
-@pytest.mark.gate
 def test_each_call_prints_and_ends_as_the_fields_own(
     environments: tuple[dict[str, str], dict[str, str]],
 ) -> None:

@@ -8,14 +8,14 @@ import pytest
 
 from pcsx.agents.find import UNIT_DIRS, InstalledAgents
 from tests.shell.support import Shell, shell
-from tests.shell.test_manual import PAGES, agents_of, commands, run_on_a_file
+from tests.shell.test_manual import PAGES, commands, run_on_a_file
 
 __all__ = ["shell"]
 pytestmark = pytest.mark.live
 
 
 @pytest.mark.parametrize(
-    "page", [page for page in PAGES if agents_of(commands(page, ""))], ids=lambda page: page.stem
+    "page", [page for page in PAGES if commands(page, "")], ids=lambda page: page.stem
 )
 def test_commands_work_with_debians_agents(page: Path, shell: Shell, monkeypatch, tmp_path: Path):
     monkeypatch.delenv("PCSX_AGENT_METADATA")

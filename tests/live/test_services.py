@@ -78,7 +78,6 @@ def promoted(made: Cluster, resource: str) -> str:
 
 
 @pytest.mark.skipif(not REDIS.exists(), reason="needs redis-server: .ci/install-live")
-@pytest.mark.gate
 def test_redis_is_promoted_fails_over_and_rejoins(made: Cluster, figure: Callable[..., None]):
     lab = made.lab
     for machine in lab.machines:

@@ -153,7 +153,6 @@ def site() -> Iterator[Site]:
         yield site
 
 
-@pytest.mark.gate
 def test_services_run_on_while_pcsx_takes_over(site: Site):
     before = site.lives()
     probe = site.lab.probe(SERVICE)

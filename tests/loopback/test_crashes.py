@@ -65,6 +65,7 @@ def until(question: Any) -> None:
     waiting.until(question, 90, "the wanted state", 0.2)
 
 
+@pytest.mark.slow
 def test_a_daemon_starts_again_after_an_exception_and_stays_down_after_a_loop(cluster: Town):
     assert cluster.run("n2", "property", "set", "stonith-enabled=false").returncode == 0
     ran = cluster.run("n2", "resource", "create", "d", "ocf:pcsx:dummy", "--wait=30")

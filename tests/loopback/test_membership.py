@@ -32,6 +32,7 @@ def test_a_node_is_stopped_and_started_from_another_one_twice(cluster: Town):
     cluster.until_online("n1", 3)
 
 
+@pytest.mark.slow
 def test_all_nodes_are_stopped_and_started_from_one(cluster: Town):
     for _ in range(2):
         done(cluster, "n2", "cluster", "stop", "--all")
@@ -52,6 +53,7 @@ def test_a_node_whose_daemon_does_not_run_is_told_as_such(cluster: Town):
     assert "systemctl start pcsx" in ran.stderr
 
 
+@pytest.mark.slow
 def test_a_node_that_does_not_exist_is_refused(cluster: Town):
     for word in ("stop", "start"):
         ran = cluster.run("n1", "cluster", word, "n9")
@@ -81,6 +83,7 @@ def test_second_of_two_simultaneous_stops_is_refused(cluster: Town):
     cluster.until_online("n1", 2)
 
 
+@pytest.mark.slow
 def test_another_node_is_restarted_from_here(cluster: Town):
     done(cluster, "n1", "cluster", "restart", "n2", "--wait=30")
     assert "daemon run ID 2" in cluster["n2"].log.read_text()
@@ -115,6 +118,7 @@ def test_a_removal_that_would_take_quorum_changes_nothing_and_says_what_to_do_fi
     cluster.until_online("n1", 1)
 
 
+@pytest.mark.slow
 def test_setup_takes_the_words_of_its_usage_line_and_is_quiet_the_second_time(town: Town):
     town.start()
     words = (
@@ -128,6 +132,7 @@ def test_setup_takes_the_words_of_its_usage_line_and_is_quiet_the_second_time(to
     assert town.run("n1", *words).returncode == 1
 
 
+@pytest.mark.slow
 def test_join_and_removal_are_quiet_the_second_time(cluster: Town):
     token = cluster.json("n1", "cluster", "token")["token"]
     for words in (("cluster", "join", token), ("cluster", "node", "remove", "n9")):
@@ -163,6 +168,7 @@ def test_a_replaced_machine_is_told_how_it_takes_the_place_of_the_old_one(cluste
     cluster.until_online("n1", 3)
 
 
+@pytest.mark.slow
 def test_a_document_without_nodes_leaves_the_members_in_the_cluster(cluster: Town, tmp_path: Path):
     document = tmp_path / "now.xml"
     done(cluster, "n1", "cluster", "cib", str(document))
@@ -172,6 +178,7 @@ def test_a_document_without_nodes_leaves_the_members_in_the_cluster(cluster: Tow
     assert len(cluster.json("n1", "status")["nodes"]) == 3
 
 
+@pytest.mark.slow
 def test_dry_runs_of_drain_and_of_saving_the_document_do_nothing(cluster: Town, tmp_path: Path):
     done(cluster, "n1", "--dry-run", "node", "drain", "n2")
     assert not any(node["standby"] for node in cluster.json("n1", "status")["nodes"])

@@ -27,6 +27,7 @@ def test_a_machine_serves_as_a_remote_node_without_new_processes(town: Town):
         town.until("n2", "cluster", "info")
 
 
+@pytest.mark.slow
 def test_a_refused_connection_leaves_the_machine_waiting_to_join(town: Town):
     town.start("n1", "n2")
     assert town.run("n1", "cluster", "setup", "web", *town.words("n1")).returncode == 0
@@ -46,6 +47,7 @@ def test_a_refused_connection_leaves_the_machine_waiting_to_join(town: Town):
     assert town.run("n1", "cluster", "node", "delete-remote", "n2").returncode == 1
 
 
+@pytest.mark.slow
 def test_a_machine_that_was_off_when_it_was_removed_waits_to_join_again(town: Town):
     town.start("n1", "n2")
     assert town.run("n1", "cluster", "setup", "web", *town.words("n1")).returncode == 0

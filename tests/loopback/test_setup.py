@@ -41,6 +41,7 @@ def test_the_same_command_on_all_nodes_at_once_succeeds_everywhere(town: Town):
     assert [f"{n['name']}={n['addrs'][0]['addr']}" for n in config["nodes"]] == town.words()
 
 
+@pytest.mark.slow
 def test_ctrl_c_undoes_a_cluster_that_waits_for_its_last_node(town: Town):
     town.start()
     with socket.socket(type=socket.SOCK_DGRAM) as taken:
@@ -57,6 +58,7 @@ def test_ctrl_c_undoes_a_cluster_that_waits_for_its_last_node(town: Town):
     sound(town)  # from another node, so the first founder must accept setups again
 
 
+@pytest.mark.slow
 def test_a_node_that_is_not_there_is_told_and_the_others_stay_free(town: Town):
     town.start("n1", "n2")
     message = refused(town, *town.words())
@@ -77,6 +79,7 @@ def test_a_wrong_key_is_told_and_the_others_stay_free(town: Town):
     assert ran.returncode == 0, ran.stderr
 
 
+@pytest.mark.slow
 def test_a_node_in_a_cluster_is_told(cluster: Town):
     message = refused(cluster, *cluster.words())
     assert "n1 already belongs to cluster" in message

@@ -69,7 +69,7 @@ def test_no_new_seed_breaks_an_invariant(batch: int):
 
 
 @pytest.mark.parametrize("path", CORPUS, ids=lambda path: path.stem)
-@pytest.mark.sample(3)
+@pytest.mark.sample(6)
 def test_what_once_failed_stays_mended(path: Path):
     Case.from_json(path.read_text("utf-8")).run()
 

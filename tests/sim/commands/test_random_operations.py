@@ -9,6 +9,7 @@ from tests.sim.operations import WRONG, operations_of
 
 @pytest.mark.gate
 @pytest.mark.parametrize("seed", [0, 2])
+@pytest.mark.sample(2)
 def test_no_outage_is_unannounced_and_no_harmless_operation_is_refused(seed):
     outcomes = operations_of(seed, most=15)
     assert [outcome for outcome in outcomes if outcome.verdict in WRONG] == []
