@@ -419,6 +419,7 @@ class Chaos:
         ) in self.cluster_state.removed:  # a fencing that was under way may have booted it again
             if self.cluster.machines[id].powered:
                 self.cluster.power_off(id)
+        trouble.power_on_standbys(self.cluster_state)
         trouble.begin_anew(self.cluster_state)
         self.cluster.at(8000, self._tidy)
 

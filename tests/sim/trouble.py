@@ -522,6 +522,19 @@ def restart(run: Scene) -> None:
         run.cluster.at(run.chance.randint(3000, RESTART_MAX_MS), come_back)
 
 
+def power_on_standbys(run: Scene) -> None:
+    """Have an operator power on each node that the cluster has powered off as a broken standby."""
+    members = [m.node.member for m in run.cluster.members() if m.node and m.node.member]
+    for member in members:
+        fencings = member.cluster_state.ledger.fencings.values()
+        off = {case.target for case in fencings if (case.action, case.verdict) == ("off", "done")}
+        failures = member.cluster_state.ledger.standby_failures
+        repeated = {node for node, failure in failures.items() if failure.is_repeated}
+        for id in run.ids:
+            if run.cluster.machines[id].node_id in off & repeated:
+                run.cluster.power_on(id)
+
+
 def begin_anew(run: Scene) -> None:
     """Have an operator who finds a cluster at a loss, a log damaged, go on with the longest other.
 
