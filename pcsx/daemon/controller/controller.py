@@ -88,14 +88,16 @@ class Controller:
         """The end of all delays of the next plan together; 0 if there is none."""
         self._delay_reason = ""
         self._admissions = Admissions(cluster_state)
-        self.runs = Runs(cluster_state, decisions, self._plans, self._admissions)
+        self.takeover_waits = UnfencedTakeover(cluster_state, takeover)
+        self.runs = Runs(
+            cluster_state, decisions, self._plans, self._admissions, self.takeover_waits
+        )
         self._inherited = InheritedOrders(cluster_state, self.runs.is_open)
         self._cases = FencingCases(cluster_state, executors)
         self._repeats = RepeatedTransitions()
         self._reprobes = Reprobes(cluster_state)
         self._removals = PendingRemovals(cluster_state)
         self.faults = SchedulerFaults(cluster_state)
-        self.takeover_waits = UnfencedTakeover(cluster_state, takeover)
         self._awaited = AwaitedNodes(cluster_state, self.takeover_waits)
         self.blocked: tuple[tuple[str, str], ...] = ()
         self.notices: tuple[str, ...] = ()

@@ -21,6 +21,7 @@ from pcsx.daemon.controller.orders import failure_deletions, member_of, order_of
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.controller.plan_requests import PlanRequests
 from pcsx.daemon.controller.post_notifications import PostNotifications
+from pcsx.daemon.controller.unfenced_takeover import UnfencedTakeover
 from pcsx.daemon.ports.controller import (
     ControllerEffect,
     MulticastOrder,
@@ -71,8 +72,10 @@ class Runs:
         decisions: Decisions,
         plans: PlanRequests,
         admissions: Admissions,
+        takeover_waits: UnfencedTakeover,
     ) -> None:
         self._cluster_state, self._decisions, self._plans = cluster_state, decisions, plans
+        self._takeover_waits = takeover_waits
         self._runs: dict[int, _Run] = {}
         """The runs by their number."""
         self._load = ClusterLoad()
@@ -268,6 +271,8 @@ class Runs:
         if action.router and target not in state.node_table.nodes:
             why = f"the state of {action.node} is unknown"
             return [progress, RunStep(run, Fail(action.id, why))]
+        if action.is_probe and self._takeover_waits.may_run_unprobed(member.id):
+            return [progress, RunStep(run, Postpone(action.id))]
         # A held node is offline, and the services that it left running are not touched.
         if state.is_held(member.id) or action.task == "maintenance_nodes":
             return [progress, confirmed]

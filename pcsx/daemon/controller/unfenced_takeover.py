@@ -10,7 +10,7 @@ from __future__ import annotations
 from pcsx.daemon.ports.controller import CommitFact
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import BootEnded
-from pcsx.daemon.state.node_states import NodeStatusTable
+from pcsx.daemon.state.node_states import PENDING, NodeStatusTable
 from pcsx.daemon.state.takeover_wait import Takeover, Wait
 from pcsx.ring.log.reconfiguration import owed_votes
 from pcsx.ring.port import Note
@@ -91,6 +91,17 @@ class UnfencedTakeover:
             return None
         node_state = self._cluster_state.node_table.nodes.get(id)
         return self._wait_for(id, node_state, self._cluster_state.config.timers.beat_ms)
+
+    def may_run_unprobed(self, id: int) -> bool:
+        """Return whether resources that were not probed on the lost node *id* must wait for it.
+
+        An earlier daemon may have left them running there. If the wait never ends, they wait only
+        for a node that has reported no result at all; otherwise no new resource could ever start.
+        """
+        if (wait := self.wait_of(id)) is None:
+            return False
+        records = self._cluster_state.node_table.nodes[id].history.records()
+        return wait.wait_ms is not None or all(record.status == PENDING for record in records)
 
     def end_times_ms(self) -> list[int | None]:
         """Return when each wait ends (None: never)."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from lxml import etree
 
 from pcsx.agents.types import Invocation
 from pcsx.cib.members import members_of
@@ -220,3 +221,49 @@ def test_a_start_of_which_nothing_was_heard_is_waited_for_too(moment: str, seed:
     made.commit(where, lambda tree: set_standby(tree, f"n{where}", "on"))
     made.until(lambda: bool(made.network.deaf), 10_000, 1)
     made.until(lambda: len(made.active("db")) == 1 and made.now_ms > 40_000, 60_000)
+
+
+def lose_before_its_probes(made: Cluster, lost: int) -> None:
+    """Restart all daemons, so that none remembers what *lost* runs, and cut it off as it joins."""
+    others = [id for id in made.machines if id != lost]
+    for id in made.machines:
+        made.kill(id)
+    made.boot(*others)
+    made.run(2000)
+    made.boot(lost)
+
+    def is_known() -> bool:
+        members = [made.machines[id].node.member for id in others]
+        return any(lost in member.cluster_state.node_table.nodes for member in members)
+
+    made.until(is_known, 10_000, 1)
+    cut_off(made, lost)
+
+
+def test_node_that_is_lost_before_its_probes_is_waited_for():
+    made = unfenced()
+    lost = place_of(made, "vip")
+    lose_before_its_probes(made, lost)
+    made.until(lambda: made.active("vip") not in ([], [f"n{lost}"]), 15_000, 10)
+    assert shown_by(made, lost) and not made.machines[lost].services
+
+
+def test_unprobed_node_that_keeps_its_services_is_waited_for_until_it_returns():
+    made = unfenced(no_quorum_policy="freeze")
+    lost = place_of(made, "vip")
+    lose_before_its_probes(made, lost)
+    made.run(200_000)
+    made.partition()
+    made.until(made.at_rest, 60_000)
+    assert made.active("vip") == [f"n{lost}"]
+
+
+@pytest.mark.parametrize("takeover", ["proven", "never"])
+def test_unprobed_resource_waits_for_a_probed_node_unless_that_is_forever(takeover: str):
+    made = unfenced(unfenced_takeover=takeover)
+    cut_off(made, 3)
+    made.run(10_000)
+    new = etree.fromstring('<primitive id="new" class="ocf" provider="pcsx" type="dummy"/>')
+    made.commit(1, lambda tree: tree.find("configuration/resources").append(new))
+    made.until(lambda: bool(made.active("new")), 120_000)
+    assert any("n3 is considered down" in line for line in made.story) == (takeover == "proven")
