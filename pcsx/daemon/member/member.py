@@ -42,6 +42,7 @@ from pcsx.daemon.keys.node_key import Rekeying
 from pcsx.daemon.member.components import MemberComponents
 from pcsx.daemon.member.message_size import split_message
 from pcsx.daemon.member.parts import Parts
+from pcsx.daemon.member.received_orders import must_reach_all_first
 from pcsx.daemon.member.state_bytes import LedgerCodec
 from pcsx.daemon.owners import EventHandler, Owners
 from pcsx.daemon.ports import controller as dc
@@ -647,9 +648,7 @@ class Member(MemberComponents):
         for effect in self.controller.step(event, now):
             match effect:
                 case dc.MulticastOrder(message):
-                    # Without fencing, no order runs before all members have received it. Otherwise
-                    # the survivors of a split might not know that a resource was started.
-                    safe = isinstance(message, messages.Orders) and not self.cluster_state.fencing
+                    safe = must_reach_all_first(message, has_fencing=self.cluster_state.fencing)
                     effects += self.multicast(message, now, safe=safe)
                 case dc.ReleaseNode(node):
                     effects += self._release(node, now)

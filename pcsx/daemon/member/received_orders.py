@@ -25,6 +25,17 @@ from pcsx.ring import port
 from pcsx.values import Now, parse_bool
 
 
+def must_reach_all_first(message: object, *, has_fencing: bool) -> bool:
+    """Return whether *message* has orders that must not run before all members have received it.
+
+    Otherwise the survivors of a split might not know where a resource was started. Fencing ends
+    what a lost node has started itself, but not what it has migrated to another node.
+    """
+    if not isinstance(message, messages.Orders):
+        return False
+    return not has_fencing or any(order.task == "migrate_to" for order in message.orders)
+
+
 class ReceivedOrders(MemberPart):
     """Stores the orders to all nodes, and carries out those to this node and its remote nodes."""
 

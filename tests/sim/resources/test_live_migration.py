@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.daemon.state.messages import Orders
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
 from tests.sim.trouble import set_standby
@@ -142,3 +143,48 @@ def test_a_migrated_service_is_stopped_on_its_target_before_its_source(seed: int
     assert made.active("db") == []
     made.until(made.at_rest, 60_000)
     assert made.active("db") == [source]
+
+
+@pytest.mark.parametrize("delay_ms", [0, 3, 10])
+@pytest.mark.parametrize("does_crash", [True, False])
+def test_a_service_runs_once_although_its_source_falls_silent_as_it_orders_the_migration(
+    does_crash: bool, delay_ms: int
+) -> None:
+    wishes = "".join(
+        f'<rsc_location id="on-{node}" rsc="db" node="{node}" score="{score}"/>'
+        for node, score in (("n1", 200), ("n3", 100))
+    )
+    made = Cluster(1, 3, resources=DB.format(""), constraints=wishes)
+    made.judge.exclusive = {"db"}
+    made.boot()
+    made.until(made.at_rest, 40_000)
+    made.commit(1, lambda tree: set_standby(tree, "n3", "on"))
+    made.until(made.at_rest, 40_000)
+    made.faults = Faults(agent_ms=(50, 50))
+    member = made.machines[1].node.member
+    assert (made.active("db"), member.cluster_state.leader) == (["n1"], 1)
+    multicast = member.multicast
+
+    def mute() -> None:
+        made.network.deaf = {(1, 2), (1, 3)}
+
+    def tell(message, now, **how):
+        if isinstance(message, Orders) and message.orders[0].task == "migrate_to":
+            member.multicast = multicast
+            made.at(delay_ms, mute) if delay_ms else mute()
+        return multicast(message, now, **how)
+
+    member.multicast = tell
+    made.commit(1, lambda tree: set_standby(tree, "n1", "on"))
+    made.until(lambda: bool(made.network.deaf), 5000, 1)
+    made.run(100)
+    if does_crash:
+        made.kill(1)
+        made.network.deaf.clear()
+        made.boot(1)
+    made.commit(2, lambda tree: set_standby(tree, "n3", "off"))  # the next plan chooses n3
+    made.until(lambda: does_crash or not made.machines[1].powered, 20_000)
+    made.network.deaf.clear()
+    made.run(5000)
+    made.until(made.at_rest, 60_000)
+    assert len(made.active("db")) == 1
