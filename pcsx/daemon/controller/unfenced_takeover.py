@@ -92,13 +92,14 @@ class UnfencedTakeover:
         node_state = self._cluster_state.node_table.nodes.get(id)
         return self._wait_for(id, node_state, self._cluster_state.config.timers.beat_ms)
 
-    def may_run_unprobed(self, id: int) -> bool:
-        """Return whether resources that were not probed on the lost node *id* must wait for it.
+    def may_run_unprobed(self, id: int, resource: str | None) -> bool:
+        """Return whether *resource*, which was not probed on the lost node *id*, must wait for it.
 
-        An earlier daemon may have left them running there. If the wait never ends, they wait only
-        for a node that has reported no result at all; otherwise no new resource could ever start.
+        An earlier daemon may have left it running there. If the wait never ends, it waits only for
+        a node that has reported no result at all; otherwise no new resource could ever start. A
+        connection never waits, because its remote node would stop its services meanwhile.
         """
-        if (wait := self.wait_of(id)) is None:
+        if (wait := self.wait_of(id)) is None or resource in self._cluster_state.implied:
             return False
         records = self._cluster_state.node_table.nodes[id].history.records()
         return wait.wait_ms is not None or all(record.status == PENDING for record in records)
