@@ -420,6 +420,7 @@ class Chaos:
             if self.cluster.machines[id].powered:
                 self.cluster.power_off(id)
         trouble.power_on_standbys(self.cluster_state)
+        half_alive.confirm_moved_node(self.cluster_state)
         trouble.begin_anew(self.cluster_state)
         self.cluster.at(8000, self._tidy)
 

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from pcsx.protocol import ConfirmFence
+from pcsx.ring.log.reconfiguration import owed_votes
 from tests.sim.cluster import Cluster, set_property
 
 if TYPE_CHECKING:
+    from pcsx.daemon.member.member import Member
     from tests.sim.machine import Machine
     from tests.sim.trouble import Scene
 
@@ -73,6 +77,31 @@ def move(run: Scene) -> None:
         cluster.power_off(machine.id)
         run.boot_later(machine.id, 500, 8000)
     cluster.readdress(machine)
+
+
+def awaits_fencing(member: Member, cluster: Cluster) -> bool:
+    """Return whether *member* has moved, and is followed only once its earlier boot is fenced."""
+    has_moved = bool(cluster.machine_of(member.me).host)
+    return has_moved and "The address cannot be changed until" in member.cluster_state.left_out
+
+
+def confirm_moved_node(run: Scene) -> None:
+    """Have an operator confirm that a moved node is off, if the others lack the votes to fence it.
+
+    A node that has left regains its vote only from a quorum, which needs the moved node.
+    """
+    cluster = run.cluster
+    members = {m.id: m.node.member for m in cluster.members() if m.node and m.node.member}
+    states = [member.cluster_state for member in members.values()]
+    if any(state.quorum.quorate for state in states):
+        return
+    short = [id for id, member in members.items() if owed_votes(member.cluster_state.config)]
+    for id, member in members.items():
+        if awaits_fencing(member, cluster) and (others := set(short) - {id}):
+            cluster.power_off(id)
+            confirm = ConfirmFence(cluster.machines[id].name)
+            cluster.at(4000, partial(cluster.ask, max(others), confirm))
+            cluster.at(7000, partial(cluster.power_on, id))
 
 
 def fail_disk(run: Scene) -> None:

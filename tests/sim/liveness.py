@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.daemon.joining.key_recovery import ISOLATION_DELAY_MS
 from pcsx.daemon.state.node_states import LOG
+from tests.sim.half_alive import awaits_fencing
 from tests.sim.trouble import RESTART_MAX_MS
 
 if TYPE_CHECKING:
@@ -67,7 +68,7 @@ class Liveness:
             self._since_ms = cluster.now_ms  # it begins anew once slow agents have stopped all
         if not members and cluster.now_ms <= self._began_ms + RESTART_MAX_MS:
             self._since_ms = cluster.now_ms  # the operator has stopped all daemons, and starts them
-        if self._fencing_hung and any(_awaits_fencing(m, cluster) for m in known):
+        if self._fencing_hung and any(awaits_fencing(m, cluster) for m in known):
             self._since_ms = cluster.now_ms
         stood = [m.stood_until_ms for m in cluster.members()]
         kept_out = [self._kept_out_until(member) for member in known]
@@ -144,12 +145,6 @@ class Liveness:
         self.took_ms[law] = max(self.took_ms.get(law, 0), took_ms)
         if took_ms > PATIENCE * limit_ms:
             self.cluster.judge.fail(law, f"not {took_ms} ms after the last fault")
-
-
-def _awaits_fencing(member: Member, cluster: Cluster) -> bool:
-    """Return whether *member* has moved, and is followed only once its earlier boot is fenced."""
-    has_moved = bool(cluster.machine_of(member.me).host)
-    return has_moved and "The address cannot be changed until" in member.cluster_state.left_out
 
 
 def _unexplained(member: Member, cluster: Cluster) -> str:
