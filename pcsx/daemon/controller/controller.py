@@ -256,7 +256,7 @@ class Controller:
         self._reprobes.finish(*id)
         if self.runs.is_running(id):
             return self.runs.on_result(node, record, now)
-        self._inherited.operations.pop(id, None)
+        self._inherited.operations.pop((node, id), None)
         why = f"{record.key} on {self.cluster_state.name_of(node)} rc={record.rc}"
         return self._replan(why, now)
 
@@ -266,7 +266,7 @@ class Controller:
             self._reprobes.finish(*id)
         if self.runs.is_running(id):
             return self.runs.on_answer(id, event.failure, now)
-        if self._inherited.operations.pop(id, None) is not None:
+        if self._inherited.operations.pop((event.node, id), None) is not None:
             self._plans.follow_up()
         return []
 

@@ -14,14 +14,10 @@ from pcsx.daemon.controller.operation_waits import RunningOperation
 from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import Orders
-from pcsx.daemon.state.open_orders import OpenOrder
-from pcsx.daemon.state.records import ActionOrder
+from pcsx.daemon.state.open_orders import OpenOrder, OrderId, id_of
 from pcsx.pe import ActionKind, GraphAction
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import Now
-
-OrderId = tuple[int, int, int]
-"""The term, transition and action of an order."""
 
 
 class InheritedOrders:
@@ -29,8 +25,8 @@ class InheritedOrders:
 
     def __init__(self, cluster_state: ClusterState, is_in_run: Callable[[OrderId], bool]) -> None:
         self._cluster_state, self._is_in_run = cluster_state, is_in_run
-        self.operations: dict[OrderId, RunningOperation] = {}
-        """The operations that the last plan has left alone, and that are still running."""
+        self.operations: dict[tuple[int, OrderId], RunningOperation] = {}
+        """The operations that the last plan has left alone and that still run, by node and id."""
 
     @property
     def deadline_ms(self) -> int | None:
@@ -46,7 +42,7 @@ class InheritedOrders:
             is_call = not order.interval_ms and order.task not in ("cancel", "delete")
             if (
                 is_call
-                and not self._is_in_run(_id_of(order))
+                and not self._is_in_run(id_of(order))
                 and _may_answer(open_order.node, state)
             ):
                 self._add(open_order, now)
@@ -55,9 +51,10 @@ class InheritedOrders:
             return effects
         for owed in state.owed_notifications.due(state.node_table, now):
             order = replace(owed.order, term=state.order_term)
-            if owed.member in state.members and not self._is_in_run(_id_of(owed.order)):
+            if owed.member in state.members and not self._is_in_run(id_of(owed.order)):
                 self._add(OpenOrder(owed.target, order, now.ms), now)
-                if _id_of(order) not in known:  # it stays due until its order has been delivered
+                # It stays due until its order has been delivered.
+                if (owed.target, id_of(order)) not in known:
                     message = Orders(order.term, state.view.id, owed.member, (order,))
                     effects.append(MulticastOrder(message))
         return effects
@@ -75,15 +72,11 @@ class InheritedOrders:
         )  # fmt: skip
         operation = RunningOperation(action, open_order.began_ms)
         if self._lost_ms(operation) > now.ms:
-            self.operations[_id_of(order)] = operation
+            self.operations[open_order.node, id_of(order)] = operation
 
     def _lost_ms(self, operation: RunningOperation) -> int:
         delay_ms = self._cluster_state.options.cluster_delay_ms
         return operation.began_ms + operation.action.timeout_ms + delay_ms
-
-
-def _id_of(order: ActionOrder) -> OrderId:
-    return order.term, order.transition, order.action
 
 
 def _may_answer(id: int, cluster_state: ClusterState) -> bool:

@@ -13,7 +13,6 @@ from collections.abc import Iterable, Iterator
 from pcsx.agents import plain
 from pcsx.daemon.controller.admissions import Admissions
 from pcsx.daemon.controller.fencing_cases import FencingActions, FencingStep
-from pcsx.daemon.controller.inherited_orders import OrderId
 from pcsx.daemon.controller.leaving_nodes import LeavingNodes
 from pcsx.daemon.controller.live_migrations import was_sent_to
 from pcsx.daemon.controller.operation_waits import RunningOperation
@@ -31,6 +30,7 @@ from pcsx.daemon.ports.controller import (
 )
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import CleanupRequested, Orders
+from pcsx.daemon.state.open_orders import OrderId
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.pe import GraphAction, Transition
 from pcsx.pe.run import (

@@ -154,13 +154,13 @@ class NodeReports(MemberPart):
     def _on_answer(self, sender: int, answer: Answer, now: Now) -> list[Effect]:
         if not isinstance(answer, messages.Declined) and not self._is_known(sender):
             return []
-        self._state_writer.store_answer(sender, answer, now)
+        node = self._state_writer.store_answer(sender, answer, now)
         # Without an action and a term, the deletion answers no order of the DC, as in a cleanup.
         if isinstance(answer, messages.HistoryDeleted) and not answer.action and not answer.term:
             name = self._cluster_state.name_of(sender)
             why = f"cleared the operation history of {answer.resource or 'all resources'} on {name}"
             return self._member_port.control(dc.ReplanNeeded(why), now)
-        answered = dc.ActionAnswered(answer.term, answer.transition, answer.action)
+        answered = dc.ActionAnswered(node, answer.term, answer.transition, answer.action)
         if isinstance(answer, messages.Declined) and answer.is_unrecorded_probe:
             answered = replace(answered, is_unrecorded_probe=True)
         elif isinstance(answer, messages.Declined):

@@ -231,15 +231,20 @@ class StateWriter:
         order = (record.term, record.transition, record.action)
         node_state.answered(*order)
         if record.status != PENDING:
-            self.cluster_state.open_orders.answered(*order, now)
+            self.cluster_state.open_orders.answered(sender, order, now)
 
-    def store_answer(self, sender: int, answer: Answer, now: Now) -> None:
-        """Store that *sender* has declined an order, or deleted operation history."""
+    def store_answer(self, sender: int, answer: Answer, now: Now) -> int:
+        """Store that *sender* has declined an order, or deleted operation history.
+
+        Return the node that the order was for.
+        """
         node_state = self.cluster_state.node_table.nodes.get(sender)
         order = (answer.term, answer.transition, answer.action)
-        self.cluster_state.open_orders.answered(*order, now)
+        open_orders = self.cluster_state.open_orders
+        addressee = open_orders.addressee(order, sender, self.cluster_state.ledger.remotes.by_id)
+        open_orders.answered(addressee, order, now)
         if node_state is None:
-            return
+            return addressee
         match answer:
             case messages.Declined():
                 node_state.answered(*order)
@@ -247,6 +252,7 @@ class StateWriter:
                 node_state.forget(resource)
             case messages.Acknowledged(resource=resource, key=key) if key:
                 node_state.history.drop(resource, key)
+        return addressee
 
     def store_fence_result(self, sender: int, case: int) -> None:
         """Store that the member *sender* has finished with *case*."""

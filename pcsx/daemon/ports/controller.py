@@ -51,8 +51,9 @@ class OperationReported:
 
 @dataclass(frozen=True, slots=True)
 class ActionAnswered:
-    """A requested action is done (*failure* is empty), or the node declined it."""
+    """An action on *node* is done (*failure* is empty), or was declined."""
 
+    node: int
     term: int
     transition: int
     action: int

@@ -19,6 +19,17 @@ from pcsx.values import Now
 KEPT_MS: Final = 600_000
 """How long after its timeout an order without a result is kept, in ms."""
 
+OrderId = tuple[int, int, int]
+"""The term, transition and action of an order.
+
+It is unique only among the orders to one node: the DCs of two partitions may use the same.
+"""
+
+
+def id_of(order: ActionOrder) -> OrderId:
+    """Return the id of *order*."""
+    return order.term, order.transition, order.action
+
 
 @dataclass(frozen=True, slots=True)
 class OpenOrder:
@@ -38,8 +49,8 @@ class OpenOrders:
     """Orders without a result."""
 
     def __init__(self) -> None:
-        self._open: dict[tuple[int, int, int], OpenOrder] = {}
-        """The orders by term, transition and action."""
+        self._open: dict[tuple[int, OrderId], OpenOrder] = {}
+        """The orders by node and id."""
         self._transition = (0, 0)
         """The term and transition of the last order."""
         self._answered_ms = 0
@@ -64,11 +75,18 @@ class OpenOrders:
                     for key, pending in self._open.items()
                     if pending.until_ms + KEPT_MS > now.ms
                 }
-            self._open[*self._transition, order.action] = OpenOrder(node, order, now.ms)
+            self._open[node, id_of(order)] = OpenOrder(node, order, now.ms)
 
-    def answered(self, term: int, transition: int, action: int, now: Now) -> None:
-        """Drop an order, because its result has arrived."""
-        if self._open.pop((term, transition, action), None) is not None:
+    def addressee(self, id: OrderId, sender: int, remotes: Iterable[int]) -> int:
+        """Return the node whose order *sender* has answered.
+
+        A member declines the orders for those of the *remotes* that it cannot reach.
+        """
+        return next((node for node in (sender, *remotes) if (node, id) in self._open), sender)
+
+    def answered(self, node: int, id: OrderId, now: Now) -> None:
+        """Drop an order to *node*, because its result has arrived."""
+        if self._open.pop((node, id), None) is not None:
             self._answered_ms = now.ms
 
     def sync_with_status(
@@ -85,5 +103,4 @@ class OpenOrders:
             if pending.node != node or (running is None and history.is_pending(pending.order))
         }
         for order, age_ms in running or ():
-            key = (order.term, order.transition, order.action)
-            self._open.setdefault(key, OpenOrder(node, order, now.ms - age_ms))
+            self._open.setdefault((node, id_of(order)), OpenOrder(node, order, now.ms - age_ms))

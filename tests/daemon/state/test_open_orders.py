@@ -43,6 +43,22 @@ def test_a_status_replaces_the_orders_of_its_node():
     assert "password" not in text
 
 
+def test_orders_of_two_partitions_may_have_the_same_number():
+    orders = OpenOrders()
+    orders.add(1, (DB,), NOW)
+    orders.add(2, (replace(DB, resource="far"),), NOW)
+    orders.answered(2, (DB.term, DB.transition, DB.action), NOW)
+    assert [(each.node, each.order) for each in orders.orders] == [(1, DB)]
+
+
+def test_a_member_can_decline_only_its_own_order_or_that_of_a_remote_node():
+    orders, id = OpenOrders(), (DB.term, DB.transition, DB.action)
+    orders.add(7, (DB,), NOW)
+    assert (orders.addressee(id, 1, [7]), orders.addressee(id, 1, [])) == (7, 1)
+    orders.add(1, (DB,), NOW)
+    assert orders.addressee(id, 1, [7]) == 1
+
+
 def test_of_a_node_of_the_last_release_the_pending_operations_stay():
     assert open_after() == {"web": 9000, "far": 9000}
 
