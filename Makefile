@@ -32,7 +32,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 help:
 	@echo "make demo       demonstrate a failover in a three-node cluster on loopback"
-	@echo "make test       run the linter, type checker and quick tests (up to six minutes, no root)"
+	@echo "make test       run the linter, type checker and quick tests (six to nine minutes, no root)"
 	@echo "make test-longer  run the longer tests with real daemons and the simulator (no root)"
 	@echo "make test-live  test real nodes in network namespaces (needs root; installs dependencies)"
 	@echo "make test-machines  test power and network failures on Debian machines that run the package"
