@@ -14,7 +14,8 @@ from pcsx.daemon.controller.operation_waits import RunningOperation
 from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import Orders
-from pcsx.daemon.state.open_orders import OpenOrder, OrderId, id_of
+from pcsx.daemon.state.open_orders import OpenOrder
+from pcsx.daemon.state.records import OrderId
 from pcsx.pe import ActionKind, GraphAction
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import Now
@@ -40,21 +41,17 @@ class InheritedOrders:
         for open_order in state.open_orders.orders:
             order = open_order.order
             is_call = not order.interval_ms and order.task not in ("cancel", "delete")
-            if (
-                is_call
-                and not self._is_in_run(id_of(order))
-                and _may_answer(open_order.node, state)
-            ):
+            if is_call and not self._is_in_run(order.id) and _may_answer(open_order.node, state):
                 self._add(open_order, now)
         effects: list[MulticastOrder] = []
         if state.view is None or not state.quorum.quorate:
             return effects
         for owed in state.owed_notifications.due(state.node_table, now):
             order = replace(owed.order, term=state.order_term)
-            if owed.member in state.members and not self._is_in_run(id_of(owed.order)):
+            if owed.member in state.members and not self._is_in_run(owed.order.id):
                 self._add(OpenOrder(owed.target, order, now.ms), now)
                 # It stays due until its order has been delivered.
-                if (owed.target, id_of(order)) not in known:
+                if (owed.target, order.id) not in known:
                     message = Orders(order.term, state.view.id, owed.member, (order,))
                     effects.append(MulticastOrder(message))
         return effects
@@ -72,7 +69,7 @@ class InheritedOrders:
         )  # fmt: skip
         operation = RunningOperation(action, open_order.began_ms)
         if self._lost_ms(operation) > now.ms:
-            self.operations[open_order.node, id_of(order)] = operation
+            self.operations[open_order.node, order.id] = operation
 
     def _lost_ms(self, operation: RunningOperation) -> int:
         delay_ms = self._cluster_state.options.cluster_delay_ms

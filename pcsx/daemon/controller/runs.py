@@ -30,8 +30,7 @@ from pcsx.daemon.ports.controller import (
 )
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import CleanupRequested, Orders
-from pcsx.daemon.state.open_orders import OrderId
-from pcsx.daemon.state.records import ActionOrder, OpRecord
+from pcsx.daemon.state.records import ActionOrder, OpRecord, OrderId
 from pcsx.pe import GraphAction, Transition
 from pcsx.pe.run import (
     Abort,

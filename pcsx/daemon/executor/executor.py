@@ -79,7 +79,7 @@ from pcsx.daemon.executor.port import (
 from pcsx.daemon.executor.rejected_starts import RejectedStarts
 from pcsx.daemon.executor.throttle import BATCHES_MAX, SLOW_AFTER_MS
 from pcsx.daemon.state.make_record import record_of
-from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord
+from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord, OrderId
 from pcsx.pe.reprobe_scopes import PARTING, PURPOSE, SEARCH
 from pcsx.pe.transition import MOVES
 from pcsx.ring.port import Note
@@ -207,8 +207,6 @@ class _Stopping:
     is_finished: bool = False
 
 
-_OrderId = tuple[int, int, int]
-"""The term, transition and action of an order."""
 _Timer = tuple[int, int, str, "_Operation | tuple[str, int]"]
 """Due time, tie-breaker, resource, and a delayed operation or the key of a recurring one."""
 
@@ -253,7 +251,7 @@ class Executor:
         self._by_child: dict[int, str] = {}
         self._timers: list[_Timer] = []
         self._timer_count = 0
-        self._answers: dict[_OrderId, list[ExecutorEffect]] = {}
+        self._answers: dict[OrderId, list[ExecutorEffect]] = {}
         """The result of each order of this term; empty while the order is under way."""
         self._active: dict[str, ActionOrder] = {}
         """The resources that may be running, in the order in which they were started or found."""
@@ -317,10 +315,9 @@ class Executor:
         return tuple(operations)
 
     @property
-    def running(self) -> list[_OrderId]:
-        """Return term, transition and action of each ordered operation that runs now."""
-        orders = (operation.order for operation in self._running_one_offs())
-        return [(order.term, order.transition, order.action) for order in orders]
+    def running(self) -> list[OrderId]:
+        """Return the id of the order of each operation that runs now."""
+        return [operation.order.id for operation in self._running_one_offs()]
 
     def under_way(self, now: Now) -> list[tuple[ActionOrder, int]]:
         """Return each order from a DC that is running, with its age in ms."""
@@ -378,14 +375,13 @@ class Executor:
         if order.term > self.term:
             self.term = order.term
             self._answers.clear()
-        order_id = (order.term, order.transition, order.action)
-        if order_id in self._answers:
-            return list(self._answers[order_id])
+        if order.id in self._answers:
+            return list(self._answers[order.id])
         if self._stopping is not None:
             return [OrderRefused(order, self._stopping.event.why)]
         while len(self._answers) >= ANSWERS_MAX:
             del self._answers[next(iter(self._answers))]
-        self._answers[order_id] = []
+        self._answers[order.id] = []
         if order.task == "cancel":
             return self._cancel(order)
         self._calls += 1
@@ -962,9 +958,8 @@ class Executor:
                     self._devices.pop(name, None)
 
     def _remember_answer(self, order: ActionOrder, effect: ExecutorEffect) -> ExecutorEffect:
-        order_id = (order.term, order.transition, order.action)
-        if order_id in self._answers:
-            self._answers[order_id] = [effect]
+        if order.id in self._answers:
+            self._answers[order.id] = [effect]
         return effect
 
     def _record(

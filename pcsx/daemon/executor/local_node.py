@@ -136,18 +136,15 @@ class LocalNode:
                     interval = order.interval_ms or int(meta.get("interval", "0") or 0)
                     key = f"{order.resource}_{operation}_{interval}"
                     self.history.drop(order.resource, key)
-                    name = (order.term, order.transition, order.action)
                     effects.append(
-                        MulticastStatus(Acknowledged(*name, resource=order.resource, key=key))
+                        MulticastStatus(Acknowledged(*order.id, resource=order.resource, key=key))
                     )
                 case ResourceForgotten(order):
                     self.operation_log.forget(order.resource)
                     effects += self._change_attributes(
                         self._start_failures_deletion(order.resource)
                     )
-                    effects += self.forget(
-                        order.resource, name=(order.term, order.transition, order.action)
-                    )
+                    effects += self.forget(order.resource, name=order.id)
                 case OrderRefused(order, why):
                     declined = Declined(order.term, order.transition, order.action, why)
                     effects.append(MulticastStatus(declined))

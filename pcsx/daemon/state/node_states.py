@@ -546,7 +546,7 @@ class NodeStatusTable:
         """Remember that *orders* were sent to the node, which may start resources from now on."""
         for order in orders:
             if order.task in STARTS or _is_probe(order):
-                self._unanswered[(order.term, order.transition, order.action)] = order
+                self._unanswered[order.id] = order
 
     @property
     def starting(self) -> list[str]:

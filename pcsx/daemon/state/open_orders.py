@@ -12,23 +12,12 @@ from typing import Final
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.messages import NodeStatus
 from pcsx.daemon.state.node_states import NodeHistory
-from pcsx.daemon.state.records import ActionOrder
+from pcsx.daemon.state.records import ActionOrder, OrderId
 from pcsx.daemon.state.under_way import UNDER_WAY, decoded
 from pcsx.values import Now
 
 KEPT_MS: Final = 600_000
 """How long after its timeout an order without a result is kept, in ms."""
-
-OrderId = tuple[int, int, int]
-"""The term, transition and action of an order.
-
-It is unique only among the orders to one node: the DCs of two partitions may use the same.
-"""
-
-
-def id_of(order: ActionOrder) -> OrderId:
-    """Return the id of *order*."""
-    return order.term, order.transition, order.action
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +64,7 @@ class OpenOrders:
                     for key, pending in self._open.items()
                     if pending.until_ms + KEPT_MS > now.ms
                 }
-            self._open[node, id_of(order)] = OpenOrder(node, order, now.ms)
+            self._open[node, order.id] = OpenOrder(node, order, now.ms)
 
     def addressee(self, id: OrderId, sender: int, remotes: Iterable[int]) -> int:
         """Return the node whose order *sender* has answered.
@@ -103,4 +92,4 @@ class OpenOrders:
             if pending.node != node or (running is None and history.is_pending(pending.order))
         }
         for order, age_ms in running or ():
-            self._open.setdefault((node, id_of(order)), OpenOrder(node, order, now.ms - age_ms))
+            self._open.setdefault((node, order.id), OpenOrder(node, order, now.ms - age_ms))

@@ -15,12 +15,18 @@ RELOADED: Final = "reloaded"
 STARTS: Final = MOVES | {"start", "promote"}
 """Tasks that make a resource run. A node begins them only while the leader's lease is valid."""
 
+OrderId = tuple[int, int, int]
+"""The term, transition and action of an order.
+
+It is unique only among the orders to one node: the DCs of two partitions may use the same.
+"""
+
 
 @dataclass(frozen=True, slots=True)
 class ActionOrder:
     """An action of a transition, as the DC sends it to the node that carries it out.
 
-    (*term*, *transition*, *action*) identify it. A node refuses terms below the newest it has seen.
+    A node refuses terms below the newest it has seen.
     *task* is the argument of the agent, or `cancel` (of *operation* at *interval_ms*), or `delete`
     (the history). *params* and *meta* are as in `pe.Action`.
     """
@@ -40,6 +46,11 @@ class ActionOrder:
     instance: str = ""
     lock_s: int = 0
     """Since when (epoch seconds) a shutdown lock binds the resource to its node; 0: no lock."""
+
+    @property
+    def id(self) -> OrderId:
+        """Return what identifies the order, here and in its result."""
+        return self.term, self.transition, self.action
 
 
 @dataclass(frozen=True, slots=True)

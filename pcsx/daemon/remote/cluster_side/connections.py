@@ -235,8 +235,7 @@ class Connections:
             return [ConnectionEnded(child, Exit(code=6, stderr=text))]
         old = self._connections.get(order.resource)
         effects = self._drop(old) if old is not None else []
-        claim = (order.term, order.transition, order.action)
-        connection = _Connection(remote, claim, last_reply_ms=now.ms, child=child)
+        connection = _Connection(remote, order.id, last_reply_ms=now.ms, child=child)
         machine, params = remote, dict(order.params)
         # A node without a key is in a container, and is reached through the daemon of its host.
         if not remote.key and (host := self._cluster_state.remote_hosts().get(remote.name)):

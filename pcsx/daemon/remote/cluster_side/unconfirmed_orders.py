@@ -34,7 +34,7 @@ class UnconfirmedOrders:
 
     def ordered(self, orders: Iterable[ActionOrder]) -> None:
         """Record that *orders* were sent."""
-        self._sent.update((order.term, order.transition, order.action) for order in orders)
+        self._sent.update(order.id for order in orders)
 
     def reported(self, report: ViewMessage) -> None:
         """Drop the order whose result is *report*."""
