@@ -94,12 +94,14 @@ class BoundLink:
         """Return the next quiet heartbeat, its source, and its arrival (CLOCK_BOOTTIME, ms)."""
         assert self.quiet is not None
         data, ancillary, _, source = self.quiet.recvmsg(DATAGRAM_MAX, _ANCILLARY)
-        now_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+        age_ns = 0
         for level, kind, value in ancillary:
             if level == socket.SOL_SOCKET and kind == _SO_TIMESTAMPNS:
                 seconds, rest_ns = _TIMESPEC.unpack(value)
-                now_ns -= time.time_ns() - (seconds * 1_000_000_000 + rest_ns)
-        return data, source, now_ns // 1_000_000
+                age_ns = time.time_ns() - (seconds * 1_000_000_000 + rest_ns)
+        # This clock is read last. If the process is held up between the two, the heartbeat seems
+        # newer than it is, and its sender never seems silent for longer than it was.
+        return data, source, (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - age_ns) // 1_000_000
 
     def send(self, data: bytes, to: Address) -> None:
         """Send one datagram; raise `OSError` if that fails."""

@@ -61,6 +61,21 @@ def test_a_quiet_beat_wakes_nobody_and_counts_from_when_it_came(link: BoundLink)
     raise AssertionError("a beat counts from when it was read")
 
 
+def test_a_pause_between_two_clocks_never_dates_a_beat_back(link, monkeypatch):
+    read_wall_clock = time.time_ns
+
+    def after_a_pause():
+        time.sleep(0.1)
+        return read_wall_clock()
+
+    time.sleep(0.05)  # until the kernel stamps packets
+    before = boottime_ms()
+    _send(link, BEAT, QUIET)
+    time.sleep(0.05)
+    monkeypatch.setattr(time, "time_ns", after_a_pause)
+    assert link.receive_quiet()[2] >= before - 2
+
+
 def test_what_is_not_ours_comes_to_neither(link: BoundLink) -> None:
     _send(link, BEAT, QUIET, magic=0x42)
     _send(link, BEAT, 0, magic=0x42)
