@@ -199,6 +199,8 @@ class Explainer:
         role = "is promoted" if rsc.role == Role.PROMOTED else "is running"
         state = f"{rsc.id} {role} on {names}" if names else f"{rsc.id} is stopped"
         start, target = start_of(rsc), rsc.assigned
+        if any(node.is_lost for node in rsc.active):
+            return f"{rsc.id} might still be running on {names.replace(' and ', ' or ')}."
         if not rsc.managed or rsc.blocked:
             return f"{state}. The cluster will leave it alone."
         if target is None or rsc.next_role in (Role.STOPPED, Role.UNKNOWN):

@@ -213,7 +213,10 @@ class NodeRecovery(TypedDict, total=False):
     power: Power
     """What a fence device reports about the absent node."""
     takeover_s: int | None
-    """Seconds from its loss until its services start elsewhere without fencing. Null: never."""
+    """Seconds from its loss until its services start elsewhere without fencing. Null: never.
+
+    For a node that has not come online, they count from the election of the DC.
+    """
     takeover_why: str
     uncovered: bool
     """Whether fence devices exist, but none covers this node."""

@@ -43,6 +43,8 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[StatusProblem]:
         yield _lost_problem(node, status["at"])
     elif node["unclean"]:
         yield unclean_problem(node, status)
+    elif problem := _unconfirmed_problem(node, status):
+        yield problem
     elif node["pending"]:
         yield warning("node-joining", f"Node {name} is joining.", "pcsx status --watch")
     elif not node["online"] and node.get("must_rejoin"):
@@ -80,6 +82,27 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[StatusProblem]:
             f"The health of node {name} is {node['health']}.",
             f"pcsx node attribute {name}",
         )
+
+
+def _unconfirmed_problem(node: StatusNode, status: Status) -> StatusProblem | None:
+    """Report a node that cannot be fenced and is not known to be off, although it shows as offline.
+
+    Either it has not come online since the cluster started, or it is the lost one of two nodes.
+    """
+    name, fencing = node["name"], status["cluster"]["fencing"]
+    solo, why, wait_s = fencing.get("solo"), node.get("takeover_why"), node.get("takeover_s")
+    if not fencing["required"] and solo and (solo["partner"], solo["state"]) == (name, "no-device"):
+        state, why = "is lost", "a two-node cluster needs fencing to fail over"
+    elif why and node.get("unseen"):
+        state = "has not come online"
+    else:
+        return None
+    text = f"Node {name} {state}, and might still be running services that are shown as stopped."
+    if wait_s is not None:
+        text += f" Services will start after a wait of {wait_s} s."
+        return new_problem("node-lost", "warning", text, "pcsx status --watch", nodes=[name])
+    text += f" They will not start until it is back, or until you confirm that it is off ({why})."
+    return new_problem("node-lost", "critical", text, f"pcsx stonith confirm {name}", nodes=[name])
 
 
 def _lost_problem(node: StatusNode, at: str) -> StatusProblem:

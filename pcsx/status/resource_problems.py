@@ -51,10 +51,12 @@ def _resource_problems(resource: StatusPrimitive, status: Status) -> Iterator[St
             resources=[id],
         )
     elif len(nodes) > 1 and not resource["agent"].startswith("stonith:"):
+        # After an interrupted migration, for example, it is on either a lost node or the other one.
+        is_known = not any(node["lost"] and node["name"] in nodes for node in status["nodes"])
         yield new_problem(
             "multiple-active",
             "critical",
-            f"{id} is active on {', '.join(nodes)}.",
+            f"{id} {'is' if is_known else 'might be'} active on {', '.join(nodes)}.",
             f"pcsx why {id}",
             nodes=nodes,
             resources=[id],

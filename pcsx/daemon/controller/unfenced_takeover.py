@@ -43,19 +43,14 @@ class UnfencedTakeover:
         Return None if there is no wait: the node is a member, known to be down, or must be fenced.
         """
         cluster_state = self._cluster_state
-        if cluster_state.fencing or not cluster_state.quorum.quorate or self.began_ms is None:
-            return None
-        if id == cluster_state.me or id in cluster_state.members:
+        if self.began_ms is None or id == cluster_state.me or id in cluster_state.members:
             return None  # a member reports its own resources
-        if not cluster_state.is_held(id) and not cluster_state.is_unseen(id):
+        if (wait := self.wait_of(id)) is None:
             return None
-        timers = cluster_state.config.timers
-        node_state = cluster_state.node_table.nodes.get(id)
-        wait = self._wait_for(id, node_state, timers.beat_ms)
         if wait.wait_ms is None:
             return wait, None
         since_ms = max(self.began_ms, cluster_state.lost_ms.get(id, 0))
-        if node_state is None:
+        if cluster_state.is_unseen(id):
             since_ms = self.began_ms + cluster_state.options.dc_deadtime_ms
         return wait, since_ms + wait.wait_ms
 
@@ -86,11 +81,13 @@ class UnfencedTakeover:
         return cached[1]
 
     def wait_of(self, id: int) -> Wait | None:
-        """Return the wait for the lost node *id*, even if another node is the DC."""
-        if not self._cluster_state.is_held(id):
+        """Return the wait for the lost or unseen node *id*, even if another node is the DC."""
+        state = self._cluster_state
+        if state.fencing or not state.quorum.quorate:
             return None
-        node_state = self._cluster_state.node_table.nodes.get(id)
-        return self._wait_for(id, node_state, self._cluster_state.config.timers.beat_ms)
+        if not state.is_held(id) and (not state.is_unseen(id) or id in state.members):
+            return None
+        return self._wait_for(id, state.node_table.nodes.get(id), state.config.timers.beat_ms)
 
     def may_run_unprobed(self, id: int, resource: str | None) -> bool:
         """Return whether *resource*, which was not probed on the lost node *id*, must wait for it.
@@ -99,9 +96,10 @@ class UnfencedTakeover:
         a node that has reported no result at all; otherwise no new resource could ever start. A
         connection never waits, because its remote node would stop its services meanwhile.
         """
-        if (wait := self.wait_of(id)) is None or resource in self._cluster_state.implied:
+        state, wait = self._cluster_state, self.wait_of(id)
+        if wait is None or state.is_unseen(id) or resource in state.implied:
             return False
-        records = self._cluster_state.node_table.nodes[id].history.records()
+        records = state.node_table.nodes[id].history.records()
         return wait.wait_ms is not None or all(record.status == PENDING for record in records)
 
     def end_times_ms(self) -> list[int | None]:

@@ -161,10 +161,13 @@ def recovery_of(
             cluster_state.node_table.nodes.get(node.id),
             controller.takeover_waits.wait_of(node.id),
         )
+        wait_ms = wait.wait_ms if wait is not None else None
+        if wait_ms and node_state is None:  # the DC first gives it time to come online
+            wait_ms += cluster_state.options.dc_deadtime_ms
         recovery[str(node.name)] = {
             "left_running": node_state.left_running if node_state is not None else [],
             "power": reported_power(cluster_state, node.id),
-            "takeover_s": (wait.wait_ms + 999) // 1000 if wait and wait.wait_ms else None,
+            "takeover_s": (wait_ms + 999) // 1000 if wait_ms else None,
             "takeover_why": wait.why if wait is not None else "",
             "uncovered": devices.enabled
             and bool(devices.devices)

@@ -135,12 +135,20 @@ def command(
 def _add_live_facts(run: Run, explanation: CibExplanation) -> None:
     """Give *explanation* what the daemon knows and the CIB does not."""
     from pcsx.protocol import GetStatus
+    from pcsx.shell.commands.status import read_state
     from pcsx.shell.start_faults import start_faults
 
     live = run.source.call(GetStatus())
     explanation.fencing = live["cluster"].get("fencing", {})
     explanation.silent = [node["name"] for node in live["nodes"] if node.get("why") != "left"]
     explanation.start_faults = start_faults(live)
+    is_complete = all(node["online"] for node in live["nodes"])
+    if not is_complete and not explanation.work.options.fencing_enabled:
+        explanation.takeover_waits = {
+            problem["nodes"][0]: problem["text"]
+            for problem in read_state(run)[0]["problems"]
+            if problem["code"] == "node-lost"
+        }
 
 
 def _show_last_fencing(run: Run, node: str) -> bool:

@@ -68,6 +68,8 @@ class CibExplanation:
         """The state of the cluster's fencing, if a running cluster reports it."""
         self.silent: Collection[str] = ()
         """The nodes that went offline without a clean stop, if a running cluster reports them."""
+        self.takeover_waits: Mapping[str, str] = {}
+        """What the status says about each node that a cluster without fencing is waiting for."""
         self.start_faults: Mapping[tuple[str, str], str] = {}
         """Why a start would fail, by resource and node, if a running cluster reports it."""
         self.data: dict[str, object] = {"wall": wall.isoformat(timespec="seconds")}
@@ -107,7 +109,7 @@ class CibExplanation:
             for explanation, primitive in zip(explanations, primitives, strict=True)
         ]
         lines = as_lines(explanations)
-        waits = self._fencing_waits(primitives)
+        waits = self._fencing_waits(primitives) | self._takeover_waits(primitives)
         lines += [f"  {text}" for text in waits.values()]
         depends_on: list[Explanation] = []
         for other in dict.fromkeys(name for entry in explanations for name in entry.rests_on):
@@ -186,6 +188,14 @@ class CibExplanation:
         return {
             name: f"It is waiting for {name} to be fenced. {self._explain_fencing(name)}".rstrip()
             for name in names
+        }
+
+    def _takeover_waits(self, primitives: list[Primitive]) -> dict[str, str]:
+        """Return the same for nodes that cannot be fenced. They might delay any start."""
+        hosts = {node.name for primitive in primitives for node in primitive.active}
+        is_starting = any(rsc.assigned is not None and not rsc.active for rsc in primitives)
+        return {
+            name: text for name, text in self.takeover_waits.items() if is_starting or name in hosts
         }
 
     def _explain_fencing(self, name: str) -> str:

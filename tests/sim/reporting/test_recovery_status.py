@@ -8,6 +8,7 @@ from typing import Any
 from pcsx.daemon import events
 from pcsx.daemon.requests.tools import facts_of
 from pcsx.daemon.status.answers import cluster_of, nodes_of
+from pcsx.protocol import ConfirmFence
 from pcsx.shell.output.status import screen
 from pcsx.status.build import state_of
 from pcsx.status.model import leaves
@@ -63,6 +64,46 @@ def test_a_node_that_is_waited_for_for_ever_is_told_with_the_way_out():
     made.power_off(int(where[1:]))
     made.run(5000)
     assert f"[pcsx stonith confirm {where}]" in texts(state(made, made.members()[0].id))
+
+
+def restart_without(made: Cluster, id: int) -> None:
+    """Power all machines off, and all but *id* on again."""
+    for machine in made.machines:
+        made.power_off(machine)
+    for machine in made.machines.keys() - {id}:
+        made.boot(machine)
+    made.run(10_000)
+
+
+def test_a_node_that_has_not_come_online_is_shown_with_the_length_of_the_wait():
+    made = made_of(stonith_enabled="false")
+    restart_without(made, 1)
+    for id in (2, 3):
+        found = re.search(r"n1 has not come online.* a wait of (\d+) s", texts(state(made, id)))
+    made.run(int(found[1]) * 1000 - 12_000)
+    assert not made.active("db")
+    made.until(lambda: made.active("db") != [], 14_000)
+    assert "has not come online" not in texts(state(made, 2))
+
+
+def test_a_node_that_must_come_online_first_is_shown_with_the_way_out():
+    made = made_of(stonith_enabled="false", no_quorum_policy="freeze")
+    restart_without(made, 1)
+    for id in (2, 3):
+        assert "might still be running services" in texts(state(made, id))
+        assert "[pcsx stonith confirm n1]" in texts(state(made, id))
+    made.ask(2, ConfirmFence("n1"))
+    made.until(lambda: made.active("db") != [], 30_000)
+
+
+def test_the_lost_partner_of_a_pair_without_fencing_is_shown_with_the_way_out():
+    made = Cluster(1, 2, resources=RESOURCES, properties=(("stonith-enabled", "false"),))
+    made.boot()
+    made.until(made.at_rest, 40_000)
+    made.power_off(2)
+    made.run(10_000)
+    shown = texts(state(made, 1))
+    assert "might still be running services" in shown and "[pcsx stonith confirm n2]" in shown
 
 
 def test_services_that_run_without_their_daemon_are_named():
