@@ -77,3 +77,20 @@ def test_forced_cluster_stop_restarts_the_guest_elsewhere(typed, hosts):
     assert typed(hosts, 2, "cluster stop n1 --force").status == 0
     hosts.run(3000)
     assert hosts.active("vm") in (["n2"], ["n3"]) and hosts.count("start")["vm"] == 1
+
+
+def test_move_fails_if_its_target_is_lost_and_cannot_be_fenced(typed):
+    hosts = Hosts(1, 3, guest("vm"), properties=(("stonith-enabled", "false"),)).start("vm")
+    hosts.faults = Faults(agent_ms=(500, 500))
+
+    def cut_off_target(machine, invocation):
+        if invocation.argv[-1] == "migrate_from":
+            hosts.partition((1, 2), (3,))
+
+    hosts.snares.append(cut_off_target)
+    moved = typed(hosts, 2, "resource move vm n3")
+    assert moved.status == 1 and "has not finished moving" in moved.err, moved.out
+    assert "vm might be active on" in typed(hosts, 2, "status").out
+    explanation = typed(hosts, 2, "why vm").out
+    assert "vm might still be running on" in explanation
+    assert "Node n3 is lost; its services will start elsewhere" in explanation

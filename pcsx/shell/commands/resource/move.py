@@ -108,6 +108,7 @@ def move(run: Run, words: list[str]) -> None:
             guests.require_migrated(run.cib(), service=id)
         run.settle(wait_s)
         nodes = _current_nodes(run, id)
+        _require_finished(run, id)
         has_failed = node not in nodes if node else nodes == sources and not has_arrived
         if has_failed and run.verification:  # the rollback reports where it ends up
             raise Failed(f"'{id}' did not move to {node or 'another node'}", f"pcsx why {id}")
@@ -245,6 +246,16 @@ def _current_nodes(run: Run, id: str) -> list[str]:
 
     run.reread()
     return promoted_on(run.cib(), id) if _role(run) == "Promoted" else nodes_of(run.cib(), id)
+
+
+def _require_finished(run: Run, id: str) -> None:
+    """Fail if *id* is between two nodes, as it is when one was lost during its migration."""
+    from pcsx.shell.output.running import active_nodes, primitives_of, read_now
+
+    for primitive in primitives_of(read_now(run.cib()), id):
+        if len(nodes := active_nodes([primitive])) > 1:
+            text = f"'{id}' has not finished moving; it might be running on {' or '.join(nodes)}"
+            raise Failed(text, f"pcsx why {id}")
 
 
 def _single_node(run: Run, id: str) -> str:
