@@ -295,7 +295,7 @@ class LocalNode:
             )  # fmt: skip
             effects += self._record_result(as_running)
         for id, order in self.executor.active.items():
-            if id not in self.history.resources:
+            if id not in self.history.resources and id not in self.executor.migrated:
                 as_running = OpRecord(
                     resource=id, agent=order.agent, key=f"{id}_monitor_0", task="monitor",
                     interval_ms=0, call=self.executor.next_call_id(), rc=0, status=DONE,
@@ -339,8 +339,12 @@ class LocalNode:
         )
 
     def own_probes(self, cib: Cib) -> tuple[ActionOrder, ...]:
-        """Return probes for the resources, of *cib* or deleted, that have no record here yet."""
-        own = probes(cib, self._primitives, self.executor.host.started)
+        """Return probes for the resources, of *cib* or deleted, that have no record here yet.
+
+        The record of a resource that may have migrated here since does not count.
+        """
+        outdated = {id.partition(":")[0] for id in self.executor.incoming}
+        own = probes(cib, self._primitives - outdated, self.executor.host.started)
         return (*own, *deleted(cib, self.executor.unprobed.items()))
 
     @property

@@ -93,6 +93,8 @@ class ReceivedOrders(MemberPart):
         remote_orders: dict[str, list[ActionOrder]] = {}
         for order in message.orders:
             self._state_writer.count_transition(order.transition)
+            if order.task == "migrate_to" and dict(order.meta).get("migrate_target") == state.name:
+                self._local.executor.incoming.add(order.resource)
             name = dict(order.meta).get("on_node", "") if state.ledger.remotes else ""
             if name and (remote := state.ledger.remotes.named(name)) is not None:
                 self._state_writer.add_orders(remote.id, (order,), now)

@@ -224,14 +224,14 @@ class Shutdown(MemberPart):
 
         An earlier boot may have crashed and left resources running, which only a probe finds. The
         others would consider a node that leaves without those records empty, and start the
-        resources a second time.
+        resources a second time. So would they with a guest that is still migrating to this node.
         """
         self._probe_check_ms = None
-        has_just_started = now.ms < self.began_ms + PROBE_WAIT_MS
-        if has_just_started and self._local.lacks_probes(self._cluster_state.ledger.replica.cib):
+        state, has_just_started = self._cluster_state, now.ms < self.began_ms + PROBE_WAIT_MS
+        lacks_probes = has_just_started and self._local.lacks_probes(state.ledger.replica.cib)
+        if lacks_probes or self._is_receiving_guest:
             self._probe_check_ms = now.ms + CHECK_MS
             return []
-        state = self._cluster_state
         # The executor accepts no orders, and so no probes, while it is stopping all resources.
         if not (self._stopping or state.stops_resources):
             probing = self._parting_probes.advance(state.ledger.replica.cib, now)
@@ -248,6 +248,15 @@ class Shutdown(MemberPart):
         reports = self._member_port.apply_local_effects(self._local.report_unrecorded(now), now)
         self._has_announced_shutdown = True
         return [*reports, *self._report_shutdown(str(now.wall_s), now)]
+
+    @property
+    def _is_receiving_guest(self) -> bool:
+        state, incoming = self._cluster_state, self._local.executor.incoming
+        return any(
+            sent.order.task == "migrate_to" and sent.order.resource in incoming
+            for sent in state.open_orders.orders
+            if sent.node in state.members
+        )
 
     def _report_shutdown(self, stamp: str, now: Now) -> list[Effect]:
         """Set the `shutdown` attribute to the time *stamp* on all members, or clear it with ""."""
@@ -350,7 +359,7 @@ class Shutdown(MemberPart):
 
     @property
     def _missing_probes(self) -> tuple[ActionOrder, ...]:
-        """Return probes for resources that an earlier boot may have left running here.
+        """Return probes for resources that an earlier boot or a migration may have left here.
 
         There are none in maintenance mode, in which such resources keep running.
         """

@@ -83,8 +83,12 @@ def process_migrate_to(
         else:
             _mark_failed(rsc)
         return
-    # Nothing is known about the target until it has been probed.
-    if target_node is not None and target_node.online and index.is_unknown(target, rsc.id):
+    # Nothing is known about the target until it has been probed, so Pacemaker takes the resource to
+    # be on the source. A monitor would fail there, and restart it. That must not happen to a guest.
+    is_unprobed = (
+        target_node is not None and target_node.online and index.is_unknown(target, rsc.id)
+    )
+    if is_unprobed and rsc not in work.protected:
         return
     # Partial: `migrate_from` has yet to finish.
     if active_on_target and target_node is not None:
