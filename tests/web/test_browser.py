@@ -18,6 +18,14 @@ pytestmark = [
 ]
 DEMO = ("-m", "pcsx", "demo", "--json", "--web")
 
+# The failover is so quick that a headline can be gone before the test has read it.
+RECORD_CRITICAL_HEADLINES = """
+window.criticalHeadlines = [];
+new MutationObserver(() => {
+  criticalHeadlines.push(document.querySelector('#head.critical')?.innerText ?? '');
+}).observe(document.body, {subtree: true, childList: true, attributes: true, characterData: true});
+"""
+
 
 class Show:
     """`pcsx demo --web`, and what it has said."""
@@ -58,9 +66,9 @@ async def watch(page: Browser, show: Show, link: str, place: Path) -> None:
     assert "All services running" in await page.text("#head")
     assert "web" in await page.text("[data-row=service].full")
 
+    await page.run(RECORD_CRITICAL_HEADLINES)
     await show.next_event("kill")
-    await page.until("document.querySelector('#head.critical')")
-    assert "service is down" in await page.text("#head")
+    await page.until("criticalHeadlines.some((text) => text.includes('service is down'))")
     summary = await show.next_event("summary")
     victim, survivor = summary["victim"], summary["survivor"]
     await page.until("document.querySelector('.failure.over')")
