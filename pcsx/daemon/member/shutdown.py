@@ -166,7 +166,9 @@ class Shutdown(MemberPart):
         """Return when this node stops its resources itself, unless a DC is active then."""
         if self._shutdown_since_ms is None or self.leaving or self._stopping:
             return None
-        return self._dc_check_ms
+        # No DC releases a node that stops its resources for lack of quorum, so it does not wait.
+        is_alone = self._cluster_state.stops_resources
+        return self._shutdown_since_ms if is_alone else self._dc_check_ms
 
     def tick(self, now: Now) -> list[Effect]:
         """Check the watchdog, leave, or stop the resources here, if that is due."""
@@ -190,6 +192,8 @@ class Shutdown(MemberPart):
     def _wait_for_dc(self, now: Now) -> list[Effect]:
         """Keep waiting while the DC's orders are being carried out; else stop without the DC."""
         assert self._shutdown_since_ms is not None
+        if self._cluster_state.stops_resources:
+            return self._stop_all("this daemon is stopping, and has no quorum", now)
         self._dc_check_ms = min(
             min(self._cluster_state.open_orders.idle_from_ms, now.ms) + DC_WAIT_MS,
             self._shutdown_since_ms + self._escalation_ms,
