@@ -142,7 +142,7 @@ class ImpactPlanner:
             return Impact([], [], starts, stops, is_risky, (), withheld)
         # Ignore what would fail or stop without the operation too. Otherwise the guard would refuse
         # the repairs during an outage.
-        unchanged = Rehearsal(self._base, self._wall, self._present_faults(faults))
+        unchanged = self._begin_rehearsal(self._present_faults(faults))
         unchanged.settle()
         otherwise = serving_nodes(unchanged.work)
         # A deleted resource is left running in maintenance, or if it cannot be stopped.
@@ -246,10 +246,15 @@ class ImpactPlanner:
     def _service(self, part: ServicePart) -> str:
         return self._instances[part].topmost.id
 
+    def _begin_rehearsal(self, faults: Mapping[Place, StartFault]) -> Rehearsal:
+        rehearsal = Rehearsal(self._base, self._wall, faults)
+        rehearsal.finish_under_way(self._now)
+        return rehearsal
+
     def _rehearse(
         self, faults: Mapping[Place, StartFault], *, is_healthy: bool = False
     ) -> Rehearsal:
-        rehearsal = Rehearsal(self._base, self._wall, faults)
+        rehearsal = self._begin_rehearsal(faults)
         rehearsal.inject(self._events(is_healthy=is_healthy))
         for configuration in filter(None, (self._operation.temporary, self._operation.new)):
             rehearsal.configure(configuration)

@@ -7,6 +7,7 @@ would. So `on-fail`, fatal errors and dependencies have the effect that they hav
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from datetime import datetime
 from typing import Final, NamedTuple
 
@@ -20,7 +21,7 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.pe.reprobe_scopes import DUE
 from pcsx.pe.schedule import decide
 from pcsx.pe.simulate import carry_out
-from pcsx.pe.transition import GraphAction
+from pcsx.pe.transition import MOVES, GraphAction
 from pcsx.pe.whatif import inject_events, with_removal
 from pcsx.readiness.connectivity import with_connectivity
 from pcsx.readiness.known_faults import without_outdated_faults
@@ -66,6 +67,31 @@ class Rehearsal:
         """Return the primitives for which *task* has been attempted, each with the node."""
         return {place for done, place in self._actions if done == task}
 
+    def finish_under_way(self, now: WorkingSet) -> None:
+        """Complete the stops and migrations that are running *now*. No change can call them off."""
+        primitives = (rsc for top in now.resources for rsc in top.primitives())
+        running = {rsc.id: rsc for rsc in primitives if rsc.pending_task in (*MOVES, "stop")}
+        if not running:
+            return
+        transition = decide(working_set(self._cib, self._wall))
+        planned = [action for action in transition.actions if _id_of(action) in running]
+        migrations = [action for action in planned if action.task in MOVES]
+        steps = [action for action in migrations if running[_id_of(action)].pending_task != "stop"]
+        stops = {(_id_of(action), action.meta_value("migrate_source")) for action in steps}
+        stops |= {
+            (id, rsc.pending_node.name)
+            for id, rsc in running.items()
+            if rsc.pending_task == "stop" and rsc.pending_node is not None
+        }
+        steps += [
+            action
+            for action in planned
+            if action.task == "stop" and (_id_of(action), action.node) in stops
+        ]
+        rest = replace(transition, actions=tuple(steps))
+        self._cib = carry_out(self._cib, rest, wall=self._wall).cib
+        self._actions |= {(action.task, _place_of(action)) for action in steps}
+
     def inject(self, events: InjectedEvents) -> None:
         """Let *events* happen."""
         if events:
@@ -104,6 +130,10 @@ class Rehearsal:
             self._cib = with_connectivity(self._cib, self.work, changes)
             self._actions |= actions
             previous = actions
+
+
+def _id_of(action: GraphAction) -> str:
+    return action.instance or action.resource or ""
 
 
 def _place_of(action: GraphAction) -> Place:

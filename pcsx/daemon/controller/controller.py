@@ -26,6 +26,7 @@ from pcsx.daemon.controller.live_migrations import (
     probe_migration_targets,
     with_migration_policy,
     with_target_stops_first,
+    with_urgent_completion,
 )
 from pcsx.daemon.controller.operation_waits import SLOW_MS, slow_waits
 from pcsx.daemon.controller.orders import order_of
@@ -350,7 +351,8 @@ class Controller:
             self.at_rest = False
             text = "resuming resource management; all resources will be probed first"
             return [Note("controller", text)]
-        transition = with_safe_orders(with_target_stops_first(event.transition, self.cluster_state))
+        transition = with_target_stops_first(event.transition, self.cluster_state)
+        transition = with_safe_orders(with_urgent_completion(transition))
         last = self.cluster_state.last_transition
         self.number, stored = self.decisions.store_decision(event, after=last)
         self.blocked, self.notices, self._has_run = transition.blocked, transition.notices, True

@@ -10,12 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from pcsx.cib.remote import CONNECTION
 from pcsx.cib.status import Situation
 from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import CleanupRequested
 from pcsx.daemon.state.node_states import PENDING
 from pcsx.daemon.state.records import OpRecord
+from pcsx.pe.run import URGENT
 from pcsx.pe.transition import LEGACY_MIGRATIONS, ActionKind, Transition
 from pcsx.ring.feature_levels import MIGRATION_PROBES
 
@@ -76,6 +78,30 @@ def probe_migration_targets(cluster_state: ClusterState) -> list[MulticastOrder]
             effects.append(MulticastOrder(CleanupRequested(target, record.resource, refresh=True)))
         node.sent_away = tuple(deferred)
     return effects
+
+
+def with_urgent_completion(transition: Transition) -> Transition:
+    """Return *transition* such that a migration that has begun goes on after an abort.
+
+    A change then finds the resource on one node, with the parameters that it was started with.
+    Otherwise maintenance would leave it between two nodes, and a new plan might overlook a restart.
+    """
+    arrivals = [
+        action
+        for action in transition.actions
+        if action.task == "migrate_from" and action.agent != CONNECTION
+    ]
+    if not arrivals:
+        return transition
+    steps = {("migrate_from", action.resource, action.node) for action in arrivals}
+    steps |= {("stop", action.resource, action.meta_value("migrate_source")) for action in arrivals}
+    actions = tuple(
+        replace(action, priority=URGENT)
+        if (action.task, action.resource, action.node) in steps
+        else action
+        for action in transition.actions
+    )
+    return replace(transition, actions=actions)
 
 
 def with_target_stops_first(transition: Transition, cluster_state: ClusterState) -> Transition:

@@ -270,6 +270,8 @@ class Runs:
         if action.router and target not in state.node_table.nodes:
             why = f"the state of {action.node} is unknown"
             return [progress, RunStep(run, Fail(action.id, why))]
+        if run.aborted and action.task == "migrate_from" and member.id not in state.members:
+            return [progress, RunStep(run, Fail(action.id, f"{action.node} was lost"))]
         if action.is_probe and self._takeover_waits.may_run_unprobed(member.id, action.resource):
             return [progress, RunStep(run, Postpone(action.id))]
         # A held node is offline, and the services that it left running are not touched.

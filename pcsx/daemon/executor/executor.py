@@ -255,8 +255,6 @@ class Executor:
         """The result of each order of this term; empty while the order is under way."""
         self.incoming: set[str] = set()
         """The resources that were ordered to migrate here, and have had no operation here since."""
-        self.migrated: set[str] = set()
-        """The resources that have migrated to another node, and still need their stop here."""
         self._active: dict[str, ActionOrder] = {}
         """The resources that may be running, in the order in which they were started or found."""
         self._started = dict(host.started)
@@ -934,10 +932,6 @@ class Executor:
         if order.task != "notify" and not order.interval_ms:
             self.unprobed.pop(name, None)
             self.incoming.discard(name)
-            if order.task == "migrate_to" and has_succeeded:
-                self.migrated.add(name)
-            elif order.task != "monitor" or outcome.rc != NOT_RUNNING:
-                self.migrated.discard(name)
         if order.task in _PARAMETER_SETTING_TASKS and started is not None:
             if has_succeeded:
                 self._started[name] = replace(started, in_progress=False)

@@ -295,7 +295,7 @@ class LocalNode:
             )  # fmt: skip
             effects += self._record_result(as_running)
         for id, order in self.executor.active.items():
-            if id not in self.history.resources and id not in self.executor.migrated:
+            if id not in self.history.resources:
                 as_running = OpRecord(
                     resource=id, agent=order.agent, key=f"{id}_monitor_0", task="monitor",
                     interval_ms=0, call=self.executor.next_call_id(), rc=0, status=DONE,

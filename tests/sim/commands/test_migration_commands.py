@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.protocol import NodeStop
 from tests.sim.faults import Faults
 from tests.sim.guests import Hosts, guest
 from tests.sim.moves import REFUSAL
+from tests.sim.resources.test_failed_migrations import ON_STORAGE, STORAGE
 
 pytestmark = pytest.mark.slow
 
@@ -94,3 +96,54 @@ def test_move_fails_if_its_target_is_lost_and_cannot_be_fenced(typed):
     explanation = typed(hosts, 2, "why vm").out
     assert "vm might still be running on" in explanation
     assert "Node n3 is lost; its services will start elsewhere" in explanation
+
+
+def during(typed, task):
+    """Return hosts whose guest is moving from n1 to n3, and has just begun *task*."""
+    hosts = Hosts(1, 3, guest("vm") + STORAGE, constraints=ON_STORAGE.format("vm")).start("vm")
+    hosts.faults = Faults(agent_ms=(4000, 4000))
+    assert typed(hosts, 2, "constraint location vm prefers n3").status == 0
+    hosts.until(lambda: hosts.count(task)["vm"] == 1, 20_000, 10)
+    hosts.run(300)
+    return hosts
+
+
+@pytest.mark.parametrize("task", ["migrate_to", "migrate_from", "stop"])
+@pytest.mark.parametrize("changed", ["vm config=/new.xml", "fs state=/run/new"])
+def test_change_during_a_migration_restarts_the_guest_after_it_with_a_warning(typed, task, changed):
+    hosts = during(typed, task)
+    updated = typed(hosts, 2, f"resource update {changed} --force")
+    assert "vm will be restarted on n3" in updated.err, updated.err
+    hosts.rest()
+    steps = [step for step in hosts.operations if step[1] in ("stop", "start") and step[2] == "n3"]
+    steps = [f"{task} {id}" for id, task, _ in steps if id]
+    assert (steps[0], steps[-1]) == ("stop vm", "start vm"), steps
+
+
+@pytest.mark.parametrize("task", ["migrate_to", "migrate_from"])
+@pytest.mark.parametrize("line", ["node maintenance n1", "resource unmanage vm", "maintenance on"])
+def test_maintenance_lets_a_migration_finish(typed, task, line):
+    hosts = during(typed, task)
+    assert typed(hosts, 2, line).status == 0
+    hosts.run(15_000)
+    status = typed(hosts, 2, "status").out
+    assert "Started n3" in status and "is active on" not in status, status
+    assert hosts.active("vm") == ["n3"] and not hosts.count("start")["vm"]
+
+
+def test_unmanaging_a_service_that_is_stopping_for_a_move_warns_of_the_outage(typed):
+    hosts = Hosts(1, 3, guest("vm", allow_migrate="false")).start("vm")
+    hosts.faults = Faults(agent_ms=(4000, 4000))
+    assert typed(hosts, 2, "resource ban vm n1").status == 0
+    hosts.run(500)
+    warnings = typed(hosts, 2, "resource unmanage vm").err
+    assert "vm will stop" in warnings and "will move" not in warnings, warnings
+
+
+def test_last_node_of_a_cluster_without_fencing_stops_without_waiting_for_a_dc(typed):
+    hosts = Hosts(1, 3, guest("vm"), properties=(("stonith-enabled", "false"),)).start("vm")
+    began_ms = hosts.now_ms
+    for id in (3, 2, 1):
+        hosts.ask(id, NodeStop(""))
+        hosts.until(lambda id=id: hosts.machines[id].node.member is None, 60_000)
+    assert hosts.now_ms - began_ms < 10_000 and not hosts.active("vm")

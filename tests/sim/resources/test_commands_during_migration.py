@@ -25,7 +25,14 @@ def pass_through_maintenance(hosts, source, target):
     hosts.edit(lambda tree: set_property(tree, "maintenance-mode", "false"))
 
 
+def change_membership(hosts, source, target):
+    """Stop an idle node. That ends the transition, so the next one must finish the migration."""
+    hosts.ask(5, NodeStop(""))
+    hosts.run(100)
+
+
 COMMANDS = {
+    "membership": change_membership,
     "maintenance": pass_through_maintenance,
     "refresh": lambda hosts, source, target: hosts.ask(3, Cleanup("vm", refresh=True)),
     "refresh all": lambda hosts, source, target: hosts.ask(3, Cleanup(refresh=True)),
@@ -44,7 +51,7 @@ def migrate(seed, commands, *, has_storage=False, policy="stay"):
     """Move a guest, give each of the *commands* after its pause, and check the outcome."""
     resources = guest("vm", pcsx_failed_migration=policy) + (STORAGE if has_storage else "")
     constraints = ON_STORAGE.format("vm") if has_storage else ""
-    hosts = Hosts(seed, 3, resources, constraints=constraints).start("vm")
+    hosts = Hosts(seed, 5, resources, constraints=constraints).start("vm")
     (source,) = hosts.active("vm")
     target = min({"n1", "n2", "n3"} - {source})
     hosts.faults = Faults(agent_ms=(500, 1500))
@@ -72,17 +79,17 @@ def migrate(seed, commands, *, has_storage=False, policy="stay"):
 
 
 @pytest.mark.parametrize(
-    ("seed", "commands"),
+    "commands",
     [
-        (1, [("standby target", 100), ("refresh", 100)]),
-        (166, [("move back", 900)]),
-        (166, [("stop target", 900)]),
-        (166, [("stop target", 2000)]),
-        (208, [("stop source", 0), ("refresh all", 1700)]),
+        [("standby target", 100), ("refresh", 100)],
+        [("membership", 100), ("standby target", 0), ("refresh", 0)],
+        [("move back", 100), ("membership", 1500)],
+        [("stop target", 100), ("membership", 1500)],
+        [("stop source", 0), ("refresh all", 1700)],
     ],
 )
-def test_guest_survives(seed, commands):
-    migrate(seed, commands)
+def test_guest_survives(commands):
+    migrate(1, commands)
 
 
 def begin_migration(hosts):
@@ -118,8 +125,11 @@ def test_target_that_leaves_during_maintenance_reports_the_arriving_guest():
 def test_guest_survives_random_commands(seed):
     chance = Random(seed)
     names = chance.sample(sorted(COMMANDS), chance.randint(1, 3))
-    # Without two nodes there is no quorum, and a node that stops during maintenance is fenced.
-    for name in [name for name in names if name.startswith("stop") or name == "maintenance"][1:]:
-        names.remove(name)
+    if "maintenance" in names:  # a node that stops meanwhile would be fenced afterwards
+        names = [name for name in names if not name.startswith("stop")]
+    if {"stop source", "stop target"} <= set(names):  # quorum might be lost
+        names.remove("stop source")
+    if seed % 2 and "membership" not in names:
+        names.insert(0, "membership")
     commands = [(name, chance.choice((0, 20, 300, 900, 1700))) for name in names]
-    migrate(seed, commands, has_storage=seed % 3 == 0, policy="stay" if seed % 4 else "restart")
+    migrate(seed, commands, has_storage=seed % 3 == 0, policy="stay" if seed % 5 else "restart")
