@@ -47,8 +47,6 @@ def keep_in_place(work: WorkingSet, place: PlaceResources) -> None:
         migration = work.failed_migrations.get(rsc)
         if rsc not in stranded:
             note(work, Why.MIGRATION_UNFINISHED, rsc, node)
-            if node.shutting_down:  # it would leave with the resource, so for now it only drains
-                node.shutting_down, node.standby = False, True
         elif migration is not None and migration.outcome is MigrationOutcome.STAYED:
             note(work, Why.MIGRATION_FAILED, rsc, node, migration.target, migration.reason)
         else:
@@ -59,11 +57,10 @@ def _migrating_resources(work: WorkingSet) -> Iterator[tuple[Primitive, Node]]:
     """Yield the resources that are in the middle of a migration, each with its target.
 
     If another node has become preferable meanwhile, Pacemaker stops them on both nodes. Here the
-    migration completes first, up to the stop on its source.
+    migration completes first.
     """
     for rsc in work.protected:
-        has_arrived = rsc.dangling and len(rsc.active) == 1
-        target = rsc.active[0] if has_arrived else rsc.partial_target
+        target = rsc.partial_target
         if target is not None and not target.unclean and rsc.managed:
             yield rsc, target
 

@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.pe import graph, migration_recovery, removals, reprobes
+from pcsx.pe import graph, migration_recovery, removals, reprobes, unfinished_migrations
 from pcsx.pe.actions import changes, fencing_orders, probes, remote
 from pcsx.pe.actions.collective import create_actions
 from pcsx.pe.assign import bundle, clone, group, primitive
@@ -72,6 +72,7 @@ def _place(work: WorkingSet) -> None:
 def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     awaiting_removal = _prepare(work)
     reprobe_targets = reprobes.due_reprobes(work)
+    unfinished = list(unfinished_migrations.find(work))
     migration_recovery.keep_in_place(work, _place)
     assign_all(work)
     migration_recovery.close_failed_migrations(work)
@@ -90,6 +91,9 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
         *reprobes.as_busy(reprobe_targets),
         *migration_recovery.waiting_resources(work),
     )
+    delayed = {name for name, _ in waiting}
+    unfinished = [migration for migration in unfinished if migration.rsc.id not in delayed]
+    waiting += tuple(unfinished_migrations.waiting_resources(work, unfinished))
     # A resource with a running operation is probed after it, in a later transition.
     running = {name for name, _ in busy}
     migration_probes = migration_recovery.due_probes(work, running)
@@ -102,6 +106,8 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     ]
     transition = with_standby_stops(work, transition, busy)
     transition = reprobes.with_reprobes(work, unprobed_first(work, transition), ready)
+    if unfinished:
+        transition = unfinished_migrations.with_remaining_steps(work, transition, unfinished)
     return migration_recovery.with_probes(work, transition, migration_probes)
 
 

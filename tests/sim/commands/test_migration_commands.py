@@ -121,6 +121,20 @@ def test_change_during_a_migration_restarts_the_guest_after_it_with_a_warning(ty
 
 
 @pytest.mark.parametrize("task", ["migrate_to", "migrate_from"])
+def test_dependency_is_not_restarted_under_a_guest_whose_migration_was_interrupted(typed, task):
+    hosts = during(typed, task)
+    hosts.faults = Faults()
+    hosts.switch.lies.add(2)  # it stays off
+    hosts.power_off(2)
+    hosts.run(1500)
+    assert typed(hosts, 1, "resource update fs state=/run/new --force").status == 0
+    hosts.run(20_000)
+    steps = [(task, id) for id, task, node in hosts.operations if node == "n3" and id]
+    assert steps.index(("stop", "vm")) < steps.index(("stop", "fs")), steps
+    assert hosts.active("vm") == ["n3"]
+
+
+@pytest.mark.parametrize("task", ["migrate_to", "migrate_from"])
 @pytest.mark.parametrize("line", ["node maintenance n1", "resource unmanage vm", "maintenance on"])
 def test_maintenance_lets_a_migration_finish(typed, task, line):
     hosts = during(typed, task)
