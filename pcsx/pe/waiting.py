@@ -68,7 +68,7 @@ def _held_by_nodes(
     work: WorkingSet, actions: Collection[Action], busy: Collection[Busy]
 ) -> Iterator[Action]:
     """Yield those of *actions* that wait because of what is *busy* on their node."""
-    nodes = {node for _, node in busy}
+    nodes, names = {node for _, node in busy}, {name for name, _ in busy}
     fenced = {node for name, node in busy if name == FENCING}
     unfenceable = {node for name, node in busy if not name}
     claimed = {node for name, node in busy if _takes_unplanned_capacity(work, name, node)}
@@ -81,8 +81,11 @@ def _held_by_nodes(
             is_held |= bool(fenced) and not work.options.concurrent_fencing
         elif action.task in ("start", "migrate_from") and _needs_capacity(work, action.rsc):
             is_held = node.name in claimed
+        elif action.task == "do_shutdown":
+            # An operation on another node can decide whether a resource here must be stopped.
+            is_held = node.name in nodes or any(rsc.id in names for rsc in node.running)
         else:
-            is_held = action.task == "do_shutdown" and node.name in nodes
+            is_held = False
         # A node that is about to lose its power gets no work, and is not fenced a second time.
         if is_held or node.name in fenced:
             yield action

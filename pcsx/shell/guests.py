@@ -125,12 +125,15 @@ def guests_drained(run: Run, hosts: Collection[str], limit_s: float) -> Iterator
 
 
 def _hosts_to_drain(cib: Cib, hosts: Collection[str]) -> list[str]:
-    """Return the online *hosts*, if one of them runs a guest that should migrate."""
+    """Return the online *hosts*, if one of them runs or receives a guest that should migrate."""
     # With shutdown-lock, the resources of a node that stops are meant to wait for it.
     work = None if cluster_options(cib).shutdown_lock else _read_working_set(cib)
     if work is None:
         return []
-    running = {node.name for rsc in work.protected if rsc.managed for node in rsc.active}
+    from pcsx.pe.read.guest_memory import occupied_hosts
+
+    managed = (rsc for rsc in work.protected if rsc.managed)
+    running = {node.name for rsc in managed for node in occupied_hosts(work, rsc)}
     online = [node.name for node in work.nodes if node.online and node.name in hosts]
     return online if running.intersection(online) else []
 

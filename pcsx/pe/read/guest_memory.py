@@ -39,7 +39,7 @@ def read_guest_memory(work: WorkingSet) -> None:
             if size is None and is_guest(rsc):
                 size = _reported_size(work, rsc, has_hosts=has_hosts)
             if size is not None and size > 0:
-                rsc.memory = GuestMemory(size, _occupied_hosts(work, rsc))
+                rsc.memory = GuestMemory(size, occupied_hosts(work, rsc))
                 work.sized_guests.append(rsc)
                 for host in rsc.memory.hosts:
                     if host.memory is not None:
@@ -56,7 +56,7 @@ def _reported_size(work: WorkingSet, rsc: Primitive, *, has_hosts: bool) -> int 
     return rsc.utilization.get(_VIRTUAL_DOMAIN_SIZE) if has_hosts else None
 
 
-def _occupied_hosts(work: WorkingSet, rsc: Primitive) -> list[Node]:
+def occupied_hosts(work: WorkingSet, rsc: Primitive) -> list[Node]:
     """Return the hosts whose memory *rsc* may use now. During a migration, these are two."""
     hosts = list(rsc.active)
     if rsc.pending_task == "migrate_to" and rsc.pending_node is not None:

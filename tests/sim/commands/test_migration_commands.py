@@ -8,7 +8,7 @@ from pcsx.protocol import NodeStop
 from tests.sim.faults import Faults
 from tests.sim.guests import Hosts, guest
 from tests.sim.moves import REFUSAL
-from tests.sim.resources.test_failed_migrations import ON_STORAGE, STORAGE
+from tests.sim.resources.test_failed_migrations import ON_STORAGE, STORAGE, failing
 
 pytestmark = pytest.mark.slow
 
@@ -98,9 +98,10 @@ def test_move_fails_if_its_target_is_lost_and_cannot_be_fenced(typed):
     assert "Node n3 is lost; its services will start elsewhere" in explanation
 
 
-def during(typed, task):
+def during(typed, task, storage=STORAGE):
     """Return hosts whose guest is moving from n1 to n3, and has just begun *task*."""
-    hosts = Hosts(1, 3, guest("vm") + STORAGE, constraints=ON_STORAGE.format("vm")).start("vm")
+    constraints = ON_STORAGE.format("vm") if storage else ""
+    hosts = Hosts(1, 3, guest("vm") + storage, constraints=constraints).start("vm")
     hosts.faults = Faults(agent_ms=(4000, 4000))
     assert typed(hosts, 2, "constraint location vm prefers n3").status == 0
     hosts.until(lambda: hosts.count(task)["vm"] == 1, 20_000, 10)
@@ -142,6 +143,25 @@ def test_maintenance_lets_a_migration_finish(typed, task, line):
     hosts.run(15_000)
     status = typed(hosts, 2, "status").out
     assert "Started n3" in status and "is active on" not in status, status
+    assert hosts.active("vm") == ["n3"] and not hosts.count("start")["vm"]
+
+
+def test_target_stops_only_after_a_source_in_maintenance_has_let_the_guest_go(typed):
+    hosts = during(typed, "migrate_to", storage="")
+    assert typed(hosts, 2, "node maintenance n1").status == 0
+    hosts.until(lambda: hosts.count("stop")["vm"] == 1, 20_000, 10)
+    hosts.ask(3, NodeStop(""))
+    hosts.run(40_000)
+    assert hosts.active("vm") == ["n2"] and not hosts.count("start")["vm"], hosts.operations
+
+
+def test_cluster_stop_fails_if_an_arriving_guest_cannot_migrate_on(typed):
+    hosts = during(typed, "migrate_to")
+    hosts.snares.append(
+        lambda machine, _: machine.id == 3 and setattr(hosts, "faults", failing("refused"))
+    )
+    stopped = typed(hosts, 2, "cluster stop n3")
+    assert stopped.status == 1 and REFUSAL in stopped.err, stopped.err
     assert hosts.active("vm") == ["n3"] and not hosts.count("start")["vm"]
 
 
