@@ -76,6 +76,20 @@ def test_a_service_runs_once_although_a_node_is_lost_while_it_migrates(
     assert len(made.active("db")) == 1
 
 
+def call_off_migration(made: Cluster, source: str) -> None:
+    """Let the service reach its target, although the next plan wants it on *source* again.
+
+    The last daemon restarts meanwhile, because only a membership change interrupts a migration.
+    """
+    made.commit(1, lambda tree: set_standby(tree, source, "on"))
+    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+    made.commit(1, lambda tree: set_standby(tree, source, "off"))
+    last = max(made.machines)
+    made.kill(last)
+    made.boot(last)
+    made.until(lambda: made.moved > 0, 10_000)
+
+
 @pytest.mark.parametrize("options", ["", 'record-pending="false"'])
 @pytest.mark.parametrize("seed", range(1, 9))
 @pytest.mark.sample(5)
@@ -91,10 +105,7 @@ def test_a_service_that_migrated_and_is_being_stopped_is_not_started_elsewhere(
     made.until(made.at_rest, 40_000)
     (source,) = made.active("db")
     made.faults = Faults(agent_ms=(500, 9000))
-    made.commit(1, lambda tree: set_standby(tree, source, "on"))
-    made.until(lambda: any("migrate db" in line for line in made.story), 5000)
-    made.commit(1, lambda tree: set_standby(tree, source, "off"))
-    made.until(lambda: made.moved > 0, 10_000)
+    call_off_migration(made, source)
     (target,) = made.active("db")
     third = next(each for each in made.machines.values() if each.name not in (source, target))
 
@@ -106,7 +117,7 @@ def test_a_service_that_migrated_and_is_being_stopped_is_not_started_elsewhere(
         }
         return (target, "stop") in running and (source, "stop") not in running
 
-    made.until(lambda: stops_on_target() or made.at_rest(), 30_000)
+    made.until(stops_on_target, 30_000)
     made.power_off(third.node_id)
     made.run(12_000)
     made.faults = Faults()
@@ -124,10 +135,7 @@ def test_a_migrated_service_is_stopped_on_its_target_before_its_source(seed: int
     made.until(made.at_rest, 60_000)
     (source,) = made.active("db")
     made.faults = Faults(agent_ms=(1000, 2000))
-    made.commit(1, lambda tree: set_standby(tree, source, "on"))
-    made.until(lambda: any("migrate db" in line for line in made.story), 5000)
-    made.commit(1, lambda tree: set_standby(tree, source, "off"))
-    made.until(lambda: made.moved > 0, 10_000)
+    call_off_migration(made, source)
     (target,) = made.active("db")
 
     def stopping() -> list[str]:
