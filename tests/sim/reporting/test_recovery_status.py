@@ -80,6 +80,7 @@ def test_a_node_that_has_not_come_online_is_shown_with_the_length_of_the_wait():
     restart_without(made, 1)
     for id in (2, 3):
         found = re.search(r"n1 has not come online.* a wait of (\d+) s", texts(state(made, id)))
+        assert found, f"n{id} does not report the wait"
     made.run(int(found[1]) * 1000 - 12_000)
     assert not made.active("db")
     made.until(lambda: made.active("db") != [], 14_000)
