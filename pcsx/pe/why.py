@@ -200,7 +200,8 @@ class Explainer:
         state = f"{rsc.id} {role} on {names}" if names else f"{rsc.id} is stopped"
         start, target = start_of(rsc), rsc.assigned
         if any(node.is_lost for node in rsc.active):
-            return f"{rsc.id} might still be running on {names.replace(' and ', ' or ')}."
+            hosts = " or ".join(node.name for node in rsc.active)
+            return f"{rsc.id} might still be running on {hosts}."
         if not rsc.managed or rsc.blocked:
             return f"{state}. The cluster will leave it alone."
         if target is None or rsc.next_role in (Role.STOPPED, Role.UNKNOWN):
