@@ -37,14 +37,15 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[StatusProblem]:
         yield warning("excluded", text, "pcsx ring links")
         if not node["unclean"] and not node["lost"]:
             return
-    if node.get("left_running") and (node["lost"] or not node["unclean"]):
+    has_left_running = node.get("left_running") and (node["lost"] or not node["unclean"])
+    if not (has_left_running or node["lost"] or node["unclean"]):
+        yield from _unconfirmed_problems(node, status)
+    if has_left_running:
         yield left_running_problem(node, status)
     elif node["lost"]:
         yield _lost_problem(node, status["at"])
     elif node["unclean"]:
         yield unclean_problem(node, status)
-    elif problem := _unconfirmed_problem(node, status):
-        yield problem
     elif node["pending"]:
         yield warning("node-joining", f"Node {name} is joining.", "pcsx status --watch")
     elif not node["online"] and node.get("must_rejoin"):
@@ -84,7 +85,7 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[StatusProblem]:
         )
 
 
-def _unconfirmed_problem(node: StatusNode, status: Status) -> StatusProblem | None:
+def _unconfirmed_problems(node: StatusNode, status: Status) -> Iterator[StatusProblem]:
     """Report a node that cannot be fenced and is not known to be off, although it shows as offline.
 
     Either it has not come online since the cluster started, or it is the lost one of two nodes.
@@ -96,13 +97,14 @@ def _unconfirmed_problem(node: StatusNode, status: Status) -> StatusProblem | No
     elif why and node.get("unseen"):
         state = "has not come online"
     else:
-        return None
+        return
     text = f"Node {name} {state}, and might still be running services that are shown as stopped."
     if wait_s is not None:
         text += f" Services will start after a wait of {wait_s} s."
-        return new_problem("node-lost", "warning", text, "pcsx status --watch", nodes=[name])
+        yield new_problem("node-lost", "warning", text, "pcsx status --watch", nodes=[name])
+        return
     text += f" They will not start until it is back, or until you confirm that it is off ({why})."
-    return new_problem("node-lost", "critical", text, f"pcsx stonith confirm {name}", nodes=[name])
+    yield new_problem("node-lost", "critical", text, f"pcsx stonith confirm {name}", nodes=[name])
 
 
 def _lost_problem(node: StatusNode, at: str) -> StatusProblem:

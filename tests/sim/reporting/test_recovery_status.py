@@ -87,6 +87,13 @@ def test_a_node_that_has_not_come_online_is_shown_with_the_length_of_the_wait():
     assert "has not come online" not in texts(state(made, 2))
 
 
+def test_a_node_that_has_not_come_online_is_still_reported_as_offline():
+    made = made_of(stonith_enabled="false")
+    restart_without(made, 1)
+    codes = {each["code"] for each in state(made, 2)["problems"] if each["nodes"] == ["n1"]}
+    assert codes == {"node-lost", "node-offline"}
+
+
 def test_a_node_that_must_come_online_first_is_shown_with_the_way_out():
     made = made_of(stonith_enabled="false", no_quorum_policy="freeze")
     restart_without(made, 1)
