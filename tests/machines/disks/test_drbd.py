@@ -15,7 +15,7 @@ from tests.machines.cluster import Cluster
 from tests.machines.disks.support import calm, other, power_on
 from tests.machines.pages import Visitor, follow, section
 from tests.machines.postgresql import PSQL
-from tests.machines.rig import NET, until
+from tests.machines.rig import NET, sh, until
 from tests.machines.scenario import PATIENCE_S
 
 pytestmark = pytest.mark.live
@@ -27,6 +27,7 @@ CONNECTION = (
 )
 ONE_COPY = "only one up-to-date copy"
 TABLE = "CREATE USER app SUPERUSER PASSWORD 'app'; CREATE TABLE seen (id bigint)"
+IPMITOOL = ("ipmitool", "-I", "lanplus", "-C", "3", "-U", "admin", "-P", "secret")
 LINK = "for end in sport dport; do ip rule {} ipproto tcp $end 7789 blackhole; done"
 """Breaks (`add`) or mends (`del`) the replication link alone."""
 
@@ -102,6 +103,10 @@ class MirroredDatabase:
             until(lambda: cluster.online() == [primary], PATIENCE_S, f"{node} is lost", 5)
             client.wait_for_a_success()
             machines.cut_power(primary)
+        # The primary may have got only as far as the "off" of its fencing. If the machine were then
+        # started without its BMC, the BMC would keep reporting that it is off.
+        inside = ("ip", "netns", "exec", machines.space)
+        sh(*inside, *IPMITOOL, "-H", machines.bmc(node), "chassis", "power", "on")
         power_on(cluster, node)
 
 
