@@ -98,18 +98,16 @@ def fence_handlers(mirror: DrbdResource, node: MachineFacts) -> Iterator[Unmet]:
     is_drbd9 = "DRBD_KERNEL_VERSION_CODE=0x09" in node.query("drbd-version").out
     section, suffix = ("net", ".9.sh") if is_drbd9 else ("disk", ".sh")
     unfence_handler = "unfence-peer" if is_drbd9 else "after-resync-target"
+    fence, unfence = f"crm-fence-peer{suffix}", f"crm-unfence-peer{suffix}"
+    # By default the handler waits only 90 s for fencing, and writes then stay suspended.
     handlers = {
-        "fence-peer": f"crm-fence-peer{suffix}",
-        unfence_handler: f"crm-unfence-peer{suffix}",
+        fence: f'fence-peer "/usr/lib/drbd/{fence} --timeout 86400";',
+        unfence: f"{unfence_handler} /usr/lib/drbd/{unfence};",
     }
     is_fencing = mirror.options.get("fencing", "dont-care") != "dont-care"
     missing_sections = [] if is_fencing else [f"{section} {{ fencing resource-and-stonith; }}"]
     configured = " ".join(mirror.options.values())
-    if missing_handlers := [
-        f"{key} /usr/lib/drbd/{script};"
-        for key, script in handlers.items()
-        if script not in configured
-    ]:
+    if missing_handlers := [line for script, line in handlers.items() if script not in configured]:
         missing_sections.append(f"handlers {{ {' '.join(missing_handlers)} }}")
     if missing_sections:
         yield Unmet(

@@ -26,6 +26,8 @@ CONNECTION = (
     "connect_timeout=10 tcp_user_timeout=5000 keepalives_idle=2 keepalives_interval=2"
 )
 ONE_COPY = "only one up-to-date copy"
+HANDLER_DEFAULT_S = 90
+"""How long DRBD's handler waits for fencing if it is not given a timeout."""
 TABLE = "CREATE USER app SUPERUSER PASSWORD 'app'; CREATE TABLE seen (id bigint)"
 IPMITOOL = ("ipmitool", "-I", "lanplus", "-C", "3", "-U", "admin", "-P", "secret")
 LINK = "for end in sport dport; do ip rule {} ipproto tcp $end 7789 blackhole; done"
@@ -103,11 +105,14 @@ class MirroredDatabase:
             until(lambda: cluster.online() == [primary], PATIENCE_S, f"{node} is lost", 5)
             client.wait_for_a_success()
             machines.cut_power(primary)
-        # The primary may have got only as far as the "off" of its fencing. If the machine were then
-        # started without its BMC, the BMC would keep reporting that it is off.
+        self.switch_on(node)
+
+    def switch_on(self, node: str) -> None:
+        """Start *node* through its BMC, which an unfinished reboot may have left at *off*."""
+        machines = self.cluster.machines
         inside = ("ip", "netns", "exec", machines.space)
         sh(*inside, *IPMITOOL, "-H", machines.bmc(node), "chassis", "power", "on")
-        power_on(cluster, node)
+        power_on(self.cluster, node)
 
 
 @pytest.fixture(scope="module")
@@ -185,6 +190,21 @@ def test_a_power_cut_loses_no_row(database: MirroredDatabase, client: Visitor, f
         until(lambda: cluster.place("crm-ip") == peer, PATIENCE_S, f"{peer} serves", 10)
         client.wait_for_a_success()
     figure("DRBD", "no write after a power cut", client.longest_gap_s(began))
+
+
+def test_writes_resume_when_the_lost_secondary_is_confirmed_late(
+    database: MirroredDatabase, client: Visitor
+):
+    cluster, (primary, peer) = database.cluster, database.wait_until_whole()
+    stuck = cluster.machines.place / "bmcs" / peer / "stuck"
+    stuck.touch()
+    cluster.machines.cut_power(peer)
+    time.sleep(HANDLER_DEFAULT_S + 20)
+    assert "suspended:fencing" in cluster.run("drbdsetup status r0", primary)
+    cluster.run(f"pcsx stonith confirm {peer} --force", primary)
+    client.wait_for_a_success()
+    stuck.unlink()
+    database.switch_on(peer)
 
 
 def test_a_node_with_old_data_is_not_promoted(

@@ -113,8 +113,8 @@ FAULTS = [
     ),
     (POSTGRESQL, {"drbd-disk r0": "No valid meta data found"}, "drbdadm create-md r0"),
     (POSTGRESQL, {"drbd-configuration": DUMP.replace(FENCING, "")}, "disk { fencing resource-"),
-    (POSTGRESQL, {"drbd-configuration": DUMP.replace(HANDLERS, "")}, "handlers { fence-peer /"),
-    (POSTGRESQL, {"drbd-version": "DRBD_KERNEL_VERSION_CODE=0x090207"}, "crm-fence-peer.9.sh;"),
+    (POSTGRESQL, {"drbd-configuration": DUMP.replace(HANDLERS, "")}, 'handlers { fence-peer "/'),
+    (POSTGRESQL, {"drbd-version": "DRBD_KERNEL_VERSION_CODE=0x090207"}, "fence-peer.9.sh --time"),
     (POSTGRESQL, {"/usr/sbin/cibadmin": None}, "pcsx compat install"),
 ]
 
