@@ -90,6 +90,12 @@ def test_working_setup_gives_no_warning(agent: str, changes: dict):
             "can lose committed writes",
             True,
         ),
+        (
+            "linbit:drbd",
+            {"drbd-configuration": disks.DUMP.replace("-t 600", "")},
+            "writes stay suspended",
+            True,
+        ),
         ("heartbeat:nfsserver", {"unit nfs-server": ENABLED}, "starts at boot", True),
         ("heartbeat:nfsnotify", {"killall": None}, "killall is not installed", False),
         ("heartbeat:exportfs", {"/etc/exports": "/srv/files/a *"}, "only by the cluster", True),

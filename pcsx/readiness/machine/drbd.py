@@ -99,9 +99,10 @@ def fence_handlers(mirror: DrbdResource, node: MachineFacts) -> Iterator[Unmet]:
     section, suffix = ("net", ".9.sh") if is_drbd9 else ("disk", ".sh")
     unfence_handler = "unfence-peer" if is_drbd9 else "after-resync-target"
     fence, unfence = f"crm-fence-peer{suffix}", f"crm-unfence-peer{suffix}"
-    # By default the handler waits only 90 s for fencing, and writes then stay suspended.
+    # With floating peers, the handler may not know whom to wait for, and sleeps the whole timeout.
+    timeout = " --timeout 86400" if mirror.devices else ""
     handlers = {
-        fence: f'fence-peer "/usr/lib/drbd/{fence} --timeout 86400";',
+        fence: f'fence-peer "/usr/lib/drbd/{fence}{timeout}";',
         unfence: f"{unfence_handler} /usr/lib/drbd/{unfence};",
     }
     is_fencing = mirror.options.get("fencing", "dont-care") != "dont-care"
@@ -114,5 +115,17 @@ def fence_handlers(mirror: DrbdResource, node: MachineFacts) -> Iterator[Unmet]:
             "a node with stale data could be promoted if the replication link fails; add the "
             f"following to the resource in {mirror.file}: {' '.join(missing_sections)}"
         )
+    elif timeout and _gives_up_early(mirror):
+        text = (
+            "writes stay suspended if fencing the other node takes more than 90 s; add"
+            f"{timeout} to the fence-peer handler of the resource in {mirror.file}"
+        )
+        yield Unmet(text, is_risk=True)
     if not node.kind("/usr/sbin/cibadmin"):
         yield Unmet("DRBD's fence handler cannot find cibadmin", "pcsx compat install")
+
+
+def _gives_up_early(mirror: DrbdResource) -> bool:
+    """Return whether writes wait for a fence handler that has only its default timeout."""
+    has_timeout = re.search(r"\s(-t|--timeout)[\s=]", mirror.options.get("fence-peer", ""))
+    return mirror.options.get("fencing") == "resource-and-stonith" and not has_timeout

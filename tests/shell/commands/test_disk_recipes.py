@@ -17,7 +17,7 @@ NFS = "nfs ip=192.0.2.82 device=/dev/sdb directory=/srv/files"
 DRBD = "drbd-db resource=r0 device=/dev/drbd0 directory=/srv/crm ip=192.0.2.83 unit="
 POSTGRESQL, CONF = f"{DRBD}postgresql@17-main", "/etc/postgresql/17/main/postgresql.conf"
 HANDLERS = """<section name="handlers">
-<option name="fence-peer" value="/usr/lib/drbd/crm-fence-peer.sh 2>&1 </dev/null"/>
+<option name="fence-peer" value="/usr/lib/drbd/crm-fence-peer.sh -t 600 2>&1 </dev/null"/>
 <option name="after-resync-target" value="/usr/lib/drbd/crm-unfence-peer.sh"/></section>"""
 FENCING = '<section name="disk"><option name="fencing" value="resource-and-stonith"/></section>'
 VOLUME = '<volume vnr="0"><device minor="0">/dev/drbd0</device></volume>'
@@ -123,6 +123,33 @@ FAULTS = [
 def test_a_node_that_is_not_ready_is_refused_with_the_cure(words: str, changes: dict, message: str):
     _, (finding,) = surveyed(words, machine("n1", changes))
     assert finding.severity is Severity.ERROR and message in f"{finding.text} {finding.hint}"
+
+
+@pytest.mark.parametrize("option", ["", "--dc-timeout 600", "--flock-timeout=600"])
+def test_a_fence_handler_that_gives_up_early_gets_a_warning(option: str):
+    dump = DUMP.replace("-t 600", option)
+    _, (finding,) = surveyed(POSTGRESQL, machine("n1", {"drbd-configuration": dump}))
+    assert finding.severity is Severity.WARNING and "add --timeout 86400 " in finding.text
+
+
+@pytest.mark.parametrize(
+    "dump",
+    [
+        DUMP.replace("-t 600", "--timeout=600"),
+        DUMP.replace("-t 600", "--timeout 86400"),
+        DUMP.replace("-t 600", "").replace("resource-and-stonith", "resource-only"),
+    ],
+)
+def test_a_fence_handler_that_waits_or_suspends_no_writes_gets_no_warning(dump: str):
+    assert not surveyed(POSTGRESQL, machine("n1", {"drbd-configuration": dump}))[1]
+
+
+@pytest.mark.parametrize("removed", [HANDLERS, "-t 600"])
+def test_floating_peers_are_not_told_to_wait_longer(removed: str):
+    dump = DUMP.replace(removed, "").replace("<host name=", '<host floating="1" x=')
+    _, findings = surveyed(POSTGRESQL, machine("n1", {"drbd-configuration": dump}))
+    assert len(findings) == (removed == HANDLERS)
+    assert not any("--timeout" in finding.text for finding in findings)
 
 
 @pytest.mark.parametrize(
