@@ -323,5 +323,5 @@ def test_every_bundled_file_is_one_of_those_that_are_named():
 def _state(pid: int) -> str:
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
-    except FileNotFoundError:
+    except OSError:
         return "Z"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -57,7 +58,8 @@ def test_nothing_is_left_of_a_call_that_is_ended(tools: Path, leads: bool):
     state = Path(f"/proc/{int(child.read_text())}/stat")
     end = subprocess.Popen(["/bin/sh", tools / "end", "sql", "5"], env=environment(tools))
     assert call.wait(10) == -9 and end.wait(10) == 0
-    assert not state.exists() or ") Z " in state.read_text()
+    with suppress(FileNotFoundError, ProcessLookupError):
+        assert ") Z " in state.read_text()
 
 
 ENGINE = """#!/bin/sh
