@@ -385,7 +385,7 @@ class Views:
                     self._gather(reason, now)
             case Operational():
                 assert self.view is not None
-                self.proposed = self.peers.group(now, prefers_members=True)
+                self.proposed = self.peers.group(now)
                 if self.peers.with_boots(self.proposed) != self.view.members:
                     self._gather(reason, now, settle_ms)
                 else:
@@ -393,10 +393,7 @@ class Views:
 
     def _propose(self, state: Gathering, now: Now) -> None:
         """Propose this node's group, and commit if all its nodes propose the same."""
-        # Nodes from different views prefer different members. They can only agree once that
-        # preference has expired.
-        is_early = now.ms < self._forming_since_ms + self._timers.gather_ms
-        joins, proposed = self.peers.joins, self.peers.group(now, prefers_members=is_early)
+        joins, proposed = self.peers.joins, self.peers.group(now, now.ms - self._forming_since_ms)
         self.proposed = proposed
         if proposed != state.proposed:
             # A few ms later, so that one JOIN answers several.

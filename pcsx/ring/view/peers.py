@@ -10,7 +10,7 @@ of nodes of which at least one does not hear the other. A *boot* is one incarnat
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from pcsx.ring.config import RingConfig
@@ -144,35 +144,44 @@ class Peers:
             for node in self.held
         }
 
-    def group(self, now: Now, *, prefers_members: bool = False) -> tuple[int, ...]:
+    def group(self, now: Now, forming_for_ms: int = 0) -> tuple[int, ...]:
         """Return the nodes with which this node would form a view now, sorted.
 
-        With *prefers_members*, a one-way link never replaces a member of a majority view with a
-        node from outside.
+        At first, neither a one-way link nor a report replaces a member of a majority view with a
+        node from outside. Nodes from different views may not agree on that, so the preference
+        expires while the view is being formed. Against reports, it lasts as long as a slow member
+        may take to answer.
         """
         self._update_held_nodes(now)
-        left_out = self._excluded_nodes()
+        timers = self.config.timers
+        is_kept = self._is_majority(self.inside) and self.leader in (0, *self.inside)
+        members = self.inside if is_kept else ()
+        left_out = self._excluded_nodes(members if forming_for_ms < timers.down_ms else ())
         nodes = (self._me, *(node for node in self.reachable() if node not in left_out))
         cuts = self._confirmed_cuts(nodes, now)
         if not cuts:
             return tuple(sorted(nodes))
         if set(component(self._me, nodes, cuts)) == {self._me}:
             return (self._me,)
-        weight = weights(self.config)
-        is_majority = 2 * sum(weight.get(node, 0) for node in self.inside) > sum(weight.values())
-        is_kept = prefers_members and is_majority and self.leader in (0, *self.inside)
-        return group_of(self._me, nodes, cuts, weight, self.leader, self.inside if is_kept else ())
+        preferred = members if forming_for_ms < timers.gather_ms else ()
+        return group_of(self._me, nodes, cuts, weights(self.config), self.leader, preferred)
 
-    def _excluded_nodes(self) -> set[int]:
+    def _is_majority(self, nodes: Iterable[int]) -> bool:
+        weight = weights(self.config)
+        return 2 * sum(weight.get(node, 0) for node in nodes) > sum(weight.values())
+
+    def _excluded_nodes(self, members: tuple[int, ...]) -> set[int]:
         """Return the nodes to exclude: those that this node or its group found unresponsive.
 
         Reports are applied in order of node id, so that only one of two nodes that accuse each
-        other is excluded. Reports from unreachable nodes are ignored.
+        other is excluded. Reports from unreachable nodes are ignored. The *members* report first,
+        and a node from outside that accuses one of the remaining members is excluded itself.
         """
-        left_out = self.silent | self.held.keys()
-        for node in sorted(self.joins.keys() & set(self.reachable())):
+        left_out, reachable = self.silent | self.held.keys(), set(self.reachable())
+        for node in sorted(self.joins.keys() & reachable, key=lambda id: (id not in members, id)):
             silent = self.joins[node].silent
-            if node not in left_out and self._me in silent:
+            kept = set() if node in members else reachable.intersection(members) - left_out
+            if self._me in silent or kept.intersection(silent):
                 left_out.add(node)
             elif node not in left_out:
                 left_out.update(silent)
@@ -191,9 +200,8 @@ class Peers:
             del self.held[node]
         if not self.held:
             return
-        weight = weights(self.config)
         remaining = [self._me, *(node for node in self.reachable() if node not in self.held)]
-        if 2 * sum(weight.get(node, 0) for node in remaining) <= sum(weight.values()):
+        if not self._is_majority(remaining):
             self.held = {}
         for node in sorted(self.held.keys() - previously_held.keys()):
             seconds = -(-(self.held[node] - now.ms) // 1000)
@@ -270,15 +278,18 @@ class Peers:
         """Record the nodes that members of *view* left out, to invite them again later.
 
         Gathering for them at once would change nothing. They gather themselves when they want to
-        join. Until then this node waits longer each time.
+        join. Until then this node waits longer each time. A majority does the same with the nodes
+        that left out one of its members.
         """
         refused = {
             node
             for sender, join in self.joins.items()
             if sender in view.nodes
             for node in join.silent
-            if node not in view.nodes
         }
+        if self._is_majority(view.nodes):
+            refused.update(id for id, join in self.joins.items() if {*join.silent} & {*view.nodes})
+        refused.difference_update(view.nodes)
         previous, self._invite_again = self._invite_again, {}
         for node in sorted(refused):
             wait_ms = INVITE_MS
