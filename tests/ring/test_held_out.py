@@ -70,17 +70,11 @@ def test_a_node_that_one_member_holds_out_joins_once(count, flapper, holder, lat
 @pytest.mark.parametrize(
     ("count", "flapper", "holder"), [(3, 2, 3), (3, 1, 2), (3, 3, 1), (5, 2, 4), (5, 5, 1)]
 )
-def test_a_node_that_holds_a_member_out_waits_outside_itself(count, flapper, holder, delay_ms):
+def test_a_returning_node_holds_no_member_out(count, flapper, holder, delay_ms):
     world = after_losses(count, flapper, holder, holder, delay_ms)
-    everyone = tuple(sorted(world.sites))
-    members = tuple(node for node in everyone if node != holder)
-    world.cut = links(holder, members)
+    world.cut = links(holder, set(world.sites) - {holder})
     world.run(world.timers.down_ms + 2000)
     world.installed.clear()
     world.cut.clear()
-    world.settle(within_ms=15_000)
-
-    assert any("temporarily excluded" in note for note in world.sites[holder].notes)
-    for member in members:
-        views = world.views_of(member)
-        assert set(views) <= {members, everyone} and len(views) <= 5, views
+    world.settle(within_ms=2000)
+    assert {nodes for _, nodes in world.installed} == {tuple(sorted(world.sites))}

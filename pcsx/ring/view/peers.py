@@ -174,24 +174,23 @@ class Peers:
         """Return the nodes to exclude: those that this node or its group found unresponsive.
 
         Reports are applied in order of node id, so that only one of two nodes that accuse each
-        other is excluded. Reports from unreachable nodes are ignored. The *members* report first,
-        and a node from outside that accuses one of the remaining members is excluded itself.
+        other is excluded. Reports from unreachable nodes are ignored, and so is what other nodes
+        report about the *members*: they withdraw that as soon as the member answers them.
         """
-        left_out, reachable = self.silent | self.held.keys(), set(self.reachable())
-        for node in sorted(self.joins.keys() & reachable, key=lambda id: (id not in members, id)):
+        left_out = self.silent | self.held.keys()
+        for node in sorted(self.joins.keys() & set(self.reachable())):
             silent = self.joins[node].silent
-            kept = set() if node in members else reachable.intersection(members) - left_out
-            if self._me in silent or kept.intersection(silent):
+            if node not in left_out and self._me in silent:
                 left_out.add(node)
             elif node not in left_out:
-                left_out.update(silent)
+                left_out.update(id for id in silent if node in members or id not in members)
         return left_out - {self._me}
 
     def _update_held_nodes(self, now: Now) -> None:
         """Determine the flapping nodes to hold out, unless they are needed for quorum.
 
         If two parts of the cluster keep losing each other, the quorate one thus does not wait for
-        the other.
+        the other. A node in a minority holds nobody out, since the others may be members by now.
         """
         damping = self.damping
         heard = [id for id in self.reachable() if not damping.is_exempt(id, self.states[id].boot)]
@@ -201,7 +200,7 @@ class Peers:
         if not self.held:
             return
         remaining = [self._me, *(node for node in self.reachable() if node not in self.held)]
-        if not self._is_majority(remaining):
+        if not (self._is_majority(remaining) and self._is_majority(self.inside)):
             self.held = {}
         for node in sorted(self.held.keys() - previously_held.keys()):
             seconds = -(-(self.held[node] - now.ms) // 1000)
@@ -278,18 +277,15 @@ class Peers:
         """Record the nodes that members of *view* left out, to invite them again later.
 
         Gathering for them at once would change nothing. They gather themselves when they want to
-        join. Until then this node waits longer each time. A majority does the same with the nodes
-        that left out one of its members.
+        join. Until then this node waits longer each time.
         """
         refused = {
             node
             for sender, join in self.joins.items()
             if sender in view.nodes
             for node in join.silent
+            if node not in view.nodes
         }
-        if self._is_majority(view.nodes):
-            refused.update(id for id, join in self.joins.items() if {*join.silent} & {*view.nodes})
-        refused.difference_update(view.nodes)
         previous, self._invite_again = self._invite_again, {}
         for node in sorted(refused):
             wait_ms = INVITE_MS

@@ -25,7 +25,7 @@ def test_a_report_from_outside_displaces_a_member_only_when_no_view_can_be_forme
         peers.take(PeerState(node, Reach.UP, ReachReason.HEARD, Boot(1, node), 0))
     peers.inside, down_ms = (1, 3), peers.config.timers.down_ms
     peers.joins[2] = Join(1, NO_VIEW, 1, (2,), (3,), (), LogState(1, 1, 1, 1, False, False, False))
-    assert peers.group(now_at(0), down_ms - 1) == (1, 3)
+    assert peers.group(now_at(0), down_ms - 1) == (1, 2, 3)
     assert peers.group(now_at(0), down_ms) == (1, 2)
     peers.silent.add(3)
     assert peers.group(now_at(0)) == (1, 2)
