@@ -134,6 +134,7 @@ install:
 	@$(PYTHON) -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' || \
 		{ echo "Python 3.11 or later with venv is required (on Debian: apt install python3-venv)." \
 		"To use a different interpreter, run: make install PYTHON=python3.12" >&2; exit 1; }
+	./contrib/packaging/pause
 	$(PYTHON) -m venv $(PREFIX)
 	@$(COPY) && $(PREFIX)/bin/pip install --quiet --disable-pip-version-check "$${copy}[web]"
 	$(PREFIX)/bin/pcsx install-unit

@@ -182,6 +182,7 @@ def build_package(name: str, libraries: Path, release: str, output: Path) -> Pat
             "_topdir": directory,
             "pcsx_tree": tree,
             "pcsx_dependencies": tags,
+            "pcsx_pause": CHECKOUT / "contrib/packaging/pause",
             "pcsx_version": package_version(),
             "pcsx_release": f"{release}.{name}",
             "pcsx_license": license_expression(),

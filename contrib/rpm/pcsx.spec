@@ -39,6 +39,8 @@ systemctl enable --now pcsx
 %install
 cp -a "%{pcsx_tree}/." "%{buildroot}"
 
+%pre -f %{pcsx_pause}
+
 %post
 /usr/share/pcsx/hooks add-accounts
 

@@ -33,6 +33,12 @@ PING = (
 NEEDS_PING = "pcsx constraint location db rule score=-INFINITY not_defined pingd or pingd lte 0"
 SERVER = "head -1 /var/lib/postgresql/db/postmaster.pid; ip -o address | grep -c '[.]81/' || :"
 """Prints the process id of a machine's database server, and whether it has the virtual IP."""
+SLOW_DPKG = r"""
+printf '#!/bin/sh\nexec strace -o /dev/null -e inject=rename:delay_exit=10ms dpkg "$@"\n' |
+    install /dev/stdin /usr/local/bin/slow-dpkg
+echo 'Dir::Bin::dpkg "/usr/local/bin/slow-dpkg";' >/etc/apt/apt.conf.d/slow-dpkg
+"""
+"""As on a slow disk, the files of two versions are mixed for longer than a monitor's interval."""
 
 
 def released_package(version: str) -> Path:
@@ -104,13 +110,14 @@ def test_upgrade_of_postgresql_under_load_restarts_no_service_and_fails_no_write
     version: str, at_once: bool, deb: Path, figure: Figure
 ):
     scenario = f"upgrade from {version}" + ", all nodes at once" * at_once
-    released, options = released_package(version), {"packages": "postgresql iputils-ping"}
-    with fenced_cluster(released, "upgrade-postgresql", light=True, **options) as cluster:
+    released, packages = released_package(version), "postgresql iputils-ping strace"
+    with fenced_cluster(released, "upgrade-postgresql", light=True, packages=packages) as cluster:
         database, machines = start_database(cluster), cluster.machines
         primary = database.primary()
         replica = next(node for node in machines.nodes if node != primary)
         cluster.run(f"pcsx resource failcount set db-ip {replica} 2")
         servers = [ran.out for ran in machines.everywhere(SERVER)]
+        machines.everywhere(SLOW_DPKG)
         since = cluster.run("date +@%s").strip()
         with SingleSession(machines) as session:
             session.wait_for_a_row()

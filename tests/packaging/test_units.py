@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import subprocess
@@ -12,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.rigs import RIGS
+from tests.waiting import until
 
 ROOT = Path(__file__).parents[2]
 RIG = RIGS / "systemd/sdnode.sh"
@@ -115,6 +117,42 @@ def test_an_upgrade_restarts_the_daemon_and_no_resource(node: Node):
     after = node.run(f"systemctl show -P MainPID pcsx; stat -c %y {STATE}").splitlines()
     assert after[0] != before[0] and after[1] == before[1]
     assert RUNS in node.run("pcsx status --json")
+
+
+def is_in_maintenance(node: Node) -> bool:
+    return json.loads(node.run("pcsx status --json"))["data"]["nodes"][0]["maintenance"]
+
+
+def test_no_agent_runs_while_the_files_are_replaced(node: Node):
+    node.run("dpkg --unpack /rig/pcsx.deb")
+    assert is_in_maintenance(node)
+    node.run(f"mv {STATE} /run/state; sleep 7; mv /run/state {STATE}; dpkg --configure pcsx")
+    assert not is_in_maintenance(node)
+    assert "n1: 1" not in node.run("pcsx resource failcount show svc")
+
+
+@pytest.mark.parametrize(
+    "end", ("kill $(systemctl show -P MainPID pcsx-upgrading)", "systemctl stop pcsx")
+)
+def test_the_maintenance_of_an_aborted_upgrade_ends(node: Node, end: str):
+    for _ in range(2):
+        node.run("/var/lib/dpkg/info/pcsx.preinst upgrade")
+    assert is_in_maintenance(node)
+    node.run(end)
+    assert node.run(f"test -e {STATE} || echo stopped") == "stopped" * ("stop" in end)
+    node.run("systemctl start pcsx; pcsx status wait 60")
+    until(lambda: not is_in_maintenance(node), 60, "the maintenance ends", 0.5)
+
+
+@pytest.mark.parametrize("lifetime", ("reboot", "forever"))
+def test_an_upgrade_keeps_the_maintenance_of_an_administrator(node: Node, lifetime: str):
+    node.run("ln -sf /usr/bin/pcsx /run/crm_attribute")
+    node.run(f"/run/crm_attribute --node=n1 --lifetime={lifetime} --name=maintenance --update=on")
+    try:
+        node.run("dpkg -i /rig/pcsx.deb")
+        assert is_in_maintenance(node)
+    finally:
+        node.run("pcsx node unmaintenance --wait")
 
 
 def test_the_journal_has_each_change_once_under_our_name(node: Node):

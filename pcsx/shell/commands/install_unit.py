@@ -21,6 +21,8 @@ UNITS = (
     "pcsx.service", "pcsx-corosync.service", "pcsx-witness.service", "pcsx-exporter.service",
     "pcsx-metrics.timer", "pcsx-web.service", "pcsx-sbd.service",
 )  # fmt: skip
+_PAUSE_UNIT = "pcsx-upgrading.service"
+"""Keeps this node in maintenance while its files are replaced (`contrib/packaging/pause`)."""
 _REMOTE_CREDENTIALS = "/var/lib/pcsx/remote.json"
 """The file that makes this machine a remote node."""
 _START_RECORDS = Path("/run/pcsx/started")
@@ -138,6 +140,9 @@ def _restart(run: Run) -> bool:
     """Restart the daemon if it is running, and return whether it was restarted."""
     if _systemctl("--quiet", "is-active", "pcsx.service"):
         return False
+    # The restart may be put off or have to wait, and the resources must be monitored meanwhile.
+    if not _systemctl("--quiet", "is-active", _PAUSE_UNIT):
+        _systemctl("stop", _PAUSE_UNIT)
 
     def restart_daemon() -> None:
         if _systemctl("restart", "pcsx.service"):
