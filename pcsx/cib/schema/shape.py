@@ -5,15 +5,18 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
 from pcsx.cib.document import COMMENTS, Cib, canonical
 from pcsx.cib.schema.grammar import GRAMMAR, ROOT, Shape
-from pcsx.cib.touched import ChangedElement
 from pcsx.common.checksums import fast_checksum_of
 from pcsx.errors import Finding
+
+# During an upgrade, a daemon of release 0.3 can load this file, and its modules lack the name.
+if TYPE_CHECKING:
+    from pcsx.cib.touched import ChangedElement
 
 PIECES_MAX: Final = 16384
 _PIECE_CACHE: Final[dict[tuple[str, str], tuple[Finding, ...]]] = {}
