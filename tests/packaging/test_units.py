@@ -49,6 +49,10 @@ TROUBLES = {
     ),
 }
 """The commands that keep the daemon from stopping its resource, and those that end that."""
+MAIN = "/usr/lib/python3/dist-packages/pcsx/__main__.py"
+REACH_LIMIT = "p=$(systemctl show -P MainPID pcsx-upgrading); kill $(cat /proc/$p/task/$p/children)"
+"""Ends the `sleep` that limits the maintenance of an upgrade."""
+STOP = "systemctl stop pcsx"
 
 pytestmark = [
     pytest.mark.live,
@@ -132,14 +136,16 @@ def test_no_agent_runs_while_the_files_are_replaced(node: Node):
 
 
 @pytest.mark.parametrize(
-    "end", ("kill $(systemctl show -P MainPID pcsx-upgrading)", "systemctl stop pcsx")
+    "end",
+    (REACH_LIMIT, f"mv {MAIN} /run; {REACH_LIMIT}; sleep 7; mv /run/__main__.py {MAIN}", STOP),
+    ids=("limit", "limit with incomplete files", "daemon stops"),
 )
 def test_the_maintenance_of_an_aborted_upgrade_ends(node: Node, end: str):
     for _ in range(2):
         node.run("/var/lib/dpkg/info/pcsx.preinst upgrade")
     assert is_in_maintenance(node)
     node.run(end)
-    assert node.run(f"test -e {STATE} || echo stopped") == "stopped" * ("stop" in end)
+    assert node.run(f"test -e {STATE} || echo stopped") == "stopped" * (end == STOP)
     node.run("systemctl start pcsx; pcsx status wait 60")
     until(lambda: not is_in_maintenance(node), 60, "the maintenance ends", 0.5)
 

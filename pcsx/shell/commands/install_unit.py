@@ -141,7 +141,9 @@ def _restart(run: Run) -> bool:
     if _systemctl("--quiet", "is-active", "pcsx.service"):
         return False
     # The restart may be put off or have to wait, and the resources must be monitored meanwhile.
-    if not _systemctl("--quiet", "is-active", _PAUSE_UNIT):
+    # A reload ends the maintenance. If that fails, the unit stays and tries again later.
+    is_paused = not _systemctl("--quiet", "is-active", _PAUSE_UNIT)
+    if is_paused and not _systemctl("reload", _PAUSE_UNIT):
         _systemctl("stop", _PAUSE_UNIT)
 
     def restart_daemon() -> None:
