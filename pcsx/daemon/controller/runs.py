@@ -298,6 +298,10 @@ class Runs:
     def _finish(self, run: _Run) -> list[ControllerEffect]:
         """Remove *run*, which has ended, and record how."""
         del self._runs[run.number]
+        if any(run.actions[id].task == "stonith" for id in run.done):
+            # Fencing erases a node's history. Its resources that the plan had to leave alone,
+            # because they were blocked or the node was in maintenance, can now be recovered.
+            self._plans.follow_up()
         unfinished = len(run.actions) - len(run.done)
         blocked = f"{unfinished} actions were blocked and could not run" if unfinished else ""
         outcome = run.aborted or blocked

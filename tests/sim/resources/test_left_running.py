@@ -10,7 +10,7 @@ from lxml import etree
 
 from pcsx.daemon import events
 from pcsx.daemon.state import left_running
-from pcsx.protocol import Cleanup, ConfirmFence
+from pcsx.protocol import Cleanup, ConfirmFence, Tool
 from pcsx.status.build import status_object
 from pcsx.status.model import leaves
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
@@ -138,6 +138,25 @@ def test_a_daemon_that_is_restarted_under_maintenance_is_not_fenced():
     assert made.active("db") == [f"n{id}"]
     assert not made.judge.fencings
     assert not any("executor db st" in line for line in made.story[-200:] if f"n{id}" not in line)
+
+
+@pytest.mark.parametrize("is_dc", [False, True])
+@pytest.mark.parametrize("lifetime", ["reboot", "forever"])
+def test_services_of_a_node_that_is_lost_in_maintenance_start_once_it_is_fenced(lifetime, is_dc):
+    made = made_of(stonith_action="off")
+    leader = made.members()[0].node.member.cluster_state.leader
+    id = leader if is_dc else leader % 3 + 1
+    call = made.commit(1, lambda tree: prefer(tree, "db", f"n{id}"))
+    made.until(lambda: call.done and made.active("db") == [f"n{id}"], 10_000)
+    if lifetime == "forever":
+        maintain(made, "node", id, on=True)
+    else:
+        made.ask(id, Tool("attrd_updater", ("--name=maintenance", "--update=y")))
+    made.run(2000)
+    made.power_off(id)
+    made.until(lambda: made.active("db"), 10_000)
+    assert {name for _, name, _ in made.judge.fencings} == {f"n{id}"}
+    assert any("resuming resource management" in line for line in made.story)
 
 
 def test_without_fencing_they_wait_for_the_node_or_a_person():
