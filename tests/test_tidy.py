@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import ast
 import re
+import subprocess
+import sys
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import fields
@@ -285,6 +287,19 @@ def test_only_main_opens_the_windows():
             continue
         wrong = [name for name in ours(file) if name.startswith("pcsx.daemon.io")]
         assert not wrong, f"{module} imports {wrong}"
+
+
+@pytest.mark.parametrize("start", ["run_brain", "_run_witness_command"])
+def test_a_running_daemon_imports_no_more_of_pcsx(start: str):
+    """After an upgrade has replaced the files, it would get a module of another release."""
+    main = PACKAGE / "daemon/main.py"
+    body = next(node.body for node in tree_of(main).body if getattr(node, "name", "") == start)
+    first = "; ".join(ast.unparse(node) for node in body if isinstance(node, ast.ImportFrom))
+    program = f"import sys, pcsx.daemon.main; {first}; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", program], cwd=ROOT, text=True).split()
+    files = [file for file in FILES if name_of(file) in loaded and file != main]
+    assert len(files) > 100
+    assert {name for file in files for name in ours(file)} - set(loaded) == set()
 
 
 def test_storm_knows_only_the_client():

@@ -198,7 +198,7 @@ def run_brain(
 ) -> int:
     """Run the brain, in the cluster whose state is on this disk, if any. Return its exit status."""
     # The supervisor and the heart stay small: modules that only the brain needs are imported here.
-    from pcsx.daemon.io import stored_node
+    from pcsx.daemon.io import preload, stored_node  # noqa: F401
     from pcsx.daemon.io.worker import WorkerProcess
     from pcsx.daemon.io.world import World, log
     from pcsx.daemon.node import Brain
@@ -400,7 +400,7 @@ def witness_main(arguments: list[str]) -> int:
 def _run_witness_command(options: argparse.Namespace) -> int:
     import json
 
-    from pcsx.daemon.io import witness
+    from pcsx.daemon.io import preload, witness  # noqa: F401
     from pcsx.errors import Failed
     from pcsx.values import parse_duration_ms
 

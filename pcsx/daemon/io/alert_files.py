@@ -9,6 +9,8 @@ from typing import Final
 from pcsx.cib.alerts import AlertRecipient
 from pcsx.cib.bundled_alerts import WEBHOOK
 
+SENDMAIL: Final = "/usr/sbin/sendmail"
+"""The default of `alert_agent.py`. Importing it from there would load smtplib into the daemon."""
 _OVERRIDING_OPTION: Final = {"url_file": "secret_url", "password_file": "password"}
 """The options that name a file, each with the option that takes precedence over it."""
 
@@ -31,8 +33,6 @@ def _missing_files(recipient: AlertRecipient) -> Iterator[str]:
         return
     uses_sendmail = recipient.path != WEBHOOK and "server" not in options
     if uses_sendmail:
-        from pcsx.agents.bundled.alert_agent import SENDMAIL  # keeps smtplib out of the daemon
-
         if not _is_program(options.get("sendmail", SENDMAIL)):
             yield "sendmail is missing or not executable"
         return

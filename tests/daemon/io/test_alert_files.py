@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.agents.bundled import alert_agent
 from pcsx.cib.alerts import AlertRecipient
-from pcsx.daemon.io.alert_files import find_missing_alert_files
+from pcsx.daemon.io.alert_files import SENDMAIL, find_missing_alert_files
 
 
 @pytest.mark.parametrize(
@@ -27,3 +28,7 @@ def test_only_a_needed_file_is_reported_as_missing(path, options, missing):
     params = tuple(tuple(word.split("=")) for word in options.split())
     reason = find_missing_alert_files([AlertRecipient("ops", path, params=params)]).get("ops", "")
     assert missing in reason and bool(reason) == bool(missing)
+
+
+def test_the_node_looks_for_the_sendmail_that_the_agent_runs():
+    assert SENDMAIL == alert_agent.SENDMAIL

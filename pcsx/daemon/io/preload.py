@@ -1,0 +1,9 @@
+"""Loads the modules that other code imports only when it needs them, to keep commands quick.
+
+A daemon keeps running while an upgrade replaces its files. If it imported one of these modules
+after that, it would get the module of another release.
+"""
+
+import pcsx.agents.bundled.vm.disks
+import pcsx.cib.schema
+import pcsx.common.blake2_fallback  # noqa: F401
