@@ -19,6 +19,7 @@ ROOT = Path(__file__).parents[2]
 RIG = RIGS / "systemd/sdnode.sh"
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 STATE = "/run/pcsx/agents/dummy-svc.state"
+SOCKET = "/run/pcsx/pcsx.sock"
 RUNS = '"running": 1'
 """What the status says of a node with one resource."""
 
@@ -53,6 +54,8 @@ MAIN = "/usr/lib/python3/dist-packages/pcsx/__main__.py"
 REACH_LIMIT = "p=$(systemctl show -P MainPID pcsx-upgrading); kill $(cat /proc/$p/task/$p/children)"
 """Ends the `sleep` that limits the maintenance of an upgrade."""
 STOP = "systemctl stop pcsx"
+PAUSE = "/var/lib/dpkg/info/pcsx.preinst upgrade 2>&1"
+MAINTENANCE = "ln -sf /usr/bin/pcsx /run/crm_attribute; /run/crm_attribute -N n1 -n maintenance"
 
 pytestmark = [
     pytest.mark.live,
@@ -97,7 +100,8 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
         made.run("rm -rf /var/lib/pcsx-witness")
         made.run("systemctl daemon-reload; dpkg -i /rig/pcsx.deb")
         assert made.run("systemctl is-active pcsx || true") == "inactive"
-        made.run("systemctl enable --now pcsx; pcsx cluster setup web n1=127.0.0.1")
+        assert made.run(f"systemctl enable --now --quiet pcsx; {PAUSE}") == ""
+        made.run("pcsx cluster setup web n1=127.0.0.1")
         made.run("pcsx property set stonith-enabled=false")
         made.run("pcsx resource create svc ocf:pcsx:dummy op monitor interval=5s --wait")
         yield made
@@ -132,7 +136,7 @@ def test_no_agent_runs_while_the_files_are_replaced(node: Node):
     assert is_in_maintenance(node)
     node.run(f"mv {STATE} /run/state; sleep 7; mv /run/state {STATE}; dpkg --configure pcsx")
     assert not is_in_maintenance(node)
-    assert "n1: 1" not in node.run("pcsx resource failcount show svc")
+    assert "fail-count-svc" not in node.run("pcsx cluster cib")
 
 
 @pytest.mark.parametrize(
@@ -142,7 +146,7 @@ def test_no_agent_runs_while_the_files_are_replaced(node: Node):
 )
 def test_the_maintenance_of_an_aborted_upgrade_ends(node: Node, end: str):
     for _ in range(2):
-        node.run("/var/lib/dpkg/info/pcsx.preinst upgrade")
+        assert node.run(PAUSE) == ""
     assert is_in_maintenance(node)
     node.run(end)
     assert node.run(f"test -e {STATE} || echo stopped") == "stopped" * (end == STOP)
@@ -152,13 +156,33 @@ def test_the_maintenance_of_an_aborted_upgrade_ends(node: Node, end: str):
 
 @pytest.mark.parametrize("lifetime", ("reboot", "forever"))
 def test_an_upgrade_keeps_the_maintenance_of_an_administrator(node: Node, lifetime: str):
-    node.run("ln -sf /usr/bin/pcsx /run/crm_attribute")
-    node.run(f"/run/crm_attribute --node=n1 --lifetime={lifetime} --name=maintenance --update=on")
+    node.run(f"{MAINTENANCE} --lifetime={lifetime} --update=on")
     try:
         node.run("dpkg -i /rig/pcsx.deb")
         assert is_in_maintenance(node)
     finally:
         node.run("pcsx node unmaintenance --wait")
+
+
+def test_a_maintenance_that_is_set_during_an_upgrade_stays(node: Node):
+    node.run(f"dpkg --unpack /rig/pcsx.deb; {MAINTENANCE} --lifetime=reboot --update=on")
+    try:
+        node.run("dpkg --configure pcsx")
+        assert is_in_maintenance(node)
+    finally:
+        node.run("pcsx node unmaintenance --wait")
+
+
+@pytest.mark.parametrize(
+    ("begin", "end"),
+    [
+        (f"mv {SOCKET} {SOCKET}.away", f"mv {SOCKET}.away {SOCKET}"),
+        (f"{MAINTENANCE} --lifetime=reboot --update=off", f"{MAINTENANCE} --lifetime=reboot -D"),
+    ],
+    ids=("daemon is unreachable", "maintenance is turned off"),
+)
+def test_an_upgrade_warns_if_it_cannot_pause_the_agents(node: Node, begin: str, end: str):
+    assert "might still be running" in node.run(f"{begin}; {PAUSE}; {end}")
 
 
 def test_the_journal_has_each_change_once_under_our_name(node: Node):
