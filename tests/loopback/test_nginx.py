@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import socket
 from pathlib import Path
 
 import pytest
@@ -12,6 +11,7 @@ from lxml import etree
 
 from tests.loopback.conftest import Town
 from tests.loopback.test_procedures import done
+from tests.ports import free_port
 from tests.waiting import until
 
 pytestmark = [
@@ -26,8 +26,7 @@ pytestmark = [
 
 
 def test_nginx_without_an_explicit_monitor_passes_all_of_its_monitors(town: Town, tmp_path: Path):
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = free_port()
     config = tmp_path / "nginx.conf"
     config.write_text(
         f"pid {tmp_path}/nginx.pid;\nerror_log {tmp_path}/error.log;\nevents {{}}\n"

@@ -6,7 +6,6 @@ import asyncio
 import json
 import os
 import re
-import socket as socket_module
 import statistics
 import subprocess
 import sys
@@ -24,6 +23,7 @@ from pcsx.protocol import Tool
 from tests.live.cluster import PCSX, Cluster
 from tests.live.lab import Lab, Machine, until
 from tests.loopback.conftest import Town, cluster, town
+from tests.ports import free_port
 from tests.web.browser import Browser, chromium
 
 __all__ = ["cluster", "town"]
@@ -145,8 +145,7 @@ def test_an_update_reaches_the_page_at_once(cluster: Town, tmp_path: Path):
 @pytest.mark.live
 @pytest.mark.skipif(chromium() is None, reason="Debian's package chromium is not here")
 def test_screen_on_the_wall_needs_no_person_after_a_restart(cluster: Town, tmp_path: Path):
-    with socket_module.create_server(("127.0.0.1", 0)) as free:
-        wall = ("--wall", f"--listen=:{free.getsockname()[1]}")
+    wall = ("--wall", f"--listen=:{free_port()}")
     state = str(tmp_path / "state")
 
     async def watch() -> None:

@@ -9,7 +9,6 @@ import json
 import os
 import pwd
 import shutil
-import socket
 import subprocess
 import sys
 import tempfile
@@ -21,6 +20,7 @@ import pytest
 
 from pcsx.agents.bundled import postgresql
 from pcsx.common.health import AgentHealth, ReplicaState, checksum_of
+from tests.ports import free_port
 
 BINDIR = os.environ.get("PCSX_TEST_PG_BINDIR") or max(glob("/usr/lib/postgresql/*/bin"), default="")
 HOST = "127.0.0.2"
@@ -52,8 +52,7 @@ class PostgresqlNode:
         for tool in ("crm_attribute", "attrd_updater", "corosync-cmapctl"):
             (place / "tools" / tool).write_text(_TOOL)
             (place / "tools" / tool).chmod(0o755)
-        with socket.create_server((HOST, 0)) as listener:
-            self.port = str(listener.getsockname()[1])
+        self.port = str(free_port())
         self.package = Path(postgresql.__file__).parent
         self.parameters = {
             "first": "n1", "password": "correct-horse", "data": str(self.data), "port": self.port,

@@ -11,7 +11,6 @@ import os
 import pwd
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -23,6 +22,7 @@ import pytest
 from pcsx.agents.bundled import redis
 from pcsx.agents.bundled.adapters.redis_client import LocalClient, NoAnswer, Rejected
 from pcsx.common.health import AgentHealth
+from tests.ports import free_port
 from tests.waiting import until
 
 PROGRAM = os.environ.get("PCSX_TEST_REDIS") or shutil.which("redis-server") or ""
@@ -217,8 +217,7 @@ def nodes() -> Iterator[list[RedisNode]]:
     for tool in ("crm_attribute", "attrd_updater"):
         (place / "tools" / tool).write_text(_TOOL)
         (place / "tools" / tool).chmod(0o755)
-    with socket.create_server(("127.0.0.2", 0)) as listener:
-        port = listener.getsockname()[1]
+    port = free_port()
     made = [RedisNode(place, f"127.0.0.{number}", port) for number in (2, 3, 4)]
     yield made
     for node in made:

@@ -25,6 +25,7 @@ from pcsx.agents import (
 from pcsx.agents.bundled import FENCE_AGENTS
 from tests.agents.bundled.warm import Warm
 from tests.agents.running import run
+from tests.ports import free_port
 from tests.rigs import RIGS
 from tests.waiting import in_time
 
@@ -218,9 +219,7 @@ def test_redfish_switches_a_bmc_whose_certificate_it_knows(tmp_path: Path):
         ["openssl", "x509", "-in", certificate, "-noout", "-fingerprint", "-sha256"],
         check=True, capture_output=True, text=True,
     ).stdout.strip().partition("=")[2]  # fmt: skip
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = str(free.getsockname()[1])
+    port = str(free_port())
     hook, stuck = tmp_path / "hook", tmp_path / "stuck"
     hook.write_text(f"#!/bin/sh\n! test -e {stuck}\n")
     hook.chmod(0o755)

@@ -33,6 +33,7 @@ from pcsx.agents.bundled import (
     SUBSTITUTES,
 )
 from tests.agents.running import run
+from tests.ports import free_port
 
 AGENTS = sorted(RESOURCE_AGENTS)
 ALONE = [type_ for type_ in AGENTS if type_ not in ("nfsstate", "postgresql", "redis", "vm")]
@@ -54,10 +55,7 @@ def ask(host: Host, type_: str, task: str, *, interval_ms: int = 0, **params: st
 @pytest.fixture
 def http(host: Host) -> Iterator[dict[str, str]]:
     """An address for a web server, which is stopped afterwards whatever happens."""
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
-    yield {"ip": "127.0.0.1", "port": str(port)}
+    yield {"ip": "127.0.0.1", "port": str(free_port())}
     ask(host, "http", "stop")
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
-import socket
 from collections.abc import Callable
 from datetime import UTC, datetime
 from itertools import count
@@ -26,6 +25,7 @@ from pcsx.daemon.executor.executor import (
 from pcsx.daemon.io.children import Children, boottime_ms
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.values import Now, Tick
+from tests.ports import free_port
 
 
 class Node:
@@ -87,16 +87,10 @@ class Node:
         return report.record
 
 
-def _free_port() -> str:
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        return str(free.getsockname()[1])
-
-
 def test_a_real_service_goes_through_its_life(tmp_path: Path):
     async def life() -> None:
         node = Node(tmp_path)
-        where = {"ip": "127.0.0.1", "port": _free_port()}
+        where = {"ip": "127.0.0.1", "port": str(free_port())}
         try:
             node.order("monitor", **where)
             await node.comes("monitor", 7)
