@@ -16,7 +16,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -28,7 +28,6 @@ SERVICE = str(FILES / "ocf/resource.d/storm/Service")
 PCSX = shutil.which("pcsx") or "pcsx"
 NOT_ANSWERED = (PcsxError, OSError)
 UNSHARE = ("unshare", "-n", "-m", "-p", "--fork", "--kill-child", "--mount-proc")
-_BOOTED = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 def isolate() -> None:
@@ -87,9 +86,11 @@ class Line:
     at: float
     who: str
     words: tuple[str, ...]
+    booted: float = field(default_factory=lambda: time.time() - now())
+    """The wall time of `at` 0 when the line was read. The host's clock can step during a storm."""
 
     def __str__(self) -> str:
-        wall = _BOOTED + self.at
+        wall = self.booted + self.at
         clock = f"{time.strftime('%H:%M:%S', time.localtime(wall))}.{int(wall % 1 * 1000):03}"
         return f"{clock} {self.who} {' '.join(self.words)}"
 
@@ -104,6 +105,7 @@ class History:
 
     def note(self, who: str, text: str) -> None:
         os.write(self._file, f"{now():.2f} {who} {' '.join(text.split())}\n".encode())
+        self.lines()  # read it before the clock can step
 
     def lines(self) -> list[Line]:
         """Return all lines so far."""
