@@ -34,6 +34,8 @@ def answer_to(cluster: Cluster, id: int, request: Any) -> dict[str, Any]:
 
 def problems_on(cluster: Cluster, id: int, containing: str = "") -> list[dict[str, str]]:
     """Return the problems in the status of machine *id* whose text has *containing*."""
+    # While the scheduler is running, the DC leaves it to the client to compute the status.
+    cluster.until(lambda: not cluster.machines[id].node.member.controller.is_planning, 1000)
     problems = answer_to(cluster, id, GetState())["ok"]["state"]["problems"]
     return [problem for problem in problems if containing in problem["text"]]
 
