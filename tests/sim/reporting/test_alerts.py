@@ -7,7 +7,8 @@ from lxml import etree
 
 from pcsx.agents import Exit
 from pcsx.daemon.executor.alerts import DEFERRED, REFUSED, REJECTED
-from tests.sim.reporting.test_event_history import Outside, lines, problems, started, state, texts
+from tests.sim.outages import problems_on
+from tests.sim.reporting.test_event_history import Outside, lines, started, state, texts
 
 
 @pytest.fixture
@@ -73,7 +74,7 @@ def test_rejected_message_is_dropped_and_shown_in_the_status(outside: Outside):
     fail_web(cluster, home)
     cluster.run(3000)
     assert len(attempts) == 1 and not state(cluster, home).ledger.incidents.outbox
-    assert any("Alert ops is failing" in problem["text"] for problem in problems(cluster, home))
+    assert any("Alert ops is failing" in problem["text"] for problem in problems_on(cluster, home))
 
 
 @pytest.mark.slow

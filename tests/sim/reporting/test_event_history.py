@@ -11,10 +11,11 @@ import pytest
 from lxml import etree
 
 from pcsx.agents import Exit, Invocation
-from pcsx.protocol import Fence, GetEvents, GetState, NextChange, NodeStop, QuorumUpdate
+from pcsx.protocol import Fence, GetEvents, NextChange, NodeStop, QuorumUpdate
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
 from tests.sim.machine import Machine
+from tests.sim.outages import problems_on
 from tests.sim.planning import Planning
 
 
@@ -108,10 +109,6 @@ def texts(made: Cluster, at: int) -> list[str]:
     return [event["text"] for event in events(made, at)]
 
 
-def problems(made: Cluster, at: int) -> list[dict[str, str]]:
-    return answer(made, at, GetState())["state"]["problems"]
-
-
 def lines(message: dict[str, Any], heading: str) -> str:
     return "\n".join(next(p["lines"] for p in message["parts"] if p["heading"] == heading))
 
@@ -169,7 +166,7 @@ def test_the_next_leader_delivers_what_a_lost_one_could_not(outside: Outside):
     del made.machines[home].services["web"]
     made.until(lambda: bool(state(made, home).ledger.incidents.outbox), 20_000)
     made.run(4500)
-    (fault,) = [each for each in problems(made, home) if "Alert" in each["text"]]
+    (fault,) = [each for each in problems_on(made, home) if "Alert" in each["text"]]
     assert re.match(r"Alert ops is failing on [n\d, ]+: mx: Connection refused\.", fault["text"])
     assert f"pcsx alert test ops node=n{leader}" in fault["next"]
     made.power_off(leader)
@@ -210,18 +207,20 @@ def test_a_node_that_is_left_out_is_not_called_crashed(outside: Outside, sender:
     made.power_on(out)
     made.run(8000)
     for id in inside:
-        (advice,) = [each["text"] for each in problems(made, id) if each["text"].startswith("Node")]
+        (advice,) = [
+            each["text"] for each in problems_on(made, id) if each["text"].startswith("Node")
+        ]
         assert advice.startswith(f"Node n{out} is running, but is excluded from the cluster: ")
         assert f"n{deaf} is not receiving heartbeats from n{sender}" in advice
     own = (
         "This node is excluded from the cluster: "
         f"n{out} is not receiving heartbeats from n{sender + deaf - out}."
     )
-    assert own in [each["text"] for each in problems(made, out)]
+    assert own in [each["text"] for each in problems_on(made, out)]
     made.network.heal()
     made.until(made.at_rest, 60_000)
     made.run(1500)
-    assert not any("left out" in each["text"] for id in (1, 2, 3) for each in problems(made, id))
+    assert not any("left out" in each["text"] for id in (1, 2, 3) for each in problems_on(made, id))
 
 
 def test_a_node_that_is_left_out_does_not_push_out_a_member_when_the_leader_changes():

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pcsx.daemon.status import copy_search
-from pcsx.protocol import Cleanup, GetState, SearchCopies
+from pcsx.protocol import Cleanup, SearchCopies
+from tests.sim.outages import problems_on
 from tests.sim.remotes.test_bundles import bundled, promoted
 from tests.sim.remotes.test_remotes import served
 from tests.sim.resources.test_left_running import set_meta
@@ -22,8 +23,7 @@ def answer(cluster, request, id=2):
 
 
 def critical(cluster) -> list[dict[str, str]]:
-    problems = answer(cluster, GetState())["state"]["problems"]
-    return [problem for problem in problems if problem["severity"] == "critical"]
+    return [problem for problem in problems_on(cluster, 2) if problem["severity"] == "critical"]
 
 
 def start_second_copy(site: Site, resource: str = "db"):
