@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from xml.etree.ElementTree import canonicalize
 
 from tests.storm.lab import NOT_ANSWERED, Lab, Line, Node, until
@@ -112,16 +112,25 @@ def unsettled(lab: Lab, fillers: int) -> str:
     if wrong:
         return "; ".join(f"{name} runs on {sorted(real.get(name, ()))}" for name in wrong[:6])
     shared: dict[str, object] = {}
+    return membership_unsettled(lab) or _check_nodes(lab, lambda node: _differs(node, real, shared))
+
+
+def membership_unsettled(lab: Lab) -> str:
+    """Return which node does not answer, misses a member or still has work as the DC, if any."""
+    return _check_nodes(lab, lambda node: _check_membership(node, len(lab.nodes)))
+
+
+def _check_nodes(lab: Lab, check: Callable[[Node], str]) -> str:
     for node in lab.nodes:
         try:
-            if why := _differs(node, real, shared, len(lab.nodes)):
+            if why := check(node):
                 return f"{node.name}: {why}"
         except NOT_ANSWERED as error:
             return f"{node.name}: {error}"
     return ""
 
 
-def _differs(node: Node, real: dict[str, set[str]], shared: dict[str, object], count: int) -> str:
+def _check_membership(node: Node, count: int) -> str:
     status = node.ask("status")
     well = [each for each in status["nodes"] if each["online"]]
     cluster = status["cluster"]
@@ -131,6 +140,10 @@ def _differs(node: Node, real: dict[str, set[str]], shared: dict[str, object], c
         )
     if cluster["dc"] == node.name and not cluster["rest"]["rested"]:
         return f"is not at rest: {cluster['waits_for']}"
+    return ""
+
+
+def _differs(node: Node, real: dict[str, set[str]], shared: dict[str, object]) -> str:
     whole = node.ask("cib")["cib"]
     views = {
         "configuration": canonicalize(node.ask("cib", bare=True, fresh=True)["cib"]),

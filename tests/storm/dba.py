@@ -84,9 +84,10 @@ def sql(node: Node, text: str, port: int = 5432) -> str | None:
     return None if status else out.strip()
 
 
-def rows_on(node: Node, port: int = 5432) -> set[int]:
-    """Return the ids in the clients' table on one server."""
-    return set(map(int, (sql(node, "SELECT id FROM seen", port) or "").split()))
+def rows_on(node: Node, port: int = 5432) -> set[int] | None:
+    """Return the ids in the clients' table on one server, or None if it does not answer."""
+    ids = sql(node, "SELECT id FROM seen", port)
+    return None if ids is None else set(map(int, ids.split()))
 
 
 class Dba:
@@ -254,9 +255,11 @@ class Dba:
             node = self._lab[line.partition(":")[0]]
             if node is not self.tampered:
                 return f"{node.name} is kept, although nobody has touched it"
-            if not (rows := rows_on(node)):
+            if (rows := rows_on(node)) is None:
                 return f"{node.name} is kept, and cannot be read"
-            stray = ",".join(f"({id})" for id in rows - rows_on(primary))
+            if (primary_rows := rows_on(primary)) is None:
+                return f"the primary on {primary.name} cannot be read"
+            stray = ",".join(f"({id})" for id in rows - primary_rows)
             if not stray or sql(primary, f"INSERT INTO seen VALUES {stray}") is not None:
                 primary.pcsx(f"postgresql rejoin {node.name}", 20)
         return ""
@@ -294,4 +297,6 @@ class Dba:
         self.must(primary, f"{self._pgbackrest} --pg1-path={restored} --archive-mode=off restore")
         self._shell(primary, f"pg_ctl -D {restored} -l {restored}.log -o '{options}' start")
         until(lambda: sql(primary, "SELECT 1", port), 180, 1)
-        return rows_on(primary, port)
+        rows = rows_on(primary, port)
+        assert rows is not None, "the restored server does not answer"
+        return rows

@@ -223,8 +223,9 @@ class GaleraStorm(WritingStorm):
                 return f"{node.name} would ignore a split brain"
         return ""
 
-    def rows_on(self, node: Node) -> set[int]:
-        return {*map(int, sql(node, "SELECT id FROM app.seen").split())}
+    def rows_on(self, node: Node) -> set[int] | None:
+        words = sql(node, "SELECT 'answered'; SELECT id FROM app.seen").split()
+        return set(map(int, words[1:])) if words else None
 
     def write_story(self) -> None:
         super().write_story()

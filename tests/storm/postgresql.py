@@ -209,7 +209,7 @@ class DatabaseStorm(WritingStorm):
     def acknowledged(self) -> set[int]:
         return super().acknowledged() | self._dba.acknowledged
 
-    def rows_on(self, node: Node) -> set[int]:
+    def rows_on(self, node: Node) -> set[int] | None:
         return rows_on(node)
 
     def write_story(self) -> None:

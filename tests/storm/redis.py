@@ -177,7 +177,9 @@ class RedisStorm(WritingStorm):
             self.counts["commands"] += not at.pcsx(f"{command} --wait=60")[0]
         if self.settle():
             written = self._writer.acknowledged.copy()
-            self._required = self.rows_on(next(filter(is_primary, self.lab.nodes))) & set(written)
+            rows = self.rows_on(next(filter(is_primary, self.lab.nodes)))
+            assert rows is not None, "the primary does not answer"
+            self._required = rows & set(written)
             if lost := {row for row in written if written[row] > began} - self._required:
                 self.fail(f"lost: {len(lost)} acknowledged rows in planned operations")
             time.sleep(3)  # until they are on the disks
@@ -200,8 +202,9 @@ class RedisStorm(WritingStorm):
     def acknowledged(self) -> set[int]:
         return self._required
 
-    def rows_on(self, node: Node) -> set[int]:
-        return _read(node, with_rows=True)[1]
+    def rows_on(self, node: Node) -> set[int] | None:
+        info, rows = _read(node, with_rows=True)
+        return rows if info else None
 
     def service_unsettled(self) -> str:
         infos = [_read(node)[0] for node in self.lab.nodes]
@@ -218,7 +221,8 @@ class RedisStorm(WritingStorm):
         super().judge()
         acknowledged = set(self._writer.acknowledged.copy())
         for primary in filter(is_primary, self.lab.nodes):
-            self.counts["lost"] = len(acknowledged - self.rows_on(primary))
+            if (rows := self.rows_on(primary)) is not None:
+                self.counts["lost"] = len(acknowledged - rows)
 
     def figures(self) -> dict[str, object]:
         rows = {"rows": len(self._writer.acknowledged), "lost_in_faults": self.counts["lost"]}

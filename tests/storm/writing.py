@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Protocol
 
-from tests.storm import judge
+from tests.storm import cluster, judge
 from tests.storm.faults import Faults, Lasting
 from tests.storm.lab import PCSX, Lab, Node, now, sh, spawn, until
 from tests.storm.rounds import Rounds
@@ -114,8 +114,8 @@ class WritingStorm(Rounds):
         """Create the cluster and the service, so that the clients can write."""
         raise NotImplementedError
 
-    def rows_on(self, node: Node) -> set[int]:
-        """Return the clients' rows on one server; none if it does not answer."""
+    def rows_on(self, node: Node) -> set[int] | None:
+        """Return the clients' rows on one server, or None if it does not answer."""
         raise NotImplementedError
 
     def service_unsettled(self) -> str:
@@ -257,20 +257,31 @@ class WritingStorm(Rounds):
         began = time.monotonic()
         if not until(lambda: all(w.last_acknowledged > began for w in self.writers), 3, 0.05):
             return "no write succeeds"
-        return ""
+        # This comes last, because a server looks healthy until a pending fencing takes effect.
+        return cluster.membership_unsettled(self.lab)
 
     def judge(self) -> None:
         acknowledged = self.acknowledged()
         is_pointless = any(text.startswith(("lost", "not recovered")) for text in self.failures)
         for node in () if is_pointless else self.lab.nodes:
-
-            def missing(node: Node = node) -> set[int]:
-                return acknowledged - self.rows_on(node)
-
-            if not until(lambda: not missing(), 15, 1):
-                self.fail(f"lost: {len(missing())} acknowledged rows are not on {node.name}")
+            self._require_rows(node, acknowledged)
         for text in judge.no_exceptions(self.lab, self.lab.history.lines()):
             self.fail(text)
+
+    def _require_rows(self, node: Node, required: set[int]) -> None:
+        rows: set[int] | None = None
+
+        def has_all_rows() -> bool:
+            nonlocal rows
+            rows = self.rows_on(node)
+            return rows is not None and required <= rows
+
+        if until(has_all_rows, 15, 1):
+            return
+        if rows is None:
+            self.fail(f"unreadable: the server on {node.name} in round {self.counts['rounds']}")
+        else:
+            self.fail(f"lost: {len(required - rows)} acknowledged rows are not on {node.name}")
 
     def figures(self) -> dict[str, object]:
         rows = sum(len(writer.acknowledged) for writer in self.writers)
