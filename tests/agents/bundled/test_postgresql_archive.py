@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -9,11 +10,22 @@ import pytest
 
 from pcsx.agents.bundled.postgresql import archive
 from pcsx.agents.bundled.postgresql.archive import ARCHIVED_LIST, WalArchive
+from pcsx.agents.bundled.postgresql.wal import WalPoint
 from tests.agents.bundled.postgresql_fakes import SYSTEM, World, without_waits  # noqa: F401
+from tests.agents.bundled.postgresql_node import PostgresqlNode, node
+from tests.waiting import until
 
+__all__ = ["node"]
+
+SEGMENT_BYTES = 16 << 20
 RECEIVED, ARCHIVED, WAITING = (
     f"{timeline:08X}{n:016X}" for timeline, n in ((1, 1), (2, 2), (2, 3))
 )
+
+
+def create_segment(server, name: str) -> None:
+    (file := Path(server.data, "pg_wal", name)).touch()
+    os.truncate(file, SEGMENT_BYTES)
 
 
 @pytest.fixture
@@ -21,10 +33,11 @@ def server(tmp_path):
     """The primary of timeline 2, whose archiver has one file left."""
     server = World(tmp_path, 2)["n1"]
     server.system, server.reload, server.environment = lambda: SYSTEM, lambda: None, {}
-    server.sql = lambda _: [[str(16 << 20)]]
+    server.sql = lambda _: [[str(SEGMENT_BYTES)]]
     (status := Path(server.data, "pg_wal/archive_status")).mkdir()
+    (status.parent / f"{2:08X}{0:016X}").unlink()  # the fake's empty stand-in for its WAL
     for name, suffix in ((RECEIVED, "done"), (ARCHIVED, "done"), (WAITING, "ready")):
-        (status.parent / name).touch()
+        create_segment(server, name)
         (status / f"{name}.{suffix}").touch()
     return server
 
@@ -65,3 +78,40 @@ def test_gap_is_closed_by_the_archived_file_and_not_by_the_return_of_its_node(se
     server.mark("archive-gap", "0/2000000 to 0/4000000")
     server.mark("archive-predecessor", "n2")
     assert bool(archive_of(server, listed)._check_gap(frozenset({"n2"}))) == (listed != WAITING)
+
+
+@pytest.mark.parametrize("mode", ["on", "always", "off"])
+@pytest.mark.parametrize("is_promotion", [False, True])
+def test_complete_segment_without_a_status_is_marked_as_ready(server, mode, is_promotion):
+    unmarked, current, recycled = (f"{2:08X}{n:016X}" for n in (4, 5, 6))
+    abandoned = f"{1:08X}{2:016X}"
+    for name in (unmarked, current, recycled, abandoned):
+        create_segment(server, name)
+    server.sql = lambda query: [[mode]] if "archive_mode" in query else [["f", ""]]
+    wal_archive, end = archive_of(server), WalPoint(2, 5 * SEGMENT_BYTES)
+    if is_promotion:
+        wal_archive.prepare_promotion(end, "n1")
+    else:
+        assert wal_archive.maintain_primary(mode, end, frozenset()) == []
+    assert wal_archive._ready_files() == [WAITING] + [unmarked] * (mode != "off")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_segment_is_archived_after_a_crash_has_lost_its_status(node: PostgresqlNode, is_restarted):
+    os.mkdir(repository := node.place / "archive")
+    os.chown(repository, node.account.pw_uid, node.account.pw_gid)
+    command = f"test ! -e {repository}/offline && cp %p {repository}"
+    node.create_database("archive_mode = on", f"archive_command = '{command}'")
+    node.bring_up()
+    (repository / "offline").touch()
+    segment = node.sql("CREATE TABLE t ()", "SELECT pg_walfile_name(pg_switch_wal() - 1)")
+    if is_restarted:
+        node.pg_ctl("stop", "--mode=immediate")
+    (node.data / f"pg_wal/archive_status/{segment}.ready").unlink()
+    if is_restarted:
+        node.must("stop", "start", "monitor", "promote")
+    node.must("monitor")
+    (repository / "offline").unlink()
+    node.sql("DROP TABLE t", "SELECT pg_switch_wal()")
+    until((repository / segment).exists, 20, "the segment is archived")

@@ -26,7 +26,14 @@ from .parameters import ActionFailed, read, remove, write
 from .peers import PeerServers
 from .rules import Nodes, forks_of, lsn_of
 from .server import LocalServer, sync, wait
-from .wal import format_lsn, format_segment, is_segment, parse_segment, select_inherited_files
+from .wal import (
+    WalPoint,
+    format_lsn,
+    format_segment,
+    is_segment,
+    parse_segment,
+    select_inherited_files,
+)
 from .wal_commands import run_command
 
 ARCHIVE_SLOT: Final = "pcsx__archive"
@@ -91,6 +98,26 @@ class WalArchive:
         names = os.listdir(self._queue) if os.path.isdir(self._queue) else []
         return sorted(name for name in names if not name.endswith(".new"))
 
+    def _restore_lost_status(self, end: WalPoint) -> None:
+        """Mark the segments without a status that this server has completed before *end* as ready.
+
+        PostgreSQL creates the status file after the segment, and does not flush it, so a crash can
+        lose it. It notices only when it wants to recycle the segment, and only as the primary.
+        Until then the replicas take the segment for archived, and a failover would leave a gap.
+        """
+        for name in sorted(filter(is_segment, os.listdir(self._wal))):
+            if not name.startswith(f"{end.timeline:08X}"):
+                continue
+            status = f"{self._status}/{name}"
+            # In this order, because the archiver may be renaming the first to the second.
+            if os.path.exists(f"{status}.ready") or os.path.exists(f"{status}.done"):
+                continue
+            with contextlib.suppress(FileNotFoundError):  # it has been archived and recycled
+                size = os.path.getsize(f"{self._wal}/{name}")
+                if parse_segment(name, size).lsn + size <= end.lsn:
+                    write(f"{status}.ready", "")
+                    sync(self._status)
+
     # --- the roles --------------------------------------------------------------------------------
 
     def maintain_replica(self, mode: str, primary: str) -> list[str]:
@@ -120,23 +147,27 @@ class WalArchive:
         limits += [parse_segment(f"00000000{oldest}", int(segment_bytes)).lsn] if oldest else []
         return min(limits) - min(limits) % int(segment_bytes)
 
-    def prepare_promotion(self, end: int, former_primary: str) -> None:
+    def prepare_promotion(self, fork: WalPoint, former_primary: str) -> None:
         """Record the former primary, and the LSN from which this server must archive."""
         was_primary = former_primary == self._server.parameters.node
         # First, because the promotion continues after an error, and would then release the WAL.
         if not os.path.exists(self._archived_to):
-            write(self._archived_to, format_lsn(end if was_primary else 0))
-        if not was_primary:
-            write(self._predecessor, former_primary)
-        if not was_primary and self._ready_files():  # left over from when it was primary
+            write(self._archived_to, format_lsn(fork.lsn if was_primary else 0))
+        if was_primary:
+            # Now, because the replicas release their WAL as soon as this server is the primary.
+            if self._server.sql("SHOW archive_mode") != [["off"]]:
+                self._restore_lost_status(fork)
+            return
+        write(self._predecessor, former_primary)
+        if self._ready_files():  # left over from when it was primary
             mode = self._server.sql("SHOW archive_mode")
             if mode == [["on"]] and not self._job.is_running():
                 self.adopt_unarchived()
 
-    def maintain_primary(self, mode: str, timeline: int, streaming: Nodes) -> list[str]:
-        """Archive what this server has inherited with its promotion; return warnings."""
+    def maintain_primary(self, mode: str, flushed: WalPoint, streaming: Nodes) -> list[str]:
+        """Archive what PostgreSQL's archiver would miss; return warnings."""
         return _as_warning(
-            lambda: self._maintain_primary(mode, timeline) + self._check_gap(streaming)
+            lambda: self._maintain_primary(mode, flushed) + self._check_gap(streaming)
         )
 
     def _check_gap(self, streaming: Nodes) -> list[str]:
@@ -154,12 +185,13 @@ class WalArchive:
             f"and has archived it. If its data is lost, take a base backup and remove {self._gap}"
         ]
 
-    def _maintain_primary(self, mode: str, timeline: int) -> list[str]:
+    def _maintain_primary(self, mode: str, flushed: WalPoint) -> list[str]:
         if mode == "off":
             self._release_wal()
             return []
+        self._restore_lost_status(flushed)
         if os.path.exists(self._archived_to):
-            self._enqueue_inherited(mode, timeline)
+            self._enqueue_inherited(mode, flushed.timeline)
         if self._queued_files():
             return self._check_archiver() or self._process_queue(None)
         self._release_wal()

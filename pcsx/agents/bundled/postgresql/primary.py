@@ -118,7 +118,8 @@ class PrimaryRole:
         server.configure(replicas=setting.nodes, quorum=setting.quorum)
         server.unmark("password-set")
         with contextlib.suppress(ActionFailed, OSError):  # the monitor reports what is unarchived
-            self._archive.prepare_promotion(source.end, previous.primary if previous else "")
+            former_primary = previous.primary if previous else ""
+            self._archive.prepare_promotion(source.replay_position, former_primary)
         # Slots retain WAL for the former primary and replicas, which may be down for a long time.
         known = {*seen, *((previous.primary, *previous.replicas) if previous else ())} - {self._me}
         # If slots are short, the running replicas come first. The others create theirs later.
@@ -301,7 +302,7 @@ class PrimaryRole:
         warnings += check_peers(self._server, self._peers, streaming)
         if may_act:
             warnings += self._archive.maintain_primary(
-                senders.archive_mode, senders.timeline, streaming
+                senders.archive_mode, WalPoint(senders.timeline, senders.flushed), streaming
             )
         return AgentHealth(summary).plus(warning(*warnings))
 
