@@ -96,6 +96,16 @@ def test_complete_segment_without_a_status_is_marked_as_ready(server, mode, is_p
     assert wal_archive._ready_files() == [WAITING] + [unmarked] * (mode != "off")
 
 
+def test_status_of_a_new_history_is_flushed_while_a_promotion_would_queue_it(server, monkeypatch):
+    server.mark("archived-to", "0/4000000")
+    archived_to, flushed = Path(server.state_dir, "archived-to"), {}
+    monkeypatch.setattr(
+        archive, "sync", lambda *paths: flushed.update(dict.fromkeys(paths, archived_to.exists()))
+    )
+    archive_of(server)._enqueue_inherited("on", 2)
+    assert flushed.get(f"{server.data}/pg_wal/archive_status") and not archived_to.exists()
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("is_restarted", [False, True])
 def test_segment_is_archived_after_a_crash_has_lost_its_status(node: PostgresqlNode, is_restarted):

@@ -216,7 +216,9 @@ class WalArchive:
             # With `always`, this server has archived all but the histories of skipped timelines.
             if mode == "on" or not os.path.exists(f"{self._status}/{name}.done"):
                 os.symlink(f"{self._wal}/{name}", f"{self._queue}/{name}")
-        sync(self._queue, self._server.state_dir)
+        # The status too: if a power failure lost that of the new timeline's history, nothing would
+        # archive this file any more, and a restore would stay on the timeline before.
+        sync(self._queue, self._server.state_dir, self._status)
         remove(self._archived_to)
 
     def _check_archiver(self) -> list[str]:
