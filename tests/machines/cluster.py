@@ -228,15 +228,15 @@ class Cluster:
         )
 
     def keep_journals(self, place: Path) -> None:
-        """Write each machine's journal and samples into files of a directory outside."""
+        """Write each machine's journal, console and samples into files of a directory outside."""
         place.mkdir(parents=True, exist_ok=True)
         for node in self.machines.nodes:
             journal = self.machines.run(node, "journalctl --no-pager; pcsx status", check=False)
             if journal.out:  # after the last test the machines are off
                 (place / f"{node}.journal").write_text(journal.out)
-            samples = self.machines.folder(node) / "samples"
-            if samples.exists():
-                (place / f"{node}.samples").write_bytes(samples.read_bytes())
+            for name in ("console", "samples"):  # all there is of a machine that does not answer
+                if (file := self.machines.folder(node) / name).exists():
+                    (place / f"{node}.{name}").write_bytes(file.read_bytes())
 
     def check_ran_once(self) -> None:
         """Assert that no service ever ran on two machines at the same time."""
