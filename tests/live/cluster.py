@@ -55,7 +55,8 @@ class Cluster:
             self.start(machine)
             if gently:
                 self._listens(machine)
-        self._listens(first)
+        for machine in self.lab.machines:  # the setup waits only 8 s for a daemon
+            self._listens(machine)
         nodes = " ".join(f"{each.name}={each.address}" for each in self.lab.machines)
         suite = f" --cipher {cipher}" if cipher else ""
         first.run(f"{PCSX} cluster setup lab {nodes} --profile {profile}{suite}")
