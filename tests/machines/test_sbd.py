@@ -19,6 +19,7 @@ pytestmark = pytest.mark.live
 
 PACKAGES = "sbd fence-agents-sbd cluster-glue pacemaker pacemaker-cli-utils corosync"
 DISK, WATCHDOG, WATCHDOG_S = "/dev/ubda", "/dev/watchdog1", 20
+RESET_MESSAGES = (b"sysrq: Resetting", b"Initiating system reboot")
 FILES = {
     "/etc/systemd/system/softdog.service": """[Unit]
 DefaultDependencies=no
@@ -127,8 +128,14 @@ def boots(cluster: Cluster) -> list[str]:
 
 
 def resets(cluster: Cluster, node: str) -> int:
-    """Return how often the machine has booted again; this needs no network."""
-    return (cluster.machines.folder(node) / "console").read_bytes().count(b"Linux version") - 1
+    """Return how often the machine has been reset; this needs no network.
+
+    A reset counts from the kernel's message, because User-mode Linux sometimes exits after it
+    instead of booting again.
+    """
+    console = (cluster.machines.folder(node) / "console").read_bytes()
+    *earlier_boots, last_boot = console.split(b"Linux version")[1:]
+    return len(earlier_boots) + any(message in last_boot for message in RESET_MESSAGES)
 
 
 def active(cluster: Cluster, unit: str) -> list[bool]:
