@@ -18,12 +18,14 @@ pytestmark = [
 ]
 DEMO = ("-m", "pcsx", "demo", "--json", "--web")
 
-# The failover is so quick that a headline can be gone before the test has read it.
-RECORD_CRITICAL_HEADLINES = """
-window.criticalHeadlines = [];
+# The demo does not wait for the test, so a headline can be gone before the test has read it.
+RECORD_HEADLINES = """
+window.headlines = {good: [], critical: []};
 new MutationObserver(() => {
-  criticalHeadlines.push(document.querySelector('#head.critical')?.innerText ?? '');
-}).observe(document.body, {subtree: true, childList: true, attributes: true, characterData: true});
+  for (const [state, texts] of Object.entries(headlines)) {
+    texts.push(document.querySelector(`#head.${state}`)?.innerText ?? '');
+  }
+}).observe(document, {subtree: true, childList: true, attributes: true, characterData: true});
 """
 
 
@@ -60,19 +62,18 @@ async def play(place: Path) -> None:
 
 
 async def watch(page: Browser, show: Show, link: str, place: Path) -> None:
+    await page.send("Page.addScriptToEvaluateOnNewDocument", source=RECORD_HEADLINES)
     await page.open(link)
-    await page.until("document.querySelector('#head.good')")
+    await page.until("window.headlines?.good.some((text) => text.includes('All services running'))")
     assert "#" not in str(await page.run("location.href"))
-    assert "All services running" in await page.text("#head")
-    assert "web" in await page.text("[data-row=service].full")
 
-    await page.run(RECORD_CRITICAL_HEADLINES)
     await show.next_event("kill")
-    await page.until("criticalHeadlines.some((text) => text.includes('service is down'))")
+    await page.until("headlines.critical.some((text) => text.includes('service is down'))")
     summary = await show.next_event("summary")
     victim, survivor = summary["victim"], summary["survivor"]
     await page.until("document.querySelector('.failure.over')")
     await page.until("document.querySelector('#head.good')")
+    assert "web" in await page.text("[data-row=service].full")
     await page.until(f"failures.innerText.includes('{victim} is back')")
     story = await page.text("#failures")
     for text in (
