@@ -20,10 +20,13 @@ DEMO = ("-m", "pcsx", "demo", "--json", "--web")
 
 # The demo does not wait for the test, so a headline can be gone before the test has read it.
 RECORD_HEADLINES = """
-window.headlines = {good: [], critical: []};
+window.headlines = [];
 new MutationObserver(() => {
-  for (const [state, texts] of Object.entries(headlines)) {
-    texts.push(document.querySelector(`#head.${state}`)?.innerText ?? '');
+  const head = document.querySelector('#head');
+  if (head?.matches('.good') && head.innerText.includes('All services running')) {
+    headlines.push('running');
+  } else if (head?.matches('.critical') && head.innerText.includes('service is down')) {
+    headlines.push('down');
   }
 }).observe(document, {subtree: true, childList: true, attributes: true, characterData: true});
 """
@@ -64,11 +67,12 @@ async def play(place: Path) -> None:
 async def watch(page: Browser, show: Show, link: str, place: Path) -> None:
     await page.send("Page.addScriptToEvaluateOnNewDocument", source=RECORD_HEADLINES)
     await page.open(link)
-    await page.until("window.headlines?.good.some((text) => text.includes('All services running'))")
+    await page.until("window.headlines?.length")
+    assert await page.run("headlines[0]") == "running"
     assert "#" not in str(await page.run("location.href"))
 
     await show.next_event("kill")
-    await page.until("headlines.critical.some((text) => text.includes('service is down'))")
+    await page.until("headlines.includes('down')")
     summary = await show.next_event("summary")
     victim, survivor = summary["victim"], summary["survivor"]
     await page.until("document.querySelector('.failure.over')")
