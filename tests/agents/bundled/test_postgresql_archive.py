@@ -9,7 +9,13 @@ from types import SimpleNamespace
 import pytest
 
 from pcsx.agents.bundled.postgresql import archive
-from pcsx.agents.bundled.postgresql.archive import ARCHIVED_LIST, WalArchive
+from pcsx.agents.bundled.postgresql.archive import WalArchive
+from pcsx.agents.bundled.postgresql.archive_gaps import (
+    ARCHIVED_LIST,
+    ARCHIVER_PROGRESS,
+    ArchiveGaps,
+)
+from pcsx.agents.bundled.postgresql.background import BackgroundJob
 from pcsx.agents.bundled.postgresql.wal import WalPoint
 from tests.agents.bundled.postgresql_fakes import SYSTEM, World, without_waits  # noqa: F401
 from tests.agents.bundled.postgresql_node import PostgresqlNode, node
@@ -73,11 +79,72 @@ def test_file_for_an_archive_library_stays_queued_until_it_is_done(
     assert wal_archive._queued_files() == [WAITING] * (not is_archived)
 
 
-@pytest.mark.parametrize("listed", [ARCHIVED, WAITING])
-def test_gap_is_closed_by_the_archived_file_and_not_by_the_return_of_its_node(server, listed):
+def gaps_of(server, timeline: int = 3, **notes: str) -> ArchiveGaps:
+    """Timeline 1 ends in segment 2, and timeline 2 in segment 9. *notes* is what the nodes have."""
+    Path(server.data, "pg_wal/00000003.history").write_text("1\t0/2000100\n2\t0/9000100\n")
+    files = {ARCHIVED_LIST: notes.get("listed", ""), ARCHIVER_PROGRESS: notes.get("progress", "")}
+    return ArchiveGaps(server, SimpleNamespace(read_on_all_nodes=files.get), SYSTEM, timeline)
+
+
+def open_gaps(server) -> list[str]:
+    return sorted(file.read_text() for file in Path(server.state_dir).glob("archive-gap*"))
+
+
+@pytest.mark.parametrize(
+    ("listed", "progress", "is_closed"),
+    [
+        ("", "", False),
+        (f"{RECEIVED} {ARCHIVED} {WAITING}", "", True),
+        (f"{RECEIVED} {ARCHIVED}", "", False),
+        (f"{ARCHIVED} {WAITING}", "", False),
+        (RECEIVED, f"{SYSTEM} {2:08X}{4:016X}\n{SYSTEM} {ARCHIVED}", True),
+        (RECEIVED, f"{SYSTEM} {WAITING}", False),
+        (f"{RECEIVED} {WAITING}", f"{SYSTEM} {WAITING}", True),
+        (RECEIVED, f"8 {2:08X}{4:016X}", False),
+        (RECEIVED, f"{SYSTEM} {2:08X}G", False),
+        ("", f"{SYSTEM} {2:08X}{4:016X}", False),
+        ("", f"{SYSTEM} {1:08X}{9:016X}\n{SYSTEM} {3:08X}{9:016X}", False),
+    ],
+)
+def test_gap_is_closed_only_if_each_of_its_segments_is_archived(
+    server, listed, progress, is_closed
+):
+    gaps = gaps_of(server, listed=listed, progress=progress)
+    gaps.record(SEGMENT_BYTES, 4 * SEGMENT_BYTES, "n2")
+    gaps.close_archived(SEGMENT_BYTES)
+    assert open_gaps(server) == ["0/1000000 to 0/4000000\nn2"] * (not is_closed)
+
+
+def test_later_gap_does_not_replace_an_open_one(server):
+    gaps = gaps_of(server, listed=WAITING)
+    gaps.record(SEGMENT_BYTES, 2 * SEGMENT_BYTES, "n2")
+    gaps.record(3 * SEGMENT_BYTES, 4 * SEGMENT_BYTES, "n3")
+    gaps.close_archived(SEGMENT_BYTES)
+    assert open_gaps(server) == ["0/1000000 to 0/2000000\nn2"]
+
+
+@pytest.mark.parametrize("is_primary", [False, True])
+def test_gap_that_release_0_4_recorded_is_reported_in_either_role(server, monkeypatch, is_primary):
+    monkeypatch.setattr(BackgroundJob, "start", lambda _, work: work())
     server.mark("archive-gap", "0/2000000 to 0/4000000")
-    server.mark("archive-predecessor", "n2")
-    assert bool(archive_of(server, listed)._check_gap(frozenset({"n2"}))) == (listed != WAITING)
+    peers = SimpleNamespace(read_on_all_nodes=lambda _: f"{ARCHIVED} {WAITING}")
+    wal_archive = WalArchive(server, peers)
+    if is_primary:
+        (warning,) = wal_archive.maintain_primary("off", SYSTEM, WalPoint(2, 0))
+    else:
+        (warning,) = wal_archive.maintain_replica("off", "n2", SYSTEM, 2)
+    assert "from 0/2000000 to 0/4000000 may be missing" in warning
+    assert open_gaps(server) == []
+
+
+def test_progress_ends_at_the_first_segment_of_the_timeline_that_is_not_done(server):
+    file, earlier = Path(server.data, ARCHIVER_PROGRESS), f"{SYSTEM} {RECEIVED}\n"
+    file.write_text(f"8 {2:08X}{9:016X}\n{earlier}")
+    create_segment(server, later := f"{2:08X}{4:016X}")
+    create_segment(server, f"{2:08X}{5:016X}")
+    for done in ([ARCHIVED, later], []):
+        gaps_of(server, 2).note_progress(done)
+        assert file.read_text() == f"{earlier}{SYSTEM} {WAITING}\n"
 
 
 @pytest.mark.parametrize("mode", ["on", "always", "off"])
@@ -92,7 +159,7 @@ def test_complete_segment_without_a_status_is_marked_as_ready(server, mode, is_p
     if is_promotion:
         wal_archive.prepare_promotion(end, "n1")
     else:
-        assert wal_archive.maintain_primary(mode, end, frozenset()) == []
+        assert wal_archive.maintain_primary(mode, SYSTEM, end) == []
     assert wal_archive._ready_files() == [WAITING] + [unmarked] * (mode != "off")
 
 
@@ -102,7 +169,7 @@ def test_status_of_a_new_history_is_flushed_while_a_promotion_would_queue_it(ser
     monkeypatch.setattr(
         archive, "sync", lambda *paths: flushed.update(dict.fromkeys(paths, archived_to.exists()))
     )
-    archive_of(server)._enqueue_inherited("on", 2)
+    archive_of(server)._enqueue_inherited("on", 2, gaps_of(server, 2))
     assert flushed.get(f"{server.data}/pg_wal/archive_status") and not archived_to.exists()
 
 
@@ -125,3 +192,22 @@ def test_segment_is_archived_after_a_crash_has_lost_its_status(node: PostgresqlN
     (repository / "offline").unlink()
     node.sql("DROP TABLE t", "SELECT pg_switch_wal()")
     until((repository / segment).exists, 20, "the segment is archived")
+
+
+@pytest.mark.slow
+def test_gap_is_closed_although_its_archived_segments_have_been_recycled(node: PostgresqlNode):
+    node.create_database("archive_mode = on", "archive_command = 'true'")
+    node.bring_up()
+    node.sql("ALTER SYSTEM SET wal_keep_size = 0", "SELECT pg_reload_conf()")
+    start = node.sql("SELECT pg_current_wal_lsn()")
+    segment = node.sql("CREATE TABLE t ()", "SELECT pg_walfile_name(pg_switch_wal() - 1)")
+
+    def is_recycled() -> bool:
+        node.sql("CHECKPOINT")
+        return not (node.data / "pg_wal" / segment).exists()
+
+    until(is_recycled, 20, "the segment is recycled")
+    (node.own / "archive-predecessor").write_text("n2")
+    (node.own / "archived-to").write_text(start)
+    assert "may be missing from the archive" in node.health()
+    until(lambda: "may be missing" not in node.health(), 20, "the gap is closed")

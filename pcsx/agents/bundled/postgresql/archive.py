@@ -19,17 +19,17 @@ import shutil
 from collections.abc import Callable, Collection
 from typing import Final
 
+from .archive_gaps import ARCHIVED_LIST, ArchiveGaps
 from .background import BackgroundJob
 from .evidence import DataEvidence
 from .health import RECHECK_S, age_of
 from .parameters import ActionFailed, read, remove, write
 from .peers import PeerServers
-from .rules import Nodes, forks_of, lsn_of
+from .rules import forks_of, lsn_of
 from .server import LocalServer, sync, wait
 from .wal import (
     WalPoint,
     format_lsn,
-    format_segment,
     is_segment,
     parse_segment,
     select_inherited_files,
@@ -40,8 +40,6 @@ ARCHIVE_SLOT: Final = "pcsx__archive"
 """The slot that retains the WAL which may not be archived yet."""
 OVERDUE_S: Final = 60
 """How long a file can wait to be archived before the status warns."""
-ARCHIVED_LIST: Final = "pcsx.in-archive"
-"""Lists files that are known to be archived. The `pcsx.archived` of release 0.4 has guesses too."""
 _LISTED_MAX: Final = 10_000
 _OUTBOX: Final = "pg_wal/pgsql_tmp.pcsx-outbox"
 """Holds the file that is being archived. Base backups and pg_rewind skip such names."""
@@ -81,10 +79,11 @@ class WalArchive:
         self._archived_to = f"{server.state_dir}/archived-to"
         """On a replica, the LSN up to which the primary was last seen to have archived."""
         self._predecessor = f"{server.state_dir}/archive-predecessor"
-        self._gap = f"{server.state_dir}/archive-gap"
-        """The range of WAL that only the former primary can archive."""
         self._error = f"{server.state_dir}/archive-error"
         self._job = BackgroundJob(f"{server.state_dir}/archive.lock")
+
+    def _segment_bytes(self) -> int:
+        return int(self._server.sql(f"SELECT {_SEGMENT_BYTES}")[0][0])
 
     def _ready_files(self) -> list[str]:
         """Return the files that PostgreSQL's archiver has yet to archive."""
@@ -120,9 +119,12 @@ class WalArchive:
 
     # --- the roles --------------------------------------------------------------------------------
 
-    def maintain_replica(self, mode: str, primary: str) -> list[str]:
+    def maintain_replica(self, mode: str, primary: str, system: str, timeline: int) -> list[str]:
         """Retain the WAL that *primary* has not archived; return warnings."""
-        return _as_warning(lambda: self._maintain_replica(mode, primary))
+        gaps = ArchiveGaps(self._server, self._peers, system, timeline)
+        return _as_warning(
+            lambda: self._maintain_replica(mode, primary) + gaps.check(self._segment_bytes)
+        )
 
     def _maintain_replica(self, mode: str, primary: str) -> list[str]:
         if mode != "on":  # with `always`, PostgreSQL archives on every node
@@ -164,34 +166,21 @@ class WalArchive:
             if mode == [["on"]] and not self._job.is_running():
                 self.adopt_unarchived()
 
-    def maintain_primary(self, mode: str, flushed: WalPoint, streaming: Nodes) -> list[str]:
+    def maintain_primary(self, mode: str, system: str, flushed: WalPoint) -> list[str]:
         """Archive what PostgreSQL's archiver would miss; return warnings."""
+        gaps = ArchiveGaps(self._server, self._peers, system, flushed.timeline)
         return _as_warning(
-            lambda: self._maintain_primary(mode, flushed) + self._check_gap(streaming)
+            lambda: self._maintain_primary(mode, flushed, gaps) + gaps.check(self._segment_bytes)
         )
 
-    def _check_gap(self, streaming: Nodes) -> list[str]:
-        if not (gap := read(self._gap)):
-            return []
-        if (former_primary := read(self._predecessor)) in streaming:
-            # It may be back with an empty disk. Otherwise it archives its backlog, oldest first.
-            size = int(self._server.sql(f"SELECT {_SEGMENT_BYTES}")[0][0])
-            last = format_segment(0, lsn_of(gap.split()[-1]) - 1, size)[8:]
-            if any(name[8:] == last for name in self._read_list(former_primary)):
-                remove(self._gap)
-                return []
-        return [
-            f"WAL from {gap} may be missing from the archive until {former_primary} is back "
-            f"and has archived it. If its data is lost, take a base backup and remove {self._gap}"
-        ]
-
-    def _maintain_primary(self, mode: str, flushed: WalPoint) -> list[str]:
+    def _maintain_primary(self, mode: str, flushed: WalPoint, gaps: ArchiveGaps) -> list[str]:
         if mode == "off":
             self._release_wal()
             return []
         self._restore_lost_status(flushed)
+        gaps.note_progress(self._files_marked(".done"))
         if os.path.exists(self._archived_to):
-            self._enqueue_inherited(mode, flushed.timeline)
+            self._enqueue_inherited(mode, flushed.timeline, gaps)
         if self._queued_files():
             return self._check_archiver() or self._process_queue(None)
         self._release_wal()
@@ -202,15 +191,14 @@ class WalArchive:
             self._server.sql(_DROP_SLOT)
         remove(self._archived_to)
 
-    def _enqueue_inherited(self, mode: str, timeline: int) -> None:
-        ((segment_bytes,),) = self._server.sql(f"SELECT {_SEGMENT_BYTES}")
+    def _enqueue_inherited(self, mode: str, timeline: int, gaps: ArchiveGaps) -> None:
         forks = forks_of(read(f"{self._wal}/{timeline:08X}.history"))
         archived_to = lsn_of(read(self._archived_to))
-        files, size = os.listdir(self._wal), int(segment_bytes)
+        files, size = os.listdir(self._wal), self._segment_bytes()
         names = select_inherited_files(files, archived_to, timeline, forks, size)
         oldest = min(parse_segment(name, size).lsn for name in files if is_segment(name))
         if 0 < archived_to < oldest:  # the base backup is newer, or `log_max` was exceeded
-            self._server.mark("archive-gap", f"{format_lsn(archived_to)} to {format_lsn(oldest)}")
+            gaps.record(archived_to, oldest, read(self._predecessor))
         os.makedirs(self._queue, 0o700, exist_ok=True)
         for name in set(names) - set(self._ready_files()) - set(self._queued_files()):
             # With `always`, this server has archived all but the histories of skipped timelines.

@@ -11,7 +11,7 @@ import re
 import shutil
 from typing import Final
 
-from .archive import ARCHIVED_LIST
+from .archive_gaps import ARCHIVED_LIST, ARCHIVER_PROGRESS
 from .parameters import remove, sync
 from .server import LocalServer
 
@@ -25,7 +25,7 @@ def _own_names(data: str) -> list[str]:
     return [
         name
         for name in os.listdir(data)
-        if name in (*_LOGS, ARCHIVED_LIST)
+        if name in (*_LOGS, ARCHIVED_LIST, ARCHIVER_PROGRESS)
         or re.fullmatch(_CONFIGURATION, name)
         or (os.path.islink(f"{data}/{name}") and not re.fullmatch(_DATA, name))
     ]

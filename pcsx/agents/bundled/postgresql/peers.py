@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import subprocess
 import time
 from collections.abc import Callable, Mapping
@@ -120,6 +121,14 @@ class PeerServers:
         """Return part of a file in the data directory of *node*; empty if it is missing."""
         rows = self.ask(node, f"SELECT {_READ_FILE.format(literal(path), offset, length)}")
         return bytes.fromhex(rows[0][0])
+
+    def read_on_all_nodes(self, path: str) -> str:
+        """Return the lines of a file in the data directories of all servers that respond."""
+        contents = []
+        for node in (self._me, *self._cluster.addresses):
+            with contextlib.suppress(ActionFailed):
+                contents.append(self.read_file(node, path))
+        return b"\n".join(contents).decode(errors="replace")
 
     def compare_wal(self, wal_by_node: Mapping[str, WalPosition], lsn: int) -> bool | None:
         """Return whether the servers have the same WAL just before *lsn*; None if that is unknown.

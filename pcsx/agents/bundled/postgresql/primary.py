@@ -302,7 +302,7 @@ class PrimaryRole:
         warnings += check_peers(self._server, self._peers, streaming)
         if may_act:
             warnings += self._archive.maintain_primary(
-                senders.archive_mode, WalPoint(senders.timeline, senders.flushed), streaming
+                senders.archive_mode, record.system, WalPoint(senders.timeline, senders.flushed)
             )
         return AgentHealth(summary).plus(warning(*warnings))
 

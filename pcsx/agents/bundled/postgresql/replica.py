@@ -277,7 +277,9 @@ class ReplicaRole:
         warnings += check_peers(self._server, self._peers, standbys)
         if may_act:
             archive = WalArchive(self._server, self._peers)
-            warnings += archive.maintain_replica(receiver.archive_mode, record.primary)
+            warnings += archive.maintain_replica(
+                receiver.archive_mode, record.primary, record.system, receiver.timeline
+            )
             self._evidence.note_following(record.system)
         summary = f"{Condition.FOLLOWING.phrase} {receiver.timeline}, {lag}"
         if refusal := self._rebuild.refusal():

@@ -1,0 +1,99 @@
+"""Warn about WAL that a promoted server could not archive, until it is known to be archived.
+
+A replica can lack WAL that the primary had not archived when the replica last asked. Its promotion
+records that range as a gap. The gap is closed when each of its segments is covered by what some
+node has noted in its data directory. These notes are true wherever a base backup copies them.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import os
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from .background import BackgroundJob
+from .health import RECHECK_S, age_of
+from .parameters import read, remove, write
+from .peers import PeerServers
+from .rules import forks_of, lsn_of
+from .server import LocalServer
+from .wal import format_lsn, is_segment, locate_segment
+
+ARCHIVED_LIST: Final = "pcsx.in-archive"
+"""Lists files that are known to be archived. The `pcsx.archived` of release 0.4 has guesses too."""
+ARCHIVER_PROGRESS: Final = "pcsx.archiver-progress"
+"""Has a line `SYSTEM SEGMENT` for each timeline on which this server was the primary. All earlier
+segments of that timeline are archived, including those that PostgreSQL has recycled since."""
+_TIMELINES_MAX: Final = 1000
+
+
+class ArchiveGaps:
+    """The gaps that this node knows of, for the database *system* that is now on *timeline*."""
+
+    def __init__(self, server: LocalServer, peers: PeerServers, system: str, timeline: int) -> None:
+        self._server, self._peers = server, peers
+        self._system, self._timeline = system, timeline
+        self._wal = f"{server.data}/pg_wal"
+
+    def note_progress(self, done: Iterable[str]) -> None:
+        """Note how far the archiver of this primary has come; *done* is what it has marked so."""
+        own = f"{self._timeline:08X}"
+        unarchived = set(filter(is_segment, os.listdir(self._wal))).difference(done)
+        first = min((name for name in unarchived if name.startswith(own)), default="")
+        file = f"{self._server.data}/{ARCHIVER_PROGRESS}"
+        progress = self._parse_progress(read(file))
+        if first > progress.get(own, ""):
+            names = sorted((progress | {own: first}).values())[-_TIMELINES_MAX:]
+            with contextlib.suppress(OSError):  # not synced either: an earlier value is still true
+                write(file, "".join(f"{self._system} {name}\n" for name in names))
+
+    def _parse_progress(self, text: str) -> dict[str, str]:
+        """Return the furthest segment in *text* for each timeline, keyed by its hex digits."""
+        entries = (line.partition(" ") for line in sorted(text.splitlines()))
+        return {
+            name[:8]: name
+            for system, _, name in entries
+            if system == self._system and is_segment(name)
+        }
+
+    def record(self, start: int, end: int, former_primary: str) -> None:
+        """Record that only *former_primary* can archive the WAL from *start* to *end*."""
+        text = f"{format_lsn(start)} to {format_lsn(end)}\n{former_primary}"
+        self._server.mark(f"archive-gap-{end:X}", text)
+
+    def _files(self) -> list[str]:
+        # Release 0.4 wrote a single `archive-gap`, without the node.
+        files = glob.glob(f"{glob.escape(self._server.state_dir)}/archive-gap*")
+        return sorted(file for file in files if not file.endswith(".new"))
+
+    def check(self, segment_bytes: Callable[[], int]) -> list[str]:
+        """Return a warning for each gap, and try to close them in the background."""
+        warnings = []
+        for file in self._files():
+            gap, _, node = read(file).partition("\n")
+            if gap:  # otherwise it has just been closed
+                warnings.append(
+                    f"WAL from {gap} may be missing from the archive until "
+                    f"{node or 'the former primary'} is back and has archived it. If this warning "
+                    f"remains, take a base backup and remove {file}"
+                )
+        job = BackgroundJob(lock := f"{self._server.state_dir}/archive-check.lock")
+        if warnings and age_of(lock) > RECHECK_S and not job.is_running():
+            job.start(lambda: self.close_archived(segment_bytes()))
+        return warnings
+
+    def close_archived(self, segment_bytes: int) -> None:
+        """Remove the gaps of which every segment is known to be archived."""
+        listed = set(self._peers.read_on_all_nodes(ARCHIVED_LIST).split())
+        progress = self._parse_progress(self._peers.read_on_all_nodes(ARCHIVER_PROGRESS))
+        forks = forks_of(read(f"{self._wal}/{self._timeline:08X}.history"))
+        for file in self._files():
+            start, _, end, *_ = read(file).split()
+            names = (
+                locate_segment(lsn, self._timeline, forks, segment_bytes)
+                for lsn in range(lsn_of(start), lsn_of(end), segment_bytes)
+            )
+            if all(name in listed or name < progress.get(name[:8], "") for name in names):
+                remove(file)
