@@ -16,6 +16,7 @@ from pcsx.agents.bundled.postgresql.archive_gaps import (
     ArchiveGaps,
 )
 from pcsx.agents.bundled.postgresql.background import BackgroundJob
+from pcsx.agents.bundled.postgresql.own_files import copy_own_files
 from pcsx.agents.bundled.postgresql.wal import WalPoint
 from tests.agents.bundled.postgresql_fakes import SYSTEM, World, without_waits  # noqa: F401
 from tests.agents.bundled.postgresql_node import PostgresqlNode, node
@@ -143,8 +144,37 @@ def test_progress_ends_at_the_first_segment_of_the_timeline_that_is_not_done(ser
     create_segment(server, later := f"{2:08X}{4:016X}")
     create_segment(server, f"{2:08X}{5:016X}")
     for done in ([ARCHIVED, later], []):
-        gaps_of(server, 2).note_progress(done)
+        gaps_of(server, 2).note_progress(done, is_archiving=True)
         assert file.read_text() == f"{earlier}{SYSTEM} {WAITING}\n"
+
+
+def test_shutdown_notes_no_progress_of_a_server_that_was_not_seen_to_archive(server):
+    archive_of(server).note_shutdown(SYSTEM, 2)
+    assert not Path(server.data, ARCHIVER_PROGRESS).exists()
+
+
+@pytest.mark.parametrize("text", ["", "0/zz", "\0" * 20])
+def test_damaged_state_files_fail_no_monitor_and_keep_no_other_gap_open(server, text):
+    gaps = gaps_of(server, listed=WAITING)
+    server.mark("archived-to", text)
+    server.mark("archive-gap", text)
+    gaps.record(3 * SEGMENT_BYTES, 4 * SEGMENT_BYTES, "n3")
+    archive_of(server)._enqueue_inherited("on", 3, gaps)
+    gaps.close_archived(SEGMENT_BYTES)
+    assert open_gaps(server) == [text] and RECEIVED in archive_of(server)._queued_files()
+
+
+@pytest.mark.parametrize("is_same_database", [False, True])
+def test_list_of_archived_files_is_kept_only_by_a_backup_of_the_same_database(
+    tmp_path, is_same_database
+):
+    for name, system in (("data", "1"), ("backup", "1" if is_same_database else "2")):
+        (tmp_path / name / "global").mkdir(parents=True)
+        (tmp_path / name / "global/pg_control").write_text(system * 8 + name)
+        (tmp_path / name / ARCHIVED_LIST).write_text(name)
+    copy_own_files(f"{tmp_path}/data", f"{tmp_path}/backup")
+    kept = (tmp_path / "backup" / ARCHIVED_LIST).read_text()
+    assert kept == ("data" if is_same_database else "backup")
 
 
 @pytest.mark.parametrize("mode", ["on", "always", "off"])
@@ -195,7 +225,10 @@ def test_segment_is_archived_after_a_crash_has_lost_its_status(node: PostgresqlN
 
 
 @pytest.mark.slow
-def test_gap_is_closed_although_its_archived_segments_have_been_recycled(node: PostgresqlNode):
+@pytest.mark.parametrize("is_demoted", [False, True])
+def test_gap_is_closed_although_its_archived_segments_have_been_recycled(
+    node: PostgresqlNode, is_demoted
+):
     node.create_database("archive_mode = on", "archive_command = 'true'")
     node.bring_up()
     node.sql("ALTER SYSTEM SET wal_keep_size = 0", "SELECT pg_reload_conf()")
@@ -207,6 +240,8 @@ def test_gap_is_closed_although_its_archived_segments_have_been_recycled(node: P
         return not (node.data / "pg_wal" / segment).exists()
 
     until(is_recycled, 20, "the segment is recycled")
+    if is_demoted:
+        node.restart()
     (node.own / "archive-predecessor").write_text("n2")
     (node.own / "archived-to").write_text(start)
     assert "may be missing from the archive" in node.health()

@@ -283,6 +283,7 @@ class Agent:
             if record := self.cluster.record():
                 # someone may have restarted it since the last monitor
                 self.evidence.inspect(record)
+                self.primary.note_shutdown(record.system)
         if self.evidence.is_unordered():
             self.server.mark_as_standby()
             return OK  # it has failed, so a stop follows

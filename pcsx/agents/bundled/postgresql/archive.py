@@ -31,6 +31,7 @@ from .wal import (
     WalPoint,
     format_lsn,
     is_segment,
+    parse_point,
     parse_segment,
     select_inherited_files,
 )
@@ -104,6 +105,7 @@ class WalArchive:
         lose it. It notices only when it wants to recycle the segment, and only as the primary.
         Until then the replicas take the segment for archived, and a failover would leave a gap.
         """
+        is_changed = False
         for name in sorted(filter(is_segment, os.listdir(self._wal))):
             if not name.startswith(f"{end.timeline:08X}"):
                 continue
@@ -115,7 +117,9 @@ class WalArchive:
                 size = os.path.getsize(f"{self._wal}/{name}")
                 if parse_segment(name, size).lsn + size <= end.lsn:
                     write(f"{status}.ready", "")
-                    sync(self._status)
+                    is_changed = True
+        if is_changed:
+            sync(self._status)
 
     # --- the roles --------------------------------------------------------------------------------
 
@@ -178,13 +182,21 @@ class WalArchive:
             self._release_wal()
             return []
         self._restore_lost_status(flushed)
-        gaps.note_progress(self._files_marked(".done"))
+        gaps.note_progress(self._files_marked(".done"), is_archiving=True)
         if os.path.exists(self._archived_to):
             self._enqueue_inherited(mode, flushed.timeline, gaps)
         if self._queued_files():
             return self._check_archiver() or self._process_queue(None)
         self._release_wal()
         return self._check_archiver()
+
+    def note_shutdown(self, system: str, timeline: int) -> None:
+        """Note what this stopped primary has archived since its last monitor.
+
+        Its shutdown may have recycled those segments, and as a standby it recycles any segment.
+        """
+        gaps = ArchiveGaps(self._server, self._peers, system, timeline)
+        gaps.note_progress(self._files_marked(".done"), is_archiving=False)
 
     def _release_wal(self) -> None:
         if os.path.exists(f"{self._server.data}/pg_replslot/{ARCHIVE_SLOT}"):
@@ -193,7 +205,7 @@ class WalArchive:
 
     def _enqueue_inherited(self, mode: str, timeline: int, gaps: ArchiveGaps) -> None:
         forks = forks_of(read(f"{self._wal}/{timeline:08X}.history"))
-        archived_to = lsn_of(read(self._archived_to))
+        archived_to = parse_point(f"{timeline}:{read(self._archived_to)}").lsn  # 0 if damaged
         files, size = os.listdir(self._wal), self._segment_bytes()
         names = select_inherited_files(files, archived_to, timeline, forks, size)
         oldest = min(parse_segment(name, size).lsn for name in files if is_segment(name))

@@ -10,8 +10,9 @@ from __future__ import annotations
 import contextlib
 import glob
 import os
+import re
 from collections.abc import Callable, Iterable
-from typing import Final
+from typing import Final, NamedTuple
 
 from .background import BackgroundJob
 from .health import RECHECK_S, age_of
@@ -27,6 +28,22 @@ ARCHIVER_PROGRESS: Final = "pcsx.archiver-progress"
 """Has a line `SYSTEM SEGMENT` for each timeline on which this server was the primary. All earlier
 segments of that timeline are archived, including those that PostgreSQL has recycled since."""
 _TIMELINES_MAX: Final = 1000
+_GAP: Final = re.compile(r"([0-9A-F]+/[0-9A-F]+) to ([0-9A-F]+/[0-9A-F]+)\n?([\w.-]*)")
+"""The content of a gap's file. Release 0.4 wrote a single `archive-gap`, without the node."""
+
+
+class _Gap(NamedTuple):
+    file: str
+    start: int
+    end: int
+    former_primary: str
+
+    def describe(self) -> str:
+        return (
+            f"WAL from {format_lsn(self.start)} to {format_lsn(self.end)} may be missing from the "
+            f"archive until {self.former_primary or 'the former primary'} is back and has archived "
+            f"it. If this warning remains, take a base backup and remove {self.file}"
+        )
 
 
 class ArchiveGaps:
@@ -37,14 +54,17 @@ class ArchiveGaps:
         self._system, self._timeline = system, timeline
         self._wal = f"{server.data}/pg_wal"
 
-    def note_progress(self, done: Iterable[str]) -> None:
-        """Note how far the archiver of this primary has come; *done* is what it has marked so."""
+    def note_progress(self, done: Iterable[str], *, is_archiving: bool) -> None:
+        """Note how far the archiver of this primary has come; *done* is what it has marked so.
+
+        Unless the caller knows that the server *is_archiving*, only an existing note is advanced.
+        """
         own = f"{self._timeline:08X}"
         unarchived = set(filter(is_segment, os.listdir(self._wal))).difference(done)
         first = min((name for name in unarchived if name.startswith(own)), default="")
         file = f"{self._server.data}/{ARCHIVER_PROGRESS}"
         progress = self._parse_progress(read(file))
-        if first > progress.get(own, ""):
+        if (is_archiving or own in progress) and first > progress.get(own, ""):
             names = sorted((progress | {own: first}).values())[-_TIMELINES_MAX:]
             with contextlib.suppress(OSError):  # not synced either: an earlier value is still true
                 write(file, "".join(f"{self._system} {name}\n" for name in names))
@@ -63,22 +83,17 @@ class ArchiveGaps:
         text = f"{format_lsn(start)} to {format_lsn(end)}\n{former_primary}"
         self._server.mark(f"archive-gap-{end:X}", text)
 
-    def _files(self) -> list[str]:
-        # Release 0.4 wrote a single `archive-gap`, without the node.
-        files = glob.glob(f"{glob.escape(self._server.state_dir)}/archive-gap*")
-        return sorted(file for file in files if not file.endswith(".new"))
+    def _read_gaps(self) -> list[_Gap]:
+        files = sorted(glob.glob(f"{glob.escape(self._server.state_dir)}/archive-gap*"))
+        return [
+            _Gap(file, lsn_of(match[1]), lsn_of(match[2]), match[3])
+            for file in files
+            if not file.endswith(".new") and (match := _GAP.match(read(file)))
+        ]
 
     def check(self, segment_bytes: Callable[[], int]) -> list[str]:
         """Return a warning for each gap, and try to close them in the background."""
-        warnings = []
-        for file in self._files():
-            gap, _, node = read(file).partition("\n")
-            if gap:  # otherwise it has just been closed
-                warnings.append(
-                    f"WAL from {gap} may be missing from the archive until "
-                    f"{node or 'the former primary'} is back and has archived it. If this warning "
-                    f"remains, take a base backup and remove {file}"
-                )
+        warnings = [gap.describe() for gap in self._read_gaps()]
         job = BackgroundJob(lock := f"{self._server.state_dir}/archive-check.lock")
         if warnings and age_of(lock) > RECHECK_S and not job.is_running():
             job.start(lambda: self.close_archived(segment_bytes()))
@@ -89,11 +104,10 @@ class ArchiveGaps:
         listed = set(self._peers.read_on_all_nodes(ARCHIVED_LIST).split())
         progress = self._parse_progress(self._peers.read_on_all_nodes(ARCHIVER_PROGRESS))
         forks = forks_of(read(f"{self._wal}/{self._timeline:08X}.history"))
-        for file in self._files():
-            start, _, end, *_ = read(file).split()
+        for gap in self._read_gaps():
             names = (
                 locate_segment(lsn, self._timeline, forks, segment_bytes)
-                for lsn in range(lsn_of(start), lsn_of(end), segment_bytes)
+                for lsn in range(gap.start, gap.end, segment_bytes)
             )
             if all(name in listed or name < progress.get(name[:8], "") for name in names):
-                remove(file)
+                remove(gap.file)

@@ -6,6 +6,7 @@ links for what these point to, so `pg_rewind` fails if the same name is a link o
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import shutil
@@ -29,6 +30,13 @@ def _own_names(data: str) -> list[str]:
         or re.fullmatch(_CONFIGURATION, name)
         or (os.path.islink(f"{data}/{name}") and not re.fullmatch(_DATA, name))
     ]
+
+
+def _read_system(data: str) -> bytes:
+    """Return the system identifier, with which the control file begins; empty if it is missing."""
+    with contextlib.suppress(FileNotFoundError), open(f"{data}/global/pg_control", "rb") as file:
+        return file.read(8)
+    return b""
 
 
 def _delete(path: str) -> None:
@@ -67,6 +75,8 @@ def copy_own_files(data: str, backup: str) -> None:
 
     for name in _own_names(data):
         source, target = f"{data}/{name}", f"{backup}/{name}"
+        if name == ARCHIVED_LIST and _read_system(data) != _read_system(backup):
+            continue  # another database has WAL files of the same names
         if os.path.islink(source):
             _delete(target)
             os.symlink(os.readlink(source), target)

@@ -183,6 +183,12 @@ class PrimaryRole:
             f"WHERE application_name = ANY (ARRAY[{names}]::text[])"
         )
 
+    def note_shutdown(self, system: str) -> None:
+        """Note how far the server has archived, after it has stopped and before it is a standby."""
+        if not self._evidence.is_unordered() and (timeline := self._evidence.promoted_to(system)):
+            with contextlib.suppress(OSError):  # at worst, a warning about a gap remains
+                self._archive.note_shutdown(system, timeline)
+
     def check(self, *, may_act: bool = True) -> Report:
         """Return score and health. With *may_act*, also update the synchronous standbys.
 
