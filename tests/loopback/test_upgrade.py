@@ -14,7 +14,8 @@ import pytest
 import pcsx
 from pcsx.client import Client
 from pcsx.errors import Failed
-from pcsx.protocol import QuorumInfo, RingStatus, Tool
+from pcsx.protocol import GetStatus, QuorumInfo, RingStatus, Tool
+from pcsx.readiness.decoding import decode_facts
 from pcsx.ring.feature_levels import FEATURES
 from pcsx.ring.transport.first_trust import TrustChannel, TrustMethod
 from pcsx.shell import restarting
@@ -96,10 +97,17 @@ class Releases(Town):
             with Client(self[name].socket) as client:
                 return client.call(QuorumInfo())["witness"]["here"]
 
+        def is_reported_lost(name: str) -> bool:
+            with Client(self[name].socket) as client:
+                facts = decode_facts(client.call(GetStatus()).get("reserve_facts"))
+            return bool(facts) and any(fault["witness"] for fault in facts["faults"].values())
+
         self.stand.end()
         until(lambda: not any(map(is_connected, ("n1", "n2"))), self.logs)
         self.start_from(tree, "witness")
         until(lambda: all(map(is_connected, ("n1", "n2"))), self.logs)
+        # A restart is put off until the other member's report of its connection has arrived.
+        until(lambda: not any(map(is_reported_lost, ("n1", "n2"))), self.logs)
 
     def services(self) -> dict[Path, int]:
         """Return when each running service was started."""
