@@ -118,6 +118,10 @@ class Browser:
 
     async def text(self, selector: str = "body") -> str:
         """Return what a person reads in the first element that *selector* finds."""
+        # A row that has just come into view has no text until the next frame has been drawn.
+        await self.run(
+            "new Promise((go) => requestAnimationFrame(() => requestAnimationFrame(go)))"
+        )
         found = await self.run(f"document.querySelector({json.dumps(selector)})?.innerText ?? ''")
         return str(found)
 
