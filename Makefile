@@ -93,7 +93,7 @@ test-live: compiled
 test-machines: compiled
 	./.ci/install-live
 	./.ci/install user-mode-linux mmdebstrap debian-archive-keyring dlm-controld gfs2-utils ocfs2-tools ansible-core
-	$(if $(IN_GATE),,./.ci/install $(EMULATOR) e2fsprogs rpm)
+	$(if $(IN_GATE),,./.ci/install $(EMULATOR) e2fsprogs gcc libc6-dev rpm)
 	$(PYTEST) -n $(LABS) --dist loadfile -m "$(LIVE)" tests/machines
 
 storm: compiled

@@ -14,7 +14,7 @@ namespace as n1..nN at 10.77.0.1..N, share a disk (/dev/ubda), and lose power by
   machines.py cut NODE | mend NODE               pull the network cable; put it back
   machines.py down                               end all and leave nothing
 
-Root is needed, and: apt-get install user-mode-linux mmdebstrap iproute2. MACHINES_DIR
+Root is needed, and: apt-get install user-mode-linux mmdebstrap iproute2 gcc. MACHINES_DIR
 (/var/tmp/machines) holds each machine's console, root and the folder it sees as /host (or /mnt).
 """
 
@@ -92,6 +92,15 @@ def image(root, suite, include):
     (root / "host").mkdir(exist_ok=True)
 
 
+def kernel():
+    """Return the command that runs the kernel on this host's processor."""
+    if "amx_tile" not in Path("/proc/cpuinfo").read_text():
+        return "/usr/bin/linux.uml"
+    if not (library := DIR / "whole_xstate.so").exists():
+        sh(f"gcc -O2 -shared -fPIC -o {library} {HERE}/whole_xstate.c")
+    return f"env LD_PRELOAD={library} /usr/bin/linux.uml"
+
+
 def start(node):
     with open(DIR / "rig.json") as f:
         rig = json.load(f)
@@ -121,7 +130,7 @@ def start(node):
     (DIR / "memory").mkdir(exist_ok=True)
     words = (
         f"ip netns exec {NETNS} taskset -c {processor} sh -c {shlex.quote(WITH_MEMORY)} - "
-        f"/usr/bin/linux.uml umid={node} uml_dir={DIR}/umid mem={rig['mem']} "
+        f"{kernel()} umid={node} uml_dir={DIR}/umid mem={rig['mem']} "
         f"root=/dev/root rootfstype=hostfs rootflags={root} {access} init={init} "
         f"node={node} number={number} home={home} con=null con0=null,fd:1 eth0=tuntap,{tap} {disk}"
     )
