@@ -138,6 +138,15 @@ def test_gap_that_release_0_4_recorded_is_reported_in_either_role(server, monkey
     assert open_gaps(server) == []
 
 
+@pytest.mark.parametrize("text", ["", "0/2000000 to", "\0" * 20])
+def test_gap_with_a_damaged_file_is_reported_and_stays_open(server, text):
+    server.mark("archive-gap-4000000", text)
+    gaps = gaps_of(server, listed=f"{RECEIVED} {ARCHIVED} {WAITING}")
+    gaps.close_archived(SEGMENT_BYTES)
+    (warning,) = gaps.check(lambda: SEGMENT_BYTES)
+    assert f"{server.state_dir}/archive-gap-4000000 is damaged" in warning
+
+
 def test_progress_ends_at_the_first_segment_of_the_timeline_that_is_not_done(server):
     file, earlier = Path(server.data, ARCHIVER_PROGRESS), f"{SYSTEM} {RECEIVED}\n"
     file.write_text(f"8 {2:08X}{9:016X}\n{earlier}")

@@ -83,28 +83,37 @@ class ArchiveGaps:
         text = f"{format_lsn(start)} to {format_lsn(end)}\n{former_primary}"
         self._server.mark(f"archive-gap-{end:X}", text)
 
-    def _read_gaps(self) -> list[_Gap]:
-        files = sorted(glob.glob(f"{glob.escape(self._server.state_dir)}/archive-gap*"))
-        return [
-            _Gap(file, lsn_of(match[1]), lsn_of(match[2]), match[3])
-            for file in files
-            if not file.endswith(".new") and (match := _GAP.match(read(file)))
-        ]
+    def _read_gaps(self) -> tuple[list[_Gap], list[str]]:
+        """Return the recorded gaps, and the files that are too damaged to tell their gap."""
+        gaps, damaged = [], []
+        for file in sorted(glob.glob(f"{glob.escape(self._server.state_dir)}/archive-gap*")):
+            if file.endswith(".new"):
+                continue
+            if match := _GAP.match(read(file)):
+                gaps.append(_Gap(file, lsn_of(match[1]), lsn_of(match[2]), match[3]))
+            elif os.path.exists(file):  # the background job may have just closed this gap
+                damaged.append(file)
+        return gaps, damaged
 
     def check(self, segment_bytes: Callable[[], int]) -> list[str]:
         """Return a warning for each gap, and try to close them in the background."""
-        warnings = [gap.describe() for gap in self._read_gaps()]
+        gaps, damaged = self._read_gaps()
         job = BackgroundJob(lock := f"{self._server.state_dir}/archive-check.lock")
-        if warnings and age_of(lock) > RECHECK_S and not job.is_running():
+        if gaps and age_of(lock) > RECHECK_S and not job.is_running():
             job.start(lambda: self.close_archived(segment_bytes()))
-        return warnings
+        return [gap.describe() for gap in gaps] + [
+            f"WAL may be missing from the archive, and the record of it in {file} is damaged. "
+            "Take a base backup and remove that file"
+            for file in damaged
+        ]
 
     def close_archived(self, segment_bytes: int) -> None:
         """Remove the gaps of which every segment is known to be archived."""
         listed = set(self._peers.read_on_all_nodes(ARCHIVED_LIST).split())
         progress = self._parse_progress(self._peers.read_on_all_nodes(ARCHIVER_PROGRESS))
         forks = forks_of(read(f"{self._wal}/{self._timeline:08X}.history"))
-        for gap in self._read_gaps():
+        gaps, _ = self._read_gaps()
+        for gap in gaps:
             names = (
                 locate_segment(lsn, self._timeline, forks, segment_bytes)
                 for lsn in range(gap.start, gap.end, segment_bytes)
