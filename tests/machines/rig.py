@@ -68,6 +68,7 @@ esac
 case $2 in on|reset)
     while [ -e {place}/$1/unplugged ]; do sleep 0.2; done
     exec 9>{place}/$1/switch; flock 9  # several orders may have waited
+    [ -e {place}/$1/pid ] || exit 0  # the test has ended meanwhile
     for _ in $(seq 50); do
         kill -0 "-$(cat {place}/$1/pid)" 2>/dev/null || break
         sleep 0.1
@@ -153,7 +154,11 @@ class Machines:
         if os.environ.get("PCSX_TEST_KEEP"):
             return
         sh(BMCS, "stop", self.place / "bmcs")
-        self._rig("down")
+        with contextlib.ExitStack() as switches:  # an order to switch on can outlive its BMC
+            for node in self.nodes:
+                if self.folder(node).exists():
+                    switches.enter_context(self._holding_switch(node))
+            self._rig("down")
 
     def _rig(self, *words: str) -> None:
         sh(self._program, *words, env=self._env)
@@ -227,11 +232,17 @@ class Machines:
 
     def power_on(self, node: str) -> None:
         """Start the machine, unless its BMC just has; its disk is as it was."""
-        with (self.folder(node) / "switch").open("w") as switch:
-            fcntl.flock(switch, fcntl.LOCK_EX)
+        with self._holding_switch(node):
             if not self.is_on(node):
                 self._rig("start", node)
         self._hurry(node)
+
+    @contextlib.contextmanager
+    def _holding_switch(self, node: str) -> Iterator[None]:
+        """Keep the machine's BMC from switching it on."""
+        with (self.folder(node) / "switch").open("w") as switch:
+            fcntl.flock(switch, fcntl.LOCK_EX)
+            yield
 
     def is_on(self, node: str) -> bool:
         """Return whether the machine has power."""

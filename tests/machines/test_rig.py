@@ -1,0 +1,34 @@
+"""The machines end with their test, so that the next test can use their names."""
+
+from __future__ import annotations
+
+import contextlib
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.machines.rig import Machines, until
+
+pytestmark = pytest.mark.live
+
+
+def processes_of(folder: Path) -> list[str]:
+    """Return the processes that the rig has started for the machine in *folder*."""
+    found = []
+    for file in Path("/proc").glob("[0-9]*/environ"):
+        with contextlib.suppress(OSError):
+            if f"home={folder}".encode() in file.read_bytes().split(b"\0"):
+                found.append(file.parent.name)
+    return found
+
+
+def test_a_bmc_does_not_switch_a_machine_on_at_the_end_of_a_test():
+    with Machines(3, "ending", light=True) as machines:
+        folder = machines.folder("n1")
+        assert processes_of(folder)
+        order = subprocess.Popen(["sh", machines.place / "hook", "n1", "on"])
+        until((folder / "switch").exists, 20, "the order waits for the machine to go off")
+    order.wait(30)
+    assert processes_of(folder) == []
+    assert not machines.place.exists()
