@@ -102,6 +102,8 @@ class Dba:
         """The node whose server was started or promoted by hand in this round."""
         self.acknowledged: set[int] = set()
         """The rows that such servers have acknowledged to the administrator."""
+        self._gaps_before_loss: set[Path] | None = None
+        """If the primary's data was replaced in this round, the gaps that were on record before."""
 
     def _run(self, node: Node, script: str) -> tuple[int, str]:
         self._lab.history.note(node.name, f"dba {script[:100]}")
@@ -175,6 +177,8 @@ class Dba:
                     f"pg_ctl -w -D {DATA} -l {DATA}.by-hand.log start",
                 )
             case "older data":
+                if anyone is primary:
+                    self._gaps_before_loss = self._archive_gaps()
                 self._put_back_older_data(anyone, chance.choice(([anyone], self._lab.nodes)))
         return kind
 
@@ -270,9 +274,26 @@ class Dba:
         if "pending restart" in node.run(PCSX, "postgresql", "status", seconds=20)[1]:
             node.pcsx("postgresql restart")
 
+    def _archive_gaps(self) -> set[Path]:
+        disks = (node.disks["data"].path for node in self._lab.nodes)
+        return {file for disk in disks for file in disk.glob("postgresql/db.pcsx/archive-gap*")}
+
+    def _dismiss_gaps_of_lost_primary(self) -> None:
+        """Remove the warnings that the manual says will remain after a primary has lost its data.
+
+        What it had archived was noted only in that data. The manual also asks for a new base
+        backup. Without one, the restore at the end still fails if the archive has a real gap.
+        """
+        if self._gaps_before_loss is not None:
+            for file in self._archive_gaps() - self._gaps_before_loss:
+                self._lab.history.note("lab", f"dba removes {file}")
+                file.unlink(missing_ok=True)
+        self._gaps_before_loss = None
+
     def tidy_up(self) -> None:
         """End a round: allow archiving again, and remove the data that rebuilds have saved."""
         self.tampered = None
+        self._dismiss_gaps_of_lost_primary()
         for node in self._lab.nodes:
             (node.disks["data"].path / _NO_ARCHIVING).unlink(missing_ok=True)
             for pattern in ("db.old-*", "db.wal-*"):

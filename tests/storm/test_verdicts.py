@@ -48,3 +48,25 @@ def test_no_rows_are_copied_to_a_primary_that_cannot_be_read():
     administrator.tampered = preserved
     assert administrator.decide(primary) == "the primary on n1 cannot be read"
     primary.pcsx.assert_not_called()
+
+
+@pytest.mark.parametrize("is_primary", [False, True])
+def test_only_gaps_that_follow_the_loss_of_the_primarys_data_are_dismissed(
+    tmp_path, monkeypatch, is_primary
+):
+    monkeypatch.setattr(dba, "sh", MagicMock())
+    primary, replica = nodes = [fake_node("n1"), fake_node("n2")]
+    for node in nodes:
+        node.disks = {"data": MagicMock(path=tmp_path / node.name)}
+    (state := tmp_path / "n2/postgresql/db.pcsx").mkdir(parents=True)
+    administrator = dba.Dba(MagicMock(nodes=nodes), dba.Programs(Path(), Path()))
+    administrator._put_back_older_data = lambda *_: (state / "archive-gap-2").touch()
+    chance = MagicMock()
+    chance.choice.side_effect = [replica, primary if is_primary else replica, "older data", nodes]
+
+    (state / "archive-gap-1").touch()
+    administrator.make_mistake(chance, primary)
+    administrator.tidy_up()
+    (state / "archive-gap-3").touch()
+    administrator.tidy_up()
+    assert {file.name[-1] for file in state.iterdir()} == set("13" if is_primary else "123")
