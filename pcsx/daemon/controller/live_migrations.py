@@ -108,8 +108,14 @@ def with_target_stops_first(transition: Transition, cluster_state: ClusterState)
     """Return *transition* with each migrated resource stopped on its target before its source.
 
     Once the source has stopped it, its history no longer shows where the resource went. If the
-    target's stop then had to be ordered again, the resource would seem to run nowhere.
+    target's stop then had to be ordered again, or a lost target returned before its fencing, the
+    resource would seem to run nowhere. So the fencing of a target counts as its stop.
     """
+    fencings = {
+        action.node: action.id
+        for action in transition.actions
+        if action.kind is ActionKind.CRM and action.task == "stonith"
+    }
     stops = {
         (action.resource, action.node): action.id
         for action in transition.actions
@@ -119,7 +125,7 @@ def with_target_stops_first(transition: Transition, cluster_state: ClusterState)
     for node in cluster_state.node_table.nodes.values():
         for id, record in node.history.moves.items():
             source = stops.get((id, record.migrate_source))
-            target = stops.get((id, record.migrate_target))
+            target = stops.get((id, record.migrate_target), fencings.get(record.migrate_target))
             if record.task == "migrate_to" and source is not None and target is not None:
                 target_stops[source] = target
     if not target_stops:

@@ -196,3 +196,34 @@ def test_a_service_runs_once_although_its_source_falls_silent_as_it_orders_the_m
     made.run(5000)
     made.until(made.at_rest, 60_000)
     assert len(made.active("db")) == 1
+
+
+@pytest.mark.parametrize("after_ms", [1000, 3500])
+@pytest.mark.parametrize("fencing", ["slow", "failing"])
+@pytest.mark.parametrize("has_other_node", [True, False])
+def test_a_service_runs_once_although_its_lost_target_returns_before_it_is_fenced(
+    after_ms: int, fencing: str, has_other_node: bool
+) -> None:
+    """The target has no record of the service, and its frozen daemon cannot stop it."""
+    wishes = "".join(
+        f'<rsc_location id="on-{node}" rsc="db" node="{node}" score="{score}"/>'
+        for node, score in (("n1", 0 if has_other_node else "-INFINITY"), ("n2", 200), ("n3", 100))
+    )
+    made = Cluster(1, 3, profile="fast", resources=DB.format(""), constraints=wishes)
+    made.judge.exclusive = {"db"}
+    made.boot()
+    made.until(lambda: made.active("db") == ["n2"] and made.at_rest(), 60_000)
+    made.faults = Faults(agent_ms=(4000, 4000))
+    made.commit(1, lambda tree: set_standby(tree, "n2", "on"))
+    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+    made.run(after_ms)
+    made.faults = Faults(fence_ms=(15_000, 15_000)) if fencing == "slow" else Faults(fence_fails=1)
+    made.pause(3, 7000)
+    made.until(lambda: any("fence n3" in line for line in made.story), 10_000, 10)
+    made.run(5000)
+    assert made.active("db") == ["n3"]
+    made.commit(1, lambda tree: set_standby(tree, "n2", "off"))
+    made.run(4000)
+    made.faults = Faults()
+    made.until(made.at_rest, 120_000)
+    assert len(made.active("db")) == 1
