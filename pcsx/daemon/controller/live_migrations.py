@@ -114,7 +114,8 @@ def with_target_stops_first(transition: Transition, cluster_state: ClusterState)
     fencings = {
         action.node: action.id
         for action in transition.actions
-        if action.kind is ActionKind.CRM and action.task == "stonith"
+        if (action.kind, action.task) == (ActionKind.CRM, "stonith")
+        and action.meta_value("stonith_action") != "on"
     }
     stops = {
         (action.resource, action.node): action.id

@@ -7,6 +7,7 @@ import pytest
 from pcsx.daemon.state.messages import Orders
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
+from tests.sim.judge import Violation
 from tests.sim.trouble import set_standby
 
 pytestmark = pytest.mark.gate
@@ -226,4 +227,33 @@ def test_a_service_runs_once_although_its_lost_target_returns_before_it_is_fence
     made.run(4000)
     made.faults = Faults()
     made.until(made.at_rest, 120_000)
+    assert len(made.active("db")) == 1
+
+
+@pytest.mark.xfail(
+    raises=Violation, strict=True, reason="a known fault: the source's stop erases the migration"
+)
+def test_a_service_runs_once_although_quorum_is_lost_with_the_target_of_its_migration() -> None:
+    """Without quorum, the plan has no fencing for which the stop on the source could wait."""
+    wishes = "".join(
+        f'<rsc_location id="on-{node}" rsc="db" node="{node}" score="{score}"/>'
+        for node, score in (("n2", 200), ("n3", 100))
+    )
+    made = Cluster(1, 3, profile="fast", resources=DB.format(""), constraints=wishes)
+    made.judge.exclusive = {"db"}
+    made.boot()
+    made.until(lambda: made.active("db") == ["n2"] and made.at_rest(), 60_000)
+    made.switch.lies.add(1)  # it stays off
+    made.power_off(1)
+    made.run(8000)
+    made.until(made.at_rest, 60_000)
+    made.faults = Faults(agent_ms=(4000, 4000))
+    made.commit(2, lambda tree: set_standby(tree, "n2", "on"))
+    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+    made.commit(2, lambda tree: set_standby(tree, "n2", "off"))
+    made.run(3500)
+    made.faults = Faults()
+    made.pause(3, 12_000)
+    made.run(20_000)
+    made.until(made.at_rest, 90_000)
     assert len(made.active("db")) == 1
