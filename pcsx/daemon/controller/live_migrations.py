@@ -62,11 +62,16 @@ def probe_migration_targets(cluster_state: ClusterState) -> list[MulticastOrder]
     """Order probes on the targets of migrations whose outcome is unknown.
 
     Their source nodes cannot report whether the resources arrived: those nodes were lost or
-    restarted, or an administrator deleted their history.
+    restarted, or an administrator deleted their history. A target that is absent cannot report it
+    either, and the source's stop may have erased the migration by the time that it returns.
     """
     effects: list[MulticastOrder] = []
     nodes = cluster_state.node_table.nodes
     for node in nodes.values():
+        for resource, record in node.history.moves.items():
+            target_state = nodes.get(cluster_state.id_of(record.migrate_target))
+            if target_state is None or not target_state.present:
+                node.remember_migrations(resource)
         deferred: list[OpRecord] = []
         for record in node.sent_away:
             target = cluster_state.id_of(record.migrate_target)

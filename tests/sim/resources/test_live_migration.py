@@ -7,7 +7,6 @@ import pytest
 from pcsx.daemon.state.messages import Orders
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
-from tests.sim.judge import Violation
 from tests.sim.trouble import set_standby
 
 pytestmark = pytest.mark.gate
@@ -230,9 +229,6 @@ def test_a_service_runs_once_although_its_lost_target_returns_before_it_is_fence
     assert len(made.active("db")) == 1
 
 
-@pytest.mark.xfail(
-    raises=Violation, strict=True, reason="a known fault: the source's stop erases the migration"
-)
 def test_a_service_runs_once_although_quorum_is_lost_with_the_target_of_its_migration() -> None:
     """Without quorum, the plan has no fencing for which the stop on the source could wait."""
     wishes = "".join(
