@@ -76,7 +76,10 @@ class Administrator:
 
     def standby(self, node: Node) -> Finish:
         self._type(f"node standby {node.name}")
-        return lambda: self._undone('name="standby" value="(on|true)"', "node unstandby --all")
+        return self._end_standby
+
+    def _end_standby(self) -> bool:
+        return self._undone('name="standby" value="(on|true)"', "node unstandby --all")
 
     def maintenance(self, node: Node) -> Finish:
         if self._chance.random() < 0.5:
@@ -122,7 +125,7 @@ class Administrator:
             return None
         others = [each for each in self._lab.nodes if each is not node]
         removal = f"cluster node remove {node.name}"
-        self._type(removal, on=self._chance.choice(others))
+        has_failed = self._type(removal, on=self._chance.choice(others))[0] != 0
         joining = False
 
         def join() -> bool:
@@ -145,7 +148,8 @@ class Administrator:
             token = json.loads(text)["data"]["token"]
             return self._type(f"cluster join {token}", on=node, seconds=80)[0] == 0
 
-        return join
+        # A removal that loses its daemon warns that it could not end the node's standby.
+        return lambda: join() and (not has_failed or self._end_standby())
 
     def rotate(self, node: Node) -> None:
         self._type(

@@ -177,9 +177,9 @@ class Dba:
                     f"pg_ctl -w -D {DATA} -l {DATA}.by-hand.log start",
                 )
             case "older data":
-                if anyone is primary:
-                    self._gaps_before_loss = self._archive_gaps()
-                self._put_back_older_data(anyone, chance.choice(([anyone], self._lab.nodes)))
+                gaps, powered_off = self._archive_gaps(), chance.choice(([anyone], self._lab.nodes))
+                if self._put_back_older_data(anyone, powered_off) and anyone is primary:
+                    self._gaps_before_loss = gaps
         return kind
 
     def _run_by_hand(self, node: Node, script: str) -> None:
@@ -191,10 +191,11 @@ class Dba:
         if self._shell(node, f"{script}; psql -d app -c 'INSERT INTO seen VALUES ({id})'"):
             self.acknowledged.add(id)
 
-    def _put_back_older_data(self, node: Node, powered_off: list[Node]) -> None:
+    def _put_back_older_data(self, node: Node, powered_off: list[Node]) -> bool:
+        """Replace the data of *node* with a backup; return False if no backup could be taken."""
         backup = f"rm -rf {DATA}.backup; pg_basebackup -c fast -D {DATA}.backup"
         if not self._shell(node, backup):
-            return
+            return False
         time.sleep(5)
         for machine in powered_off:
             machine.power("cut", mains=False)
@@ -209,6 +210,7 @@ class Dba:
         sh("sync", "--file-system", data, wal)
         for machine in powered_off:
             machine.power("cut", mains=True)
+        return True
 
     # --- daily work, among the faults
 

@@ -60,7 +60,7 @@ def test_only_gaps_that_follow_the_loss_of_the_primarys_data_are_dismissed(
         node.disks = {"data": MagicMock(path=tmp_path / node.name)}
     (state := tmp_path / "n2/postgresql/db.pcsx").mkdir(parents=True)
     administrator = dba.Dba(MagicMock(nodes=nodes), dba.Programs(Path(), Path()))
-    administrator._put_back_older_data = lambda *_: (state / "archive-gap-2").touch()
+    administrator._put_back_older_data = lambda *_: (state / "archive-gap-2").touch() or True
     chance = MagicMock()
     chance.choice.side_effect = [replica, primary if is_primary else replica, "older data", nodes]
 
