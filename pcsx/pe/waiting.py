@@ -21,7 +21,6 @@ from pcsx.pe.components import (
 from pcsx.pe.flags import PSEUDO
 from pcsx.pe.graph import enters, is_input
 from pcsx.pe.model import Action, Node, Primitive, Resource, WorkingSet
-from pcsx.pe.read.failed_migrations import last_operation
 from pcsx.pe.transition import FENCING, Busy
 
 _Tops = dict[Resource, Member]
@@ -85,20 +84,11 @@ def _held_by_nodes(
         elif action.task == "do_shutdown":
             # An operation on another node can decide whether a resource here must be stopped.
             is_held = node.name in nodes or any(rsc.id in names for rsc in node.running)
-        elif action.task == "stop" and fenced:
-            # The stop would erase the only record that the resource went to that node.
-            is_held = _migration_target(work, action.rsc, node) in fenced
         else:
             is_held = False
         # A node that is about to lose its power gets no work, and is not fenced a second time.
         if is_held or node.name in fenced:
             yield action
-
-
-def _migration_target(work: WorkingSet, rsc: Resource | None, source: Node) -> str | None:
-    """Return the node to which the last operation on *source* has sent *rsc*, if any."""
-    last = last_operation(work, rsc, source) if isinstance(rsc, Primitive) else None
-    return last.get("migrate_target") if last is not None and last.task == "migrate_to" else None
 
 
 def _needs_capacity(work: WorkingSet, rsc: Resource | None) -> bool:

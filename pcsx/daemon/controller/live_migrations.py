@@ -67,19 +67,18 @@ def probe_migration_targets(cluster_state: ClusterState) -> list[MulticastOrder]
     """
     effects: list[MulticastOrder] = []
     nodes = cluster_state.node_table.nodes
+    present = {id for id, node in nodes.items() if node.present}
     for node in nodes.values():
         for resource, record in node.history.moves.items():
-            target_state = nodes.get(cluster_state.id_of(record.migrate_target))
-            if target_state is None or not target_state.present:
+            if cluster_state.id_of(record.migrate_target) not in present:
                 node.remember_migrations(resource)
         deferred: list[OpRecord] = []
         for record in node.sent_away:
             target = cluster_state.id_of(record.migrate_target)
-            target_state = nodes.get(target)
-            if target_state is None or not target_state.present:
+            if target not in present:
                 deferred.append(record)
                 continue
-            target_state.history.forget(record.resource)  # so that no plan relies on it any more
+            nodes[target].history.forget(record.resource)  # so that no plan relies on it any more
             effects.append(MulticastOrder(CleanupRequested(target, record.resource, refresh=True)))
         node.sent_away = tuple(deferred)
     return effects
@@ -113,15 +112,8 @@ def with_target_stops_first(transition: Transition, cluster_state: ClusterState)
     """Return *transition* with each migrated resource stopped on its target before its source.
 
     Once the source has stopped it, its history no longer shows where the resource went. If the
-    target's stop then had to be ordered again, or a lost target returned before its fencing, the
-    resource would seem to run nowhere. So the fencing of a target counts as its stop.
+    target's stop then had to be ordered again, the resource would seem to run nowhere.
     """
-    fencings = {
-        action.node: action.id
-        for action in transition.actions
-        if (action.kind, action.task) == (ActionKind.CRM, "stonith")
-        and action.meta_value("stonith_action") != "on"
-    }
     stops = {
         (action.resource, action.node): action.id
         for action in transition.actions
@@ -131,7 +123,7 @@ def with_target_stops_first(transition: Transition, cluster_state: ClusterState)
     for node in cluster_state.node_table.nodes.values():
         for id, record in node.history.moves.items():
             source = stops.get((id, record.migrate_source))
-            target = stops.get((id, record.migrate_target), fencings.get(record.migrate_target))
+            target = stops.get((id, record.migrate_target))
             if record.task == "migrate_to" and source is not None and target is not None:
                 target_stops[source] = target
     if not target_stops:

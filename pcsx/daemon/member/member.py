@@ -313,6 +313,7 @@ class Member(MemberComponents):
                     effects += self.decided_facts.restore(self.states.restored(state), now)
                 case port.Transitional(together):
                     self.received_orders.is_view_ending, self._transitional_members = True, together
+                    self.received_orders.together = together
                 case port.Regular():
                     self.received_orders.is_view_ending = False
                     effects += self._on_view(effect, now)

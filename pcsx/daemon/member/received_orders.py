@@ -19,6 +19,7 @@ from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.part import MemberPart, MessageHandler, NewsHandler
 from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
 from pcsx.daemon.state import messages
+from pcsx.daemon.state.node_states import PENDING
 from pcsx.daemon.state.records import STARTS, ActionOrder
 from pcsx.pe.reprobe_scopes import UNVERIFIED
 from pcsx.ring import port
@@ -50,35 +51,54 @@ class ReceivedOrders(MemberPart):
         self._local, self._remotes, self._member_port = local, remotes, member_port
         self.is_view_ending = False
         """Whether the current view is ending, and the next one has not begun."""
+        self.together: tuple[int, ...] = ()
+        """The members that were with this node until the last view ended."""
+        self._migration_sources: dict[str, int] = {}
+        """The source of each resource that was ordered to migrate here, until that has ended."""
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:
-        """Return the handler of each kind of order."""
+        """Return the handler of each kind of order, and of the results that end a migration."""
         return {
             messages.Orders: self._on_orders,
             messages.OwedNotification: self._on_owed_notification,
             messages.FenceOrder: self._on_fence_order,
             messages.CleanupRequested: self._on_cleanup,
             messages.AttributesChanged: self._on_attributes,
+            messages.OperationFinished: self._on_result,
         }
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
         """Return the handler of a new view."""
         return {port.Regular: self._probe_incoming_migrations}
 
-    def _probe_incoming_migrations(self, regular: port.Regular, now: Now) -> list[Effect]:
-        """Probe the resources that a lost node was migrating to this one.
+    def _probe_incoming_migrations(self, _regular: port.Regular, now: Now) -> list[Effect]:
+        """Probe the resources that were ordered to migrate here from a node that was out of touch.
 
-        The DC orders that too (`probe_migration_targets`), but a source whose daemon has restarted
-        may itself become the DC. It knows nothing of the migration, and would start a second copy.
+        The source's history may no longer show the migration: it has stopped the resource since, or
+        its daemon has restarted. The DC orders this probe too (`probe_migration_targets`), but a
+        new DC may know nothing of the migration, and would start a second copy.
         """
         state, effects = self._cluster_state, list[Effect]()
-        for gone in regular.left:
-            for record in state.node_table.nodes[gone.node].history.sent_away():
-                is_mine = state.id_of(record.migrate_target) == state.me
-                if is_mine and not self._local.history.may_run(record.resource):
-                    cleanup = messages.CleanupRequested(state.me, record.resource, refresh=True)
-                    effects += self._on_cleanup(state.me, cleanup, now)
+        for resource, source in self._migration_sources.items():
+            if source not in self.together and not self._local.history.may_run(resource):
+                cleanup = messages.CleanupRequested(state.me, resource, refresh=True)
+                effects += self._on_cleanup(state.me, cleanup, now)
         return effects
+
+    def _on_result(
+        self, sender: int, finished: messages.OperationFinished, _now: Now
+    ) -> list[Effect]:
+        """Forget a migration to this node once its resource was started or stopped here.
+
+        A probe does not count, and neither does anything while the source is absent, because the
+        resource may arrive after it.
+        """
+        state, record = self._cluster_state, finished.record
+        is_decisive = record.status != PENDING and record.task in (*STARTS, "stop")
+        source = self._migration_sources.get(record.resource)
+        if sender == state.me and is_decisive and source in state.members:
+            del self._migration_sources[record.resource]
+        return []
 
     def _on_orders(self, sender: int, message: messages.Orders, now: Now) -> list[Effect]:
         """Record the orders under the node on which they run, and execute those sent to this one.
@@ -95,6 +115,7 @@ class ReceivedOrders(MemberPart):
             self._state_writer.count_transition(order.transition)
             if order.task == "migrate_to" and dict(order.meta).get("migrate_target") == state.name:
                 self._local.executor.incoming.add(order.resource)
+                self._migration_sources[order.resource] = message.node
             name = dict(order.meta).get("on_node", "") if state.ledger.remotes else ""
             if name and (remote := state.ledger.remotes.named(name)) is not None:
                 self._state_writer.add_orders(remote.id, (order,), now)

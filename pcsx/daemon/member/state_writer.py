@@ -226,6 +226,8 @@ class StateWriter:
         """Store the record of an operation on the known node *sender*."""
         node_state, record = self.cluster_state.node_table.nodes[sender], finished.record
         node_state.store_result(record, finished.attributes, now.wall_s)
+        if record.task == "migrate_to":
+            self._assume_arrivals(self.cluster_state.id_of(record.migrate_target))
         if is_unprobed(record):
             return  # a placeholder for a resource that may be running; it answers no order
         order = (record.term, record.transition, record.action)
@@ -269,14 +271,35 @@ class StateWriter:
         state.attended[node] = host
         if (node_state := state.node_table.nodes.get(host)) is not None:
             state.attended_by[node] = node_state.boot
+        before = state.node_table.nodes.get(node)
         state.node_table.take(node, status, now.wall_s)
+        if before is not None and not before.present:
+            # Nobody tells a remote node of a migration to it, so its status cannot show that.
+            state.node_table.nodes[node].sent_away += before.assumed_arrivals
         state.open_orders.sync_with_status(node, status, state.node_table.nodes[node].history, now)
 
     def remote_gone(self, node: int, boot: Boot, why: ReachReason, now: Now) -> None:
         """Mark the *boot* of the remote *node* as lost, left or disconnected."""
         self.cluster_state.node_table.gone(node, boot, why, now.wall_s)
+        self._assume_arrivals(node)
         # The log may have recorded the end of that boot before this report arrived.
         self.end_boot(node, self.cluster_state.ledger.boots.over.get(node, 0), fenced=True)
+
+    def _assume_arrivals(self, node: int) -> None:
+        """Count the resources that were sent to *node* as running, if it is a lost remote node.
+
+        Only the resources that are known to run on a remote node wait for its fencing.
+        """
+        state, nodes = self.cluster_state, self.cluster_state.node_table.nodes
+        target = nodes.get(node) if node in state.ledger.remotes.by_id else None
+        if target is None or target.why in (ReachReason.HEARD, ReachReason.LEFT):
+            return
+        if target.boot.counter <= state.ledger.boots.over.get(node, 0):
+            return
+        for source in nodes.values():
+            for record in (*source.history.sent_away(), *source.sent_away):
+                if state.id_of(record.migrate_target) == node:
+                    target.assume_arrived(record)
 
     def remote_back(self, node: int) -> None:
         """Mark the lost remote *node* as responding, though not connected."""

@@ -577,6 +577,18 @@ class NodeStatusTable:
             if (record.resource, record.migrate_target) not in tracked
         )
 
+    def assume_arrived(self, migration: OpRecord) -> None:
+        """Treat the resource that another node's *migration* has sent here as starting here."""
+        if not self.history.may_run(migration.resource):
+            call = max((record.call for record in self.history.records()), default=0) + 1
+            start = replace(migration, call=call, rc=UNKNOWN, status=PENDING)
+            self.history.take(_as_start(start))
+
+    @property
+    def assumed_arrivals(self) -> tuple[OpRecord, ...]:
+        """Return the migrations to this node that count as starts, because it was lost."""
+        return tuple(r for r in self.history.records() if r.task == "start" and r.migrate_target)
+
     def forget(self, resource: str) -> None:
         """Delete the history of *resource*, or of all resources if that is empty."""
         self.remember_migrations(resource)

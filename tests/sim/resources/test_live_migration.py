@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.daemon.member.received_orders import ReceivedOrders
 from pcsx.daemon.state.messages import Orders
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
@@ -198,6 +199,27 @@ def test_a_service_runs_once_although_its_source_falls_silent_as_it_orders_the_m
     assert len(made.active("db")) == 1
 
 
+def running_on_n2(*, may_run_on_n1: bool = True) -> Cluster:
+    """Return a cluster whose service runs on n2, and would migrate to n3."""
+    scores = {"n1": 0 if may_run_on_n1 else "-INFINITY", "n2": 200, "n3": 100}
+    wishes = "".join(
+        f'<rsc_location id="on-{node}" rsc="db" node="{node}" score="{score}"/>'
+        for node, score in scores.items()
+    )
+    made = Cluster(1, 3, profile="fast", resources=DB.format(""), constraints=wishes)
+    made.judge.exclusive = {"db"}
+    made.boot()
+    made.until(lambda: made.active("db") == ["n2"] and made.at_rest(), 60_000)
+    return made
+
+
+def begin_migration(made: Cluster) -> None:
+    """Put n2 in standby, and return when the migration, which takes 4 s, has been planned."""
+    made.faults = Faults(agent_ms=(4000, 4000))
+    made.commit(2, lambda tree: set_standby(tree, "n2", "on"))
+    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+
+
 @pytest.mark.parametrize("after_ms", [1000, 3500])
 @pytest.mark.parametrize("fencing", ["slow", "failing"])
 @pytest.mark.parametrize("has_other_node", [True, False])
@@ -205,17 +227,8 @@ def test_a_service_runs_once_although_its_lost_target_returns_before_it_is_fence
     after_ms: int, fencing: str, has_other_node: bool
 ) -> None:
     """The target has no record of the service, and its frozen daemon cannot stop it."""
-    wishes = "".join(
-        f'<rsc_location id="on-{node}" rsc="db" node="{node}" score="{score}"/>'
-        for node, score in (("n1", 0 if has_other_node else "-INFINITY"), ("n2", 200), ("n3", 100))
-    )
-    made = Cluster(1, 3, profile="fast", resources=DB.format(""), constraints=wishes)
-    made.judge.exclusive = {"db"}
-    made.boot()
-    made.until(lambda: made.active("db") == ["n2"] and made.at_rest(), 60_000)
-    made.faults = Faults(agent_ms=(4000, 4000))
-    made.commit(1, lambda tree: set_standby(tree, "n2", "on"))
-    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+    made = running_on_n2(may_run_on_n1=has_other_node)
+    begin_migration(made)
     made.run(after_ms)
     made.faults = Faults(fence_ms=(15_000, 15_000)) if fencing == "slow" else Faults(fence_fails=1)
     made.pause(3, 7000)
@@ -230,22 +243,12 @@ def test_a_service_runs_once_although_its_lost_target_returns_before_it_is_fence
 
 
 def test_a_service_runs_once_although_quorum_is_lost_with_the_target_of_its_migration() -> None:
-    """Without quorum, the plan has no fencing for which the stop on the source could wait."""
-    wishes = "".join(
-        f'<rsc_location id="on-{node}" rsc="db" node="{node}" score="{score}"/>'
-        for node, score in (("n2", 200), ("n3", 100))
-    )
-    made = Cluster(1, 3, profile="fast", resources=DB.format(""), constraints=wishes)
-    made.judge.exclusive = {"db"}
-    made.boot()
-    made.until(lambda: made.active("db") == ["n2"] and made.at_rest(), 60_000)
+    made = running_on_n2()
     made.switch.lies.add(1)  # it stays off
     made.power_off(1)
     made.run(8000)
     made.until(made.at_rest, 60_000)
-    made.faults = Faults(agent_ms=(4000, 4000))
-    made.commit(2, lambda tree: set_standby(tree, "n2", "on"))
-    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+    begin_migration(made)
     made.commit(2, lambda tree: set_standby(tree, "n2", "off"))
     made.run(3500)
     made.faults = Faults()
@@ -253,3 +256,56 @@ def test_a_service_runs_once_although_quorum_is_lost_with_the_target_of_its_migr
     made.run(20_000)
     made.until(made.at_rest, 90_000)
     assert len(made.active("db")) == 1
+
+
+@pytest.mark.parametrize("target", ["frozen", "cut off"])
+@pytest.mark.parametrize("restarted", [(1,), (1, 2)], ids=["DC", "DC and source"])
+def test_a_service_runs_once_although_only_its_lost_target_remembers_the_migration(
+    target: str, restarted: tuple[int, ...]
+) -> None:
+    """A target that is cut off probes and stops the service before it has arrived."""
+    made = running_on_n2()
+    begin_migration(made)
+    made.run(1000)
+    made.faults = Faults(fence_fails=1)
+    if target == "frozen":
+        made.pause(3, 20_000)
+    else:
+        made.network.deaf = {(1, 3), (2, 3), (3, 1), (3, 2)}
+    made.run(8000)
+    assert made.active("db") == ["n3"]
+    for node in restarted:
+        made.kill(node)
+    made.run(300)
+    for node in restarted:
+        made.boot(node)
+    made.run(6000)
+    made.commit(1, lambda tree: set_standby(tree, "n2", "off"))
+    made.run(4000)
+    made.network.deaf = set()
+    made.run(8000)
+    made.faults = Faults()
+    made.until(made.at_rest, 120_000)
+    assert len(made.active("db")) == 1
+
+
+def test_a_migration_that_has_ended_causes_no_probe_when_its_source_is_lost() -> None:
+    made = running_on_n2()
+    begin_migration(made)
+    made.faults = Faults()
+    made.until(lambda: made.active("db") == ["n3"] and made.at_rest(), 60_000)
+    made.commit(1, lambda tree: set_standby(tree, "n3", "on"))
+    made.until(lambda: made.active("db") == ["n1"] and made.at_rest(), 60_000)
+    known = len(made.story)
+    made.power_off(2)
+    made.run(8000)
+    made.until(made.at_rest, 60_000)
+    assert not [line for line in made.story[known:] if "n3 executor db" in line]
+
+
+def test_the_dc_probes_a_returning_target_that_does_not_do_so_itself(monkeypatch) -> None:
+    """That is how a node of release 0.4 behaves."""
+    monkeypatch.setattr(ReceivedOrders, "_probe_incoming_migrations", lambda *_: [])
+    test_a_service_runs_once_although_its_lost_target_returns_before_it_is_fenced(
+        1000, "failing", has_other_node=True
+    )

@@ -1,0 +1,84 @@
+"""A service that migrates live to a remote node runs once, although that node is lost meanwhile."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.faults import Faults
+from tests.sim.remotes.world import RemoteCluster
+from tests.sim.resources.test_live_migration import DB
+
+pytestmark = pytest.mark.gate
+
+PLANNING_MS = 25
+"""About how long it takes from a change of the configuration to the first order."""
+
+
+def with_remote() -> RemoteCluster:
+    """Return a cluster with the remote node n4, whose service runs on n2."""
+    wish = '<rsc_location id="wish" rsc="db" node="n2" score="200"/>'
+    made = RemoteCluster(1, 3, profile="fast", resources=DB.format(""), constraints=wish)
+    made.judge.exclusive = {"db"}
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    made.add_remote()
+    made.until(lambda: made.online("n4") and made.active("db") == ["n2"] and made.at_rest(), 60_000)
+    return made
+
+
+def migrating_to_remote(takes_ms: int) -> RemoteCluster:
+    """Return a cluster whose service has begun to migrate from n2 to n4."""
+    made = with_remote()
+    made.faults = Faults(agent_ms=(takes_ms, takes_ms))
+    made.prefer("db", "n4", "500")
+    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+    made.run(1000)
+    return made
+
+
+@pytest.mark.parametrize("takes_ms", [4000, 20_000])
+@pytest.mark.parametrize("dc_restarts_after_ms", [2000, 25_000])
+def test_a_service_runs_once_although_its_lost_target_cannot_be_fenced(
+    takes_ms: int, dc_restarts_after_ms: int
+) -> None:
+    """The connection fails before or after the migration ends, and a new DC sees the return."""
+    made = migrating_to_remote(takes_ms)
+    made.faults = Faults(fence_fails=1)
+    made.pause(4, 40_000)
+    made.run(dc_restarts_after_ms)
+    made.kill(1)
+    made.run(300)
+    made.boot(1)
+    made.run(35_000 - dc_restarts_after_ms)
+    assert made.active("db") == ["n4"]
+    made.prefer("db", "n4", "0")
+    made.run(20_000)
+    made.faults = Faults()
+    made.until(made.at_rest, 120_000)
+    assert len(made.active("db")) == 1
+
+
+def test_a_service_is_recovered_after_one_fencing_of_its_lost_target() -> None:
+    """The migration ends only after the fencing, and must not count as a start on the target."""
+    made = migrating_to_remote(20_000)
+    made.faults = Faults()
+    made.switch_off(made.machines[4])
+    made.run(40_000)
+    made.until(made.at_rest, 60_000)
+    assert made.active("db") == ["n2"]
+    assert [name for _, name, _ in made.judge.fencings] == ["n4"]
+
+
+@pytest.mark.parametrize("earlier_ms", [-4, 0, 4, 8])
+def test_a_service_runs_once_although_its_target_is_lost_as_the_migration_is_ordered(
+    earlier_ms: int,
+) -> None:
+    rehearsal, made = with_remote(), with_remote()
+    for cluster in (rehearsal, made):
+        cluster.faults = Faults(agent_ms=(3000, 3000), fence_fails=1)
+        cluster.pause(4, 40_000)
+    lost_ms = rehearsal.until(lambda: "n4 is lost" in rehearsal.tail(), 20_000, 1)
+    made.run(lost_ms - PLANNING_MS - earlier_ms)
+    made.prefer("db", "n4", "500")
+    made.run(25_000)
+    assert len(made.active("db")) == 1
