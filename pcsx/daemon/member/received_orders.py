@@ -88,15 +88,18 @@ class ReceivedOrders(MemberPart):
     def _on_result(
         self, sender: int, finished: messages.OperationFinished, _now: Now
     ) -> list[Effect]:
-        """Forget a migration to this node once its resource was started or stopped here.
+        """Forget a migration to this node at the first result that shows its outcome.
 
-        A probe does not count, and neither does anything while the source is absent, because the
-        resource may arrive after it.
+        That is any result once the source no longer has the resource. Before that, it is a start or
+        a stop while the source is a member, because the DC orders neither during a migration.
         """
         state, record = self._cluster_state, finished.record
-        is_decisive = record.status != PENDING and record.task in (*STARTS, "stop")
         source = self._migration_sources.get(record.resource)
-        if sender == state.me and is_decisive and source in state.members:
+        if sender != state.me or source is None or record.status == PENDING:
+            return []
+        known = state.node_table.nodes.get(source)
+        has_ended = known is None or not known.history.may_run(record.resource)
+        if has_ended or (source in state.members and record.task in (*STARTS, "stop")):
             del self._migration_sources[record.resource]
         return []
 
@@ -115,7 +118,8 @@ class ReceivedOrders(MemberPart):
             self._state_writer.count_transition(order.transition)
             if order.task == "migrate_to" and dict(order.meta).get("migrate_target") == state.name:
                 self._local.executor.incoming.add(order.resource)
-                self._migration_sources[order.resource] = message.node
+                source = state.id_of(dict(order.meta).get("migrate_source", ""))
+                self._migration_sources[order.resource] = source
             name = dict(order.meta).get("on_node", "") if state.ledger.remotes else ""
             if name and (remote := state.ledger.remotes.named(name)) is not None:
                 self._state_writer.add_orders(remote.id, (order,), now)

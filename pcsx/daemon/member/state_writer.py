@@ -286,18 +286,24 @@ class StateWriter:
         self.end_boot(node, self.cluster_state.ledger.boots.over.get(node, 0), fenced=True)
 
     def _assume_arrivals(self, node: int) -> None:
-        """Count the resources that were sent to *node* as running, if it is a lost remote node.
+        """Count the resources that were sent to *node* as running, if it is an absent remote node.
 
-        Only the resources that are known to run on a remote node wait for its fencing.
+        Only the resources that are known to run on a remote node wait until it is fenced or back.
         """
         state, nodes = self.cluster_state, self.cluster_state.node_table.nodes
         target = nodes.get(node) if node in state.ledger.remotes.by_id else None
-        if target is None or target.why in (ReachReason.HEARD, ReachReason.LEFT):
+        if target is None or target.present or target.why is ReachReason.LEFT:
             return
         if target.boot.counter <= state.ledger.boots.over.get(node, 0):
             return
         for source in nodes.values():
-            for record in (*source.history.sent_away(), *source.sent_away):
+            # Only the DC clears `sent_away`, so its resources may have been recovered long ago.
+            erased = [
+                record
+                for record in source.sent_away
+                if not any(other.history.may_run(record.resource) for other in nodes.values())
+            ]
+            for record in (*source.history.sent_away(), *erased):
                 if state.id_of(record.migrate_target) == node:
                     target.assume_arrived(record)
 
@@ -317,3 +323,4 @@ class StateWriter:
             if node_state is not None and node_state.present and is_lost:
                 # `HEARD`: only the connection is gone, and the node itself is not known to be lost.
                 node_state.present, node_state.why = False, ReachReason.HEARD
+                self._assume_arrivals(id)

@@ -586,7 +586,7 @@ class NodeStatusTable:
 
     @property
     def assumed_arrivals(self) -> tuple[OpRecord, ...]:
-        """Return the migrations to this node that count as starts, because it was lost."""
+        """Return the migrations to this node that count as starts, because it is absent."""
         return tuple(r for r in self.history.records() if r.task == "start" and r.migrate_target)
 
     def forget(self, resource: str) -> None:

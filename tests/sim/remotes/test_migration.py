@@ -82,3 +82,38 @@ def test_a_service_runs_once_although_its_target_is_lost_as_the_migration_is_ord
     made.prefer("db", "n4", "500")
     made.run(25_000)
     assert len(made.active("db")) == 1
+
+
+@pytest.mark.parametrize("after_ms", [None, 1, 2, 3])
+def test_a_service_runs_once_although_its_target_hangs_and_loses_its_connection(
+    after_ms: int | None,
+) -> None:
+    """The DC dies during `migrate_to`, or *after_ms* after it, as it orders `migrate_from`."""
+    made = migrating_to_remote(4000)
+    made.faults = Faults()
+    made.pause(4, 40_000)
+    made.prefer("db", "n4", "0")
+    if after_ms is not None:
+        made.until(lambda: "db migrate_to ok" in made.tail(), 5000, 1)
+        made.run(after_ms)
+    made.kill(1)  # the DC, which holds the connection
+    made.run(300)
+    made.boot(1)
+    made.run(50_000)
+    made.until(made.at_rest, 60_000)
+    assert made.active("db") == ["n2"]
+
+
+def test_a_migration_that_was_interrupted_long_ago_causes_no_restart() -> None:
+    made = migrating_to_remote(3000)
+    made.faults = Faults()
+    made.power_off(2)
+    made.run(30_000)
+    made.prefer("db", "n4", "0")
+    made.until(lambda: made.active("db") == ["n2"] and made.at_rest(), 60_000)
+    known = len(made.story)
+    made.switch_off(made.machines[4])
+    made.power_off(1)  # the DC
+    made.run(60_000)
+    assert made.active("db") == ["n2"]
+    assert not [line for line in made.story[known:] if "executor db stop" in line]

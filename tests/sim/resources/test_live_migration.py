@@ -303,6 +303,23 @@ def test_a_migration_that_has_ended_causes_no_probe_when_its_source_is_lost() ->
     assert not [line for line in made.story[known:] if "n3 executor db" in line]
 
 
+def test_a_migration_whose_source_was_fenced_causes_no_probes_later() -> None:
+    """Such a probe would also clear the fail count."""
+    made = running_on_n2()
+    begin_migration(made)
+    made.run(1000)
+    made.faults = Faults()
+    made.switch.lies.add(2)  # it stays off
+    made.power_off(2)
+    made.run(10_000)
+    made.commit(1, lambda tree: set_standby(tree, "n3", "on"))
+    made.until(lambda: made.active("db") == ["n1"] and made.at_rest(), 60_000)
+    known = len(made.story)
+    made.boot(2)
+    made.run(10_000)
+    assert not [line for line in made.story[known:] if "n3 executor db" in line]
+
+
 def test_the_dc_probes_a_returning_target_that_does_not_do_so_itself(monkeypatch) -> None:
     """That is how a node of release 0.4 behaves."""
     monkeypatch.setattr(ReceivedOrders, "_probe_incoming_migrations", lambda *_: [])
