@@ -112,7 +112,8 @@ def with_target_stops_first(transition: Transition, cluster_state: ClusterState)
     """Return *transition* with each migrated resource stopped on its target before its source.
 
     Once the source has stopped it, its history no longer shows where the resource went. If the
-    target's stop then had to be ordered again, the resource would seem to run nowhere.
+    target's stop then had to be ordered again, the resource would seem to run nowhere. A failed
+    migration counts, because it may have moved the resource too.
     """
     stops = {
         (action.resource, action.node): action.id
@@ -120,12 +121,11 @@ def with_target_stops_first(transition: Transition, cluster_state: ClusterState)
         if action.kind is ActionKind.RSC and action.task == "stop"
     }
     target_stops: dict[int, int] = {}
-    for node in cluster_state.node_table.nodes.values():
-        for id, record in node.history.moves.items():
-            source = stops.get((id, record.migrate_source))
-            target = stops.get((id, record.migrate_target))
-            if record.task == "migrate_to" and source is not None and target is not None:
-                target_stops[source] = target
+    for (resource, name), source in stops.items():
+        node = cluster_state.node_table.nodes.get(cluster_state.id_of(name or ""))
+        record = node.history.last_action(resource or "") if node is not None else None
+        if record and record.task == "migrate_to" and (resource, record.migrate_target) in stops:
+            target_stops[source] = stops[resource, record.migrate_target]
     if not target_stops:
         return transition
     actions = tuple(

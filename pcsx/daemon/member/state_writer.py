@@ -252,9 +252,24 @@ class StateWriter:
                 node_state.answered(*order)
             case messages.HistoryDeleted(resource):
                 node_state.forget(resource)
+                self._forget_migrations_to(sender, resource)
             case messages.Acknowledged(resource=resource, key=key) if key:
                 node_state.history.drop(resource, key)
         return addressee
+
+    def _forget_migrations_to(self, target: int, resource: str) -> None:
+        """Drop the migrations of *resource* (empty: any) to *target*, which is now probed anyway.
+
+        Otherwise a later DC would order that again, and clear the fail count with it.
+        """
+        state = self.cluster_state
+        for node in state.node_table.nodes.values():
+            node.sent_away = tuple(
+                record
+                for record in node.sent_away
+                if resource not in ("", record.resource)
+                or state.id_of(record.migrate_target) != target
+            )
 
     def store_fence_result(self, sender: int, case: int) -> None:
         """Store that the member *sender* has finished with *case*."""
@@ -297,7 +312,7 @@ class StateWriter:
         if target.boot.counter <= state.ledger.boots.over.get(node, 0):
             return
         for source in nodes.values():
-            # Only the DC clears `sent_away`, so its resources may have been recovered long ago.
+            # A resource that is known to run somewhere has been recovered since.
             erased = [
                 record
                 for record in source.sent_away

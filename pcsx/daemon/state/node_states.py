@@ -219,8 +219,7 @@ class NodeHistory:
         probe that followed it, because the probe on the other node may never have run.
         """
         for id in self._resources_matching(lambda record: record.task == "migrate_to"):
-            operations = [record for record in self._slots[id].values() if not record.interval_ms]
-            last = max(operations, key=lambda record: record.call, default=None)
+            last = self.last_action(id)
             is_sent = last is not None and (last.task == "migrate_to" or follows_migration(last))
             if resource in ("", id) and last is not None and is_sent:
                 yield last
@@ -268,6 +267,11 @@ class NodeHistory:
     def newest(self, id: str) -> OpRecord | None:
         """Return the record of the last operation on the resource *id*, or None."""
         return max(self._slots.get(id, {}).values(), key=lambda record: record.call, default=None)
+
+    def last_action(self, id: str) -> OpRecord | None:
+        """Return the last record of the resource *id* that is not of a recurring operation."""
+        records = (record for record in self.slots(id).values() if not record.interval_ms)
+        return max(records, key=lambda record: record.call, default=None)
 
     def is_pending(self, order: ActionOrder) -> bool:
         """Return whether the operation of *order* has begun and has no result yet."""

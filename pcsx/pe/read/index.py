@@ -6,6 +6,7 @@ pending entry has no call id yet (`PENDING`), so it is compared by its transitio
 
 from __future__ import annotations
 
+from pcsx.cib.evaluate import truth_of
 from pcsx.cib.objects import Document, HistoryOperation, ResourceOperations
 from pcsx.cib.objects.status import transition_of
 from pcsx.pe.model import Node, Resource
@@ -25,6 +26,11 @@ class HistoryIndex:
     def __init__(self, document: Document) -> None:
         self._states = {state.uname.lower(): state for state in document.states if state.uname}
         self._by_node: dict[str, dict[str, ResourceOperations]] = {}
+
+    def is_in_cluster(self, node: str) -> bool:
+        """Return whether the status section shows *node* as a member, or as connected."""
+        state = self._states.get(node.lower())
+        return state is not None and bool(truth_of(state.in_ccm))
 
     def of(self, node: str, rsc_id: str) -> ResourceOperations | None:
         """Return the history of the resource *rsc_id* on *node*."""

@@ -25,6 +25,19 @@ def _index(work: WorkingSet) -> HistoryIndex:
     return index
 
 
+def _is_online(work: WorkingSet, node: Node | None, entry: HistoryOperation) -> bool:
+    """Return whether *node*, the other end of the migration step *entry*, is online.
+
+    The `online` of a remote node is set only when its history is read, which is after those of the
+    cluster nodes. Pacemaker therefore overlooks a resource that has migrated to it.
+    """
+    if node is None:
+        return False
+    if node.is_pcmk_remote and not node.history_read and entry.get("crm-debug-origin") == "pcsx":
+        return _index(work).is_in_cluster(node.name)
+    return node.online
+
+
 def _changed_since(
     work: WorkingSet,
     rsc: Primitive,
@@ -69,12 +82,9 @@ def process_migrate_to(
         return
     rsc.role = Role.STARTED
     target_node = work.nodes_by_name.get(target.lower())
-    active_on_target = (
-        target_node is not None
-        and target_node.online
-        and not _changed_since(
-            work, rsc, target, source=source, to_entry=entry, from_entry=from_entry
-        )
+    is_target_online = _is_online(work, target_node, entry)
+    active_on_target = is_target_online and not _changed_since(
+        work, rsc, target, source=source, to_entry=entry, from_entry=from_entry
     )
     # `migrate_from` has finished without success.
     if from_entry is not None and from_entry.status != -1:
@@ -85,9 +95,7 @@ def process_migrate_to(
         return
     # Nothing is known about the target until it has been probed, so Pacemaker takes the resource to
     # be on the source. A monitor would fail there, and restart it. That must not happen to a guest.
-    is_unprobed = (
-        target_node is not None and target_node.online and index.is_unknown(target, rsc.id)
-    )
+    is_unprobed = is_target_online and index.is_unknown(target, rsc.id)
     if is_unprobed and rsc not in work.protected:
         return
     # Partial: `migrate_from` has yet to finish.
@@ -132,7 +140,7 @@ def process_failed_migrate_to(
         if not index.moved_since(source, rsc.id, entry):
             rsc.dangling.insert(0, node)
     else:
-        _add_if_online(work, rsc, target, failed=False)
+        _add_if_online(work, rsc, target, entry, failed=False)
 
 
 def process_failed_migrate_from(
@@ -151,10 +159,12 @@ def process_failed_migrate_from(
     if not index.is_unknown(source, rsc.id) and not _changed_since(
         work, rsc, source, source=source, to_entry=to_entry, from_entry=entry
     ):
-        _add_if_online(work, rsc, source, failed=True)
+        _add_if_online(work, rsc, source, entry, failed=True)
 
 
-def _add_if_online(work: WorkingSet, rsc: Primitive, name: str, *, failed: bool) -> None:
+def _add_if_online(
+    work: WorkingSet, rsc: Primitive, name: str, entry: HistoryOperation, *, failed: bool
+) -> None:
     node = work.nodes_by_name.get(name.lower())
-    if node is not None and node.online:
+    if node is not None and _is_online(work, node, entry):
         add_active(work, rsc, node, failed=failed)

@@ -117,3 +117,35 @@ def test_a_migration_that_was_interrupted_long_ago_causes_no_restart() -> None:
     made.run(60_000)
     assert made.active("db") == ["n2"]
     assert not [line for line in made.story[known:] if "executor db stop" in line]
+
+
+@pytest.mark.parametrize("target_hangs", [False, True])
+def test_a_service_runs_once_although_it_arrived_by_a_failed_migration(target_hangs: bool) -> None:
+    made = with_remote()
+    made.faults = Faults(agent_ms=(4000, 4000), migration_fails=1, migration_failures=("arrived",))
+    made.prefer("db", "n4", "500")
+    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+    made.run(1000)
+    made.faults = Faults(fence_fails=1)
+    if target_hangs:
+        made.pause(4, 35_000)
+    made.prefer("db", "n4", "0")
+    made.run(50_000)
+    made.faults = Faults()
+    made.until(made.at_rest, 120_000)
+    assert made.active("db") == ["n2"]
+
+
+def test_a_later_dc_does_not_probe_the_target_again() -> None:
+    """Such a probe would also clear the fail count."""
+    made = migrating_to_remote(3000)
+    made.faults = Faults()
+    for _ in range(2):
+        known = len(made.story)
+        (dc,) = [each.id for each in made.members() if each.node.member.cluster_state.leading]
+        made.kill(dc)
+        made.run(300)
+        made.boot(dc)
+        made.run(20_000)
+    assert made.active("db") == ["n4"]
+    assert not [line for line in made.story[known:] if "n4 executor db" in line]
