@@ -22,6 +22,14 @@ from pcsx.values import NOT_IN_XML
 LOST = "#lost"
 """A transient attribute of a lost node whose resources must not be recovered yet."""
 
+UNSEEN = "#unseen"
+"""A transient attribute of a remote node that may be running resources that no member knows of.
+
+The value is one of the next two.
+"""
+NOT_CONNECTED = "not-connected"
+UNREACHABLE = "unreachable"
+
 KEPT_OFF = "#kept-off:"
 """Prefix of the transient attributes that ban a resource after it caused repeated fencing.
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from tests.loopback.conftest import Town
@@ -59,3 +61,36 @@ def test_a_machine_that_was_off_when_it_was_removed_waits_to_join_again(town: To
     ran = town.run("n1", "cluster", "node", "delete-remote", "n2")
     assert ran.returncode == 0, ran.stderr + town.logs()
     town.start("n2")  # which waits until it is ready to join a cluster
+
+
+@pytest.mark.slow
+def test_a_service_waits_for_a_remote_node_that_is_missing_when_the_cluster_starts(town: Town):
+    def must(line: str) -> None:
+        ran = town.run("n1", *line.split())
+        assert ran.returncode == 0, ran.stderr + town.logs()
+
+    town.start("n1", "n2")
+    must(f"cluster setup web {town.words('n1')[0]}")
+    town.until_online("n1", 1)
+    device = f"state_dir={town.nodes.switches} pcmk_host_map=n1:n1;n2:unplugged"
+    must(f"stonith create power fence_pcsx_demo {device} --force")
+    must(f"cluster node add-remote n2 {town['n2'].address} --wait=30")
+    must("resource create db ocf:pcsx:dummy --wait=30")
+    must("constraint location db prefers n2=100 --wait=30")
+    town["n1"].kill()
+    town["n2"].kill()
+    known = len(town["n1"].log.read_text())
+    town.start("n1")
+    town.until("n1", "status", holds=lambda output: "pcsx stonith confirm n2" in output)
+
+    def has_started() -> bool:
+        return "executor db start" in town["n1"].log.read_text()[known:]
+
+    def has_failed_twice(output: str) -> bool:
+        cases = json.loads(output)["data"]
+        return sum(case["verdict"] == "failed" for case in cases) > 1
+
+    town.until("n1", "stonith", "history", "n2", "--json", holds=has_failed_twice)
+    assert not has_started()
+    must("stonith confirm n2 --force")
+    town.until("n1", "status", holds=lambda _: has_started())

@@ -67,6 +67,8 @@ class Admissions:
                 and cluster_state.is_absent(id)
                 and id in cluster_state.ledger.remotes.by_id
             )
+            if is_lost and not boot:  # it has not responded since the cluster started
+                boot = cluster_state.newest_boot(id)
             if not node.present and (node.why is ReachReason.LEFT or is_lost):
                 if cluster_state.is_clean_down(id) or covers(
                     cluster_state.ledger.tickets, id, node.boot

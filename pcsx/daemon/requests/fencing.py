@@ -23,6 +23,7 @@ from pcsx.daemon.fencing.solo_fencing import ConfirmedFencing
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.reading import node_named
+from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import FencedAlone, FenceIntent, FencesForgotten
 from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.daemon.status.answers import unresolved_failures
@@ -96,8 +97,9 @@ def confirm(context: RequestContext, request: ConfirmFence, now: Now) -> list[Ef
     """Record an administrator's confirmation that a node is off."""
 
     def serve(member: Member) -> list[Effect]:
-        target = node_named(member.cluster_state.config, request.node).id
-        if target in member.cluster_state.members:
+        target = _target_named(member.cluster_state, request.node)
+        known = member.cluster_state.node_table.nodes.get(target)
+        if target in member.cluster_state.members or (known is not None and known.present):
             text = f"{request.node} is online, so it cannot be confirmed as powered off"
             raise Refused([Remark.error("is-up", request.node, text)])
         wall_s = now.wall_s
@@ -121,6 +123,13 @@ def confirm(context: RequestContext, request: ConfirmFence, now: Now) -> list[Ef
     )
 
 
+def _target_named(cluster_state: ClusterState, name: str) -> int:
+    """Return the id of the cluster node or remote node *name*; raise `Refused` if there is none."""
+    if cluster_state.is_standalone_remote(name) and (id := cluster_state.id_of(name)):
+        return id
+    return node_named(cluster_state.config, name).id
+
+
 def _confirm_alone(context: RequestContext, request: ConfirmFence, now: Now) -> list[Effect]:
     """Use the confirmation as the proof of fencing that a two-node cluster's survivor needs.
 
@@ -133,7 +142,7 @@ def _confirm_alone(context: RequestContext, request: ConfirmFence, now: Now) -> 
     if solo is not None and (solo.partner, solo.state) == (node, "started-alone"):
         text = f"this node started without {request.node}, which might have newer changes"
         return context.fail(NoQuorum(f"{text}. {force_new_advice([request.node])}"))
-    if target is None or target[0] != node_named(member.cluster_state.config, request.node).id:
+    if target is None or target[0] != _target_named(member.cluster_state, request.node):
         return []
     wall_s = now.wall_s
     confirmation = ConfirmedFencing(
@@ -175,7 +184,7 @@ def forget(context: RequestContext, request: ForgetFences, now: Now) -> list[Eff
     """Delete closed cases from the fencing history, and reply with their number."""
 
     def serve(member: Member) -> list[Effect]:
-        target = node_named(member.cluster_state.config, request.node).id if request.node else 0
+        target = _target_named(member.cluster_state, request.node) if request.node else 0
         cases = member.ledger.fencings.values()
         count = sum(1 for case in cases if case.verdict and target in (0, case.target))
         count += member.fences.pair.solo.forget_failures(target)
@@ -192,7 +201,7 @@ def forget(context: RequestContext, request: ForgetFences, now: Now) -> list[Eff
     # The leader cannot delete the failures that only this node has recorded.
     if state.quorum.quorate and not state.leading:
         context.member.fences.pair.solo.forget_failures(
-            node_named(state.config, request.node).id if request.node else 0
+            _target_named(state, request.node) if request.node else 0
         )
     return context.on_leader(serve, now, lookup="pcsx stonith history")
 

@@ -36,7 +36,16 @@ from pcsx.cib.remote import (
     with_stopped,
     without_connections,
 )
-from pcsx.cib.status import HELD, HistoryCache, NodeStateRecord, Situation, left_alone
+from pcsx.cib.status import (
+    HELD,
+    NOT_CONNECTED,
+    UNREACHABLE,
+    UNSEEN,
+    HistoryCache,
+    NodeStateRecord,
+    Situation,
+    left_alone,
+)
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.fence_limits import (
     causes_of,
@@ -458,7 +467,7 @@ class ClusterState:
                 is_held = self.is_held(node.id) and not self.node_table.nodes[node.id].stayed
                 if is_held:  # a remote node stops its resources when it loses its connection
                     connections = {
-                        name for name in connections if not self._is_standalone_remote(name)
+                        name for name in connections if not self.is_standalone_remote(name)
                     }
                 state = without_connections(state, bundles, connections)
                 # An older DC would ignore the faults, so previews and forecasts would be wrong.
@@ -507,7 +516,7 @@ class ClusterState:
             with_limits(state, causes, is_needed_for_quorum=is_spared(state)) for state in states
         )
 
-    def _is_standalone_remote(self, name: str) -> bool:
+    def is_standalone_remote(self, name: str) -> bool:
         """Return whether *name* is a remote node that the cluster does not run as a resource."""
         return name in self.implied and self.implied[name].kind is NodeKind.REMOTE
 
@@ -521,21 +530,32 @@ class ClusterState:
         """Return a remote node's entry of the status section. Its name is its id."""
         name, fenced = NodeName(remote.name), self.is_clean_down(remote.id)
         node = self.node_table.nodes.get(remote.id)
+        unseen = self._unseen_attributes(remote)
         if node is None:
             return NodeStateRecord(
                 name, name, in_ccm=False, online=False, join="", expected="",
-                remote=True, fenced=fenced,
+                attributes=unseen, remote=True, fenced=fenced,
             )  # fmt: skip
         history = node.history.xml(name, self.config.cluster)
         if name in cut_off or self._is_host_restarted(remote.id):
             history = ()
-        attributes = node.status_attributes
+        attributes = (*unseen, *node.status_attributes)
         if self.is_held(remote.id) and covers(self.ledger.tickets, remote.id, node.boot):
             attributes = tuple(sorted({**dict(attributes), **HELD}.items()))
         return NodeStateRecord(
             name, name, in_ccm=node.present, online=node.present, join="", expected="",
             attributes=attributes, resources=history, remote=True, fenced=fenced,
         )  # fmt: skip
+
+    def _unseen_attributes(self, remote: RemoteEntry) -> tuple[tuple[str, str], ...]:
+        """Return `UNSEEN` if the log has a boot of *remote* whose status no member has."""
+        node = self.node_table.nodes.get(remote.id)
+        # A failed attempt to connect leaves an entry without a boot.
+        if node is not None and node.boot.counter == self.newest_boot(remote.id):
+            return ()
+        if self.is_clean_down(remote.id) or not self.is_standalone_remote(remote.name):
+            return ()
+        return ((UNSEEN, UNREACHABLE if self.is_absent(remote.id) else NOT_CONNECTED),)
 
     def _is_host_restarted(self, remote: int) -> bool:
         """Return whether a container's host has restarted its daemon and not reconnected to it.

@@ -29,7 +29,7 @@ def _is_online(work: WorkingSet, node: Node | None, entry: HistoryOperation) -> 
     """Return whether *node*, the other end of the migration step *entry*, is online.
 
     The `online` of a remote node is set only when its history is read, which is after those of the
-    cluster nodes. Pacemaker therefore overlooks a resource that has migrated to it.
+    cluster nodes. Relying on it would overlook a resource that has migrated there.
     """
     if node is None:
         return False

@@ -8,9 +8,10 @@ import pytest
 from lxml import etree
 
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
-from pcsx.protocol import NodeRemove, RemoteRecord, RemoteRemove, Tool
+from pcsx.protocol import ConfirmFence, ForgetFences, NodeRemove, RemoteRecord, RemoteRemove, Tool
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import NEW, RELEASED
+from tests.sim.faults import Faults
 from tests.sim.remotes.world import RemoteCluster
 
 UNFENCED = (("stonith-enabled", "false"),)
@@ -85,6 +86,22 @@ def test_a_remote_node_without_power_is_fenced_and_its_resources_start_elsewhere
     assert len(made.judge.fencings) == 1
     made.switch_on(remote)
     made.until(lambda: made.active("db") == ["n4"], 20_000)
+
+
+def test_a_remote_node_can_be_confirmed_to_be_off_once_it_is_lost():
+    made = served()
+    made.faults = Faults(fence_fails=1)
+    early = made.ask(2, ConfirmFence("n4"))
+    made.run(1000)
+    assert early.done and early.ok is None
+    made.switch_off(made.machines[4])
+    made.run(20_000)
+    assert made.active("db") == []
+    made.ask(2, ConfirmFence("n4"))
+    made.until(lambda: bool(made.active("db")), 10_000)
+    cleanup = made.ask(2, ForgetFences("n4"))
+    made.until(lambda: cleanup.done, 5000)
+    assert cleanup.ok["forgotten"] > 1
 
 
 def test_a_remote_node_that_is_cut_off_never_runs_a_resource_twice():

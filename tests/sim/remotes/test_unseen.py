@@ -1,0 +1,150 @@
+"""A remote node may still run services when all cluster nodes have restarted and forgotten them."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.protocol import ConfirmFence
+from tests.sim.faults import Faults
+from tests.sim.remotes.test_hands_off import maintain
+from tests.sim.remotes.test_migration import migrating_to_remote
+from tests.sim.remotes.test_remotes import UNFENCED, served
+from tests.sim.remotes.world import RemoteCluster, append_to
+from tests.sim.reporting.test_recovery_status import state, texts
+from tests.sim.resources.test_left_running import set_meta
+
+PROMOTABLE = """<clone id="store">
+  <meta_attributes id="store-meta"><nvpair id="store-p" name="promotable" value="true"/>
+  </meta_attributes>
+  <primitive id="copy" class="ocf" provider="pcsx" type="dummy"/>
+</clone>"""
+PROMOTE_ON = '<rsc_location id="lead-{0}" rsc="store" role="Promoted" node="{0}" score="{1}"/>'
+
+
+def restart_cluster_nodes(made: RemoteCluster) -> None:
+    for id in (1, 2, 3):
+        made.kill(id)
+    made.run(300)
+    made.boot(1, 2, 3)
+
+
+def cut_off_and_not_fenced(**more) -> RemoteCluster:
+    made = served(**more)
+    made.faults = Faults(fence_fails=1)
+    made.partition((1, 2, 3), (4,))
+    restart_cluster_nodes(made)
+    made.run(30_000)
+    assert made.active("db") == ["n4"] and not made.judge.fencings
+    return made
+
+
+def test_services_wait_until_the_fencing_of_an_unseen_node_succeeds() -> None:
+    made = cut_off_and_not_fenced()
+    assert "pcsx stonith confirm n4" in texts(state(made, 1))
+    made.faults = Faults()
+    made.until(lambda: made.active("db") not in ([], ["n4"]), 120_000)
+    assert [name for _, name, _ in made.judge.fencings] == ["n4"]
+
+
+def test_services_start_once_an_unseen_node_is_confirmed_to_be_off() -> None:
+    made = cut_off_and_not_fenced()
+    made.switch_off(made.machines[4])
+    made.ask(1, ConfirmFence("n4"))
+    made.until(lambda: bool(made.active("db")), 10_000)
+    made.partition()
+    made.switch_on(made.machines[4])
+    made.until(lambda: made.active("db") == ["n4"], 30_000)
+
+
+def test_an_unseen_node_that_responds_again_keeps_its_services() -> None:
+    made = cut_off_and_not_fenced()
+    made.partition()
+    made.until(lambda: made.online("n4") and made.at_rest(), 60_000)
+    assert made.active("db") == ["n4"] and not made.judge.fencings
+
+
+def test_the_target_of_a_migration_is_waited_for_like_any_unseen_node() -> None:
+    made = migrating_to_remote(4000)
+    made.faults = Faults(fence_fails=1)
+    made.pause(4, 50_000)
+    made.run(25_000)
+    restart_cluster_nodes(made)
+    made.run(40_000)
+    assert made.online("n4") and made.active("db") == ["n4"]
+
+
+def test_without_startup_fencing_nothing_waits_for_an_unseen_node() -> None:
+    made = served(properties=(("startup-fencing", "false"),))
+    made.faults = Faults(fence_fails=1)
+    made.switch_off(made.machines[4])
+    restart_cluster_nodes(made)
+    made.until(lambda: bool(made.active("db")), 20_000)
+
+
+def test_without_fencing_an_unseen_node_is_taken_over_after_the_usual_wait() -> None:
+    made = served(properties=UNFENCED)
+    made.partition((1, 2, 3), (4,))
+    restart_cluster_nodes(made)
+    made.until(lambda: made.active("db") not in ([], ["n4"]), 40_000)
+
+
+@pytest.mark.parametrize("reason", ["left", "disabled"])
+def test_nothing_waits_for_a_node_that_was_taken_out_of_service(reason: str) -> None:
+    made = served()
+    if reason == "left":
+        made.terminate(4)
+    else:
+        made.edit(lambda tree: set_meta(tree, "primitive", "n4", "target-role", "Stopped"))
+    made.run(10_000)
+    made.faults = Faults(fence_fails=1)
+    for machine in made.machines.values():
+        made.switch_off(machine)
+    for id in (1, 2, 3):
+        made.switch_on(made.machines[id])
+    made.until(lambda: bool(made.active("db")), 30_000)
+
+
+@pytest.mark.parametrize("properties", [(), UNFENCED], ids=["fencing", "no fencing"])
+def test_services_wait_while_the_connection_to_an_unseen_node_is_unmanaged(properties) -> None:
+    made = served(properties=properties)
+    maintain(made, "connection", on=True)
+    restart_cluster_nodes(made)
+    made.run(20_000)
+    assert "pcsx resource manage n4" in texts(state(made, 1))
+    maintain(made, "connection", on=False)
+    made.until(lambda: made.online("n4") and made.at_rest(), 30_000)
+    assert len(made.active("db")) == 1 and not made.judge.fencings
+
+
+def promoted(made: RemoteCluster) -> list[str]:
+    return [m.name for m in made.machines.values() if m.services.get("copy") == "promoted"]
+
+
+@pytest.mark.parametrize("leader", ["n1", "n4"])
+def test_an_instance_is_promoted_only_if_the_unseen_node_cannot_have_the_role(leader: str) -> None:
+    made = served()
+
+    def add(tree) -> None:
+        append_to(tree, "configuration/resources", PROMOTABLE)
+        append_to(tree, "configuration/constraints", PROMOTE_ON.format(leader, 500))
+
+    made.edit(add)
+    made.until(lambda: promoted(made) == [leader] and made.at_rest(), 20_000)
+    maintain(made, "connection", on=True)
+    restart_cluster_nodes(made)
+    made.run(10_000)
+    made.edit(
+        lambda tree: append_to(tree, "configuration/constraints", PROMOTE_ON.format("n2", 900))
+    )
+    made.run(10_000)
+    assert promoted(made) == (["n4"] if leader == "n4" else ["n2"])
+
+
+def test_a_running_service_still_moves_while_others_wait_for_an_unseen_node() -> None:
+    made = served()
+    maintain(made, "connection", on=True)
+    restart_cluster_nodes(made)
+    made.run(10_000)
+    assert made.active("vip") == ["n1"]
+    made.prefer("service", "n2", "INFINITY")
+    made.until(lambda: made.active("web") == ["n2"], 10_000)
