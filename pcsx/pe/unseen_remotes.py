@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pcsx.cib.status import UNREACHABLE, UNSEEN
 from pcsx.pe.actions import fencing
 from pcsx.pe.actions.probes import may_be_active
-from pcsx.pe.flags import OPTIONAL, RUNNABLE
+from pcsx.pe.flags import RUNNABLE
 from pcsx.pe.model import Action, Node, Primitive, Role, WorkingSet
 
 
@@ -66,6 +66,4 @@ def _risky_actions(work: WorkingSet, node: Node) -> Iterator[Action]:
                 "start": not rsc.active and rsc.anonymous_clone is None,
                 "promote": rsc.base_id not in promoted,
             }
-            for action in rsc.actions:
-                if is_risky.get(action.task) and not action.flags & OPTIONAL:
-                    yield action
+            yield from (action for action in rsc.actions if is_risky.get(action.task))

@@ -28,8 +28,16 @@ def restart_cluster_nodes(made: RemoteCluster) -> None:
     made.boot(1, 2, 3)
 
 
-def cut_off_and_not_fenced(**more) -> RemoteCluster:
-    made = served(**more)
+def lose_power(made: RemoteCluster) -> None:
+    """Switch off all machines, and the cluster nodes on again."""
+    for machine in made.machines.values():
+        made.switch_off(machine)
+    for id in (1, 2, 3):
+        made.switch_on(made.machines[id])
+
+
+def cut_off_and_not_fenced() -> RemoteCluster:
+    made = served()
     made.faults = Faults(fence_fails=1)
     made.partition((1, 2, 3), (4,))
     restart_cluster_nodes(made)
@@ -97,10 +105,7 @@ def test_nothing_waits_for_a_node_that_was_taken_out_of_service(reason: str) -> 
         made.edit(lambda tree: set_meta(tree, "primitive", "n4", "target-role", "Stopped"))
     made.run(10_000)
     made.faults = Faults(fence_fails=1)
-    for machine in made.machines.values():
-        made.switch_off(machine)
-    for id in (1, 2, 3):
-        made.switch_on(made.machines[id])
+    lose_power(made)
     made.until(lambda: bool(made.active("db")), 30_000)
 
 
@@ -114,6 +119,37 @@ def test_services_wait_while_the_connection_to_an_unseen_node_is_unmanaged(prope
     maintain(made, "connection", on=False)
     made.until(lambda: made.online("n4") and made.at_rest(), 30_000)
     assert len(made.active("db")) == 1 and not made.judge.fencings
+
+
+def test_an_unseen_node_is_not_fenced_once_its_connection_is_unmanaged() -> None:
+    made = cut_off_and_not_fenced()
+    maintain(made, "connection", on=True)
+    made.run(20_000)  # the attempt that is under way
+    made.faults = Faults()
+    made.prefer("db", "n1")
+    made.run(60_000)
+    assert made.active("db") == ["n4"] and not made.judge.fencings
+
+
+def test_only_possible_duplicates_wait_until_a_node_that_is_left_alone_is_confirmed() -> None:
+    made = served()
+    maintain(made, "connection", on=True)
+    lose_power(made)
+    made.run(20_000)
+    assert "executor power start ok" in made.tail(60) and len(made.active("sentry")) == 3
+    assert made.active("db") == made.active("vip") == []
+    made.ask(1, ConfirmFence("n4"))
+    made.until(lambda: bool(made.active("db") and made.active("vip")), 10_000)
+
+
+def test_an_unmanaged_connection_to_a_known_node_delays_nothing() -> None:
+    made = served()
+    maintain(made, "connection", on=True)
+    made.edit(lambda tree: append_to(tree, "configuration/resources", PROMOTABLE))
+    made.edit(
+        lambda tree: append_to(tree, "configuration/constraints", PROMOTE_ON.format("n2", 900))
+    )
+    made.until(lambda: promoted(made) == ["n2"], 10_000)
 
 
 def promoted(made: RemoteCluster) -> list[str]:
