@@ -930,6 +930,8 @@ class WorkingSet:
     containers_to_stop: list[Primitive] = field(default_factory=list)
     unprobed: list[tuple[Primitive, Node]] = field(default_factory=list)
     """Resources that a node's daemon may have left running before it restarted (`unknown.py`)."""
+    unseen_remotes: list[Node] = field(default_factory=list)
+    """Remote nodes that may be running resources that no member knows of (`unseen_remotes.py`)."""
     failed_probes: list[tuple[Node, objects.ResourceOperations]] = field(default_factory=list)
     """The histories that are read last (`read/broken_standbys.py`)."""
     standby_stops: list[tuple[Primitive, Node]] = field(default_factory=list)

@@ -2,7 +2,7 @@
 
 A remote node outlives a restart of all cluster nodes, but their knowledge of its resources does
 not. Normally the connection starts, and the probes on the node precede all other starts. This
-module covers the two cases in which that cannot happen. Only pcsx marks nodes as `UNSEEN`, so
+module covers the cases in which that does not happen. Only pcsx marks nodes as `UNSEEN`, so
 Pacemaker's CIBs are not affected.
 """
 
@@ -14,40 +14,36 @@ from pcsx.cib.status import UNREACHABLE, UNSEEN
 from pcsx.pe.actions import fencing
 from pcsx.pe.actions.probes import may_be_active
 from pcsx.pe.flags import RUNNABLE
-from pcsx.pe.model import Action, Node, Primitive, Role, WorkingSet
+from pcsx.pe.model import Action, Node, Role, WorkingSet
 
 
-def fence_unreachable(work: WorkingSet) -> None:
-    """Request the fencing of each unseen node that has not responded, unless it is left alone."""
-    for node, connection, reach in _unseen_nodes(work):
-        if reach == UNREACHABLE and connection.managed and work.options.fencing_enabled:
+def read_unseen(work: WorkingSet) -> None:
+    """Mark the unseen nodes. Fence those that have not responded, unless they are left alone."""
+    if not work.options.startup_fencing:
+        return
+    for state in work.cib.states:
+        node = work.nodes_by_name.get((state.uname or "").lower())
+        if node is None or node.connection is None:
+            continue
+        blocks = (block for transient in state.transient for block in transient.attributes)
+        reach = next((p.value for block in blocks for p in block.pairs if p.name == UNSEEN), None)
+        if reach is not None:
+            work.unseen_remotes.append(node)
+        if reach == UNREACHABLE and node.connection.managed and work.options.fencing_enabled:
             cause = "it has not responded since the cluster started"
             fencing.request(work, node, "peer has not been seen by the cluster", explanation=cause)
 
 
 def block_starts(work: WorkingSet) -> None:
-    """Block what might duplicate a service on an unseen node whose connection is unmanaged."""
-    for node, connection, _ in _unseen_nodes(work):
-        if connection.managed:
+    """Block what might duplicate a service on an unseen node that is neither probed nor fenced."""
+    for node in work.unseen_remotes:
+        connection = node.connection
+        assert connection is not None
+        if node.unclean or (connection.managed and connection.next_role > Role.STOPPED):
             continue
         for action in _risky_actions(work, node):
             action.flags &= ~RUNNABLE
-            action.reason = (
-                f"it might be running on {node.name}, whose connection is unmanaged (run pcsx "
-                f"resource manage {node.name}, or pcsx stonith confirm {node.name} if it is off)"
-            )
-
-
-def _unseen_nodes(work: WorkingSet) -> Iterator[tuple[Node, Primitive, str]]:
-    """Yield each unseen remote node, with its connection and the value of `UNSEEN`."""
-    if not work.options.startup_fencing:
-        return
-    for state in work.cib.states:
-        node = work.nodes_by_name.get((state.uname or "").lower())
-        if node is not None and node.is_remote and node.connection is not None:
-            blocks = (block for transient in state.transient for block in transient.attributes)
-            for pair in (pair for block in blocks for pair in block.pairs if pair.name == UNSEEN):
-                yield node, node.connection, pair.value or ""
+            action.reason = f"it might be running on {node.name}, which is not connected"
 
 
 def _risky_actions(work: WorkingSet, node: Node) -> Iterator[Action]:

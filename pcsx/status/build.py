@@ -238,6 +238,8 @@ def _node_object(work: WorkingSet, node: Node, live: DaemonFacts | None) -> Stat
         "health": health_of(work, node).lower(),
         "running": len({primitive.id for primitive in node.running if not is_checker(primitive)}),
     }
+    if node in work.unseen_remotes:
+        derived["unseen"] = True
     if live is None:
         return derived
     reported = (entry for entry in live["nodes"] if entry["name"] == node.name)

@@ -69,6 +69,16 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[StatusProblem]:
             "already up, check pcsx status and journalctl -u pcsx on that node."
         )
         yield warning("node-offline", text, "pcsx status --watch")
+    elif not node["online"] and node["type"] == "remote":
+        if node.get("unseen"):
+            text = (
+                f"Node {name} has not been connected since the cluster started, and might be "
+                "running services that are shown as stopped. They will not start until its "
+                "connection does, or until you confirm that it is off."
+            )
+            yield warning("node-lost", text, f"pcsx why {name}\npcsx stonith confirm {name}")
+        else:
+            yield warning("node-offline", f"Node {name} is offline.", f"pcsx why {name}")
     elif not node["online"] and node["type"] != "guest":
         yield warning("node-offline", f"Node {name} is offline.", f"pcsx cluster start {name}")
     elif node["standby"]:

@@ -63,34 +63,59 @@ def test_a_machine_that_was_off_when_it_was_removed_waits_to_join_again(town: To
     town.start("n2")  # which waits until it is ready to join a cluster
 
 
-@pytest.mark.slow
-def test_a_service_waits_for_a_remote_node_that_is_missing_when_the_cluster_starts(town: Town):
-    def must(line: str) -> None:
-        ran = town.run("n1", *line.split())
-        assert ran.returncode == 0, ran.stderr + town.logs()
+def must(town: Town, line: str) -> None:
+    ran = town.run("n1", *line.split())
+    assert ran.returncode == 0, ran.stderr + town.logs()
 
+
+@pytest.fixture
+def unfenceable(town: Town) -> Town:
+    """Return a cluster whose service `db` runs on the remote node n2, which cannot be fenced."""
     town.start("n1", "n2")
-    must(f"cluster setup web {town.words('n1')[0]}")
+    must(town, f"cluster setup web {town.words('n1')[0]}")
     town.until_online("n1", 1)
     device = f"state_dir={town.nodes.switches} pcmk_host_map=n1:n1;n2:unplugged"
-    must(f"stonith create power fence_pcsx_demo {device} --force")
-    must(f"cluster node add-remote n2 {town['n2'].address} --wait=30")
-    must("resource create db ocf:pcsx:dummy --wait=30")
-    must("constraint location db prefers n2=100 --wait=30")
-    town["n1"].kill()
+    must(town, f"stonith create power fence_pcsx_demo {device} --force")
+    must(town, f"cluster node add-remote n2 {town['n2'].address} --wait=30")
+    must(town, "resource create db ocf:pcsx:dummy --wait=30")
+    must(town, "constraint location db prefers n2=100 --wait=30")
+    return town
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("cluster_restarts", [False, True])
+def test_a_service_waits_until_a_missing_remote_node_is_confirmed(
+    unfenceable: Town, cluster_restarts: bool
+):
+    town = unfenceable
+    if cluster_restarts:
+        town["n1"].kill()
     town["n2"].kill()
     known = len(town["n1"].log.read_text())
-    town.start("n1")
-    town.until("n1", "status", holds=lambda output: "pcsx stonith confirm n2" in output)
+    if cluster_restarts:
+        town.start("n1")
 
-    def has_started() -> bool:
+    def has_started(_output: str = "") -> bool:
         return "executor db start" in town["n1"].log.read_text()[known:]
 
     def has_failed_twice(output: str) -> bool:
-        cases = json.loads(output)["data"]
-        return sum(case["verdict"] == "failed" for case in cases) > 1
+        return sum(case["verdict"] == "failed" for case in json.loads(output)["data"]) > 1
 
     town.until("n1", "stonith", "history", "n2", "--json", holds=has_failed_twice)
+    assert "pcsx stonith confirm n2" in town.run("n1", "status").stdout
+    refused = town.run("n1", "cluster", "node", "delete-remote", "n2")
+    assert refused.returncode == 1 and "might still be running services" in refused.stderr
     assert not has_started()
-    must("stonith confirm n2 --force")
-    town.until("n1", "status", holds=lambda _: has_started())
+    must(town, "stonith confirm n2 --force")
+    town.until("n1", "status", holds=has_started)
+    must(town, "cluster node delete-remote n2")
+
+
+@pytest.mark.slow
+def test_a_remote_node_serves_again_after_the_cluster_was_stopped(unfenceable: Town):
+    town = unfenceable
+    must(town, "cluster stop --all")
+    known = len(town["n2"].log.read_text())
+    must(town, "cluster start --all")
+    town.until("n1", "status", holds=lambda _: "db start ok" in town["n2"].log.read_text()[known:])
+    assert town.json("n1", "stonith", "history") == []

@@ -2,7 +2,8 @@
 
 Each run of a node's daemon is a *boot* (`state/boots.py`). The DC commits the admission of a new
 boot before the node gets resources. When a node leaves cleanly, it commits the end of its boot, or
-else a record of the resources that the node left running.
+else a record of the resources that the node left running. The boot of a remote node also ends when
+the node has been drained and disconnected.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from pcsx.daemon.ports.controller import CommitFact
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import LEFT, Admitted, BootEnded, TicketDecided
 from pcsx.daemon.state.left_running import LeftRunning, covers, creation_entry, deletion_entry, read
+from pcsx.daemon.state.node_states import SHUTDOWN
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.text.released_texts import cluster_author
 from pcsx.values import Now
@@ -69,7 +71,8 @@ class Admissions:
             )
             if is_lost and not boot:  # it has not responded since the cluster started
                 boot = cluster_state.newest_boot(id)
-            if not node.present and (node.why is ReachReason.LEFT or is_lost):
+            has_left = node.why is ReachReason.LEFT or self._is_emptied(id, at_rest=at_rest)
+            if not node.present and (has_left or is_lost):
                 if cluster_state.is_clean_down(id) or covers(
                     cluster_state.ledger.tickets, id, node.boot
                 ):
@@ -85,6 +88,27 @@ class Admissions:
         for record in read(cluster_state.ledger.tickets):
             effects += self._clear_left_running(record, now, at_rest)
         return effects
+
+    def _is_emptied(self, id: int, *, at_rest: bool) -> bool:
+        """Return whether *id* is a remote node that was drained, and is to stay disconnected.
+
+        Only the end of its boot tells a restarted cluster that nothing is running there.
+        """
+        state = self._cluster_state
+        nodes, name = state.node_table.nodes, state.name_of(id)
+        node = nodes[id]
+        if not state.is_standalone_remote(name) or node.why is not ReachReason.HEARD:
+            return False
+        if node.boot.counter != state.newest_boot(id) or node.history.active or node.starting:
+            return False
+        if any(host.history.may_run(name) for host in nodes.values()):
+            return False
+        # Otherwise the connection may start again before the end is committed.
+        return (
+            at_rest
+            or self._ending.get(id) == node.boot.counter
+            or all(SHUTDOWN in nodes[host].attributes for host in state.members if host in nodes)
+        )
 
     def left_running(self, id: int, now: Now) -> TicketDecided:
         """Return the record, for the log, of the resources that run on *id* without its daemon."""

@@ -22,7 +22,7 @@ from pcsx.pe.read.nodes import read_nodes
 from pcsx.pe.read.options import read_options
 from pcsx.pe.read.resources import read_resources
 from pcsx.pe.read.states import read_states, read_tickets
-from pcsx.pe.unseen_remotes import fence_unreachable
+from pcsx.pe.unseen_remotes import read_unseen
 
 
 def working_set(cib: Cib, wall: datetime, *, sanitized: bool = False) -> WorkingSet:
@@ -52,7 +52,7 @@ def read(
     read_tickets(work)
     read_states(work, context)
     read_histories(work, context)
-    fence_unreachable(work)
+    read_unseen(work)
     read_guest_memory(work)
     return work
 

@@ -471,6 +471,8 @@ left-running: Unmanaged services would be left running on the node, and the node
 when the cluster resumes managing them. Take the services out of maintenance first.
 stops-unmanaged: Deleting an unmanaged resource stops it, unless stop-orphan-resources is false. \
 If the resource is a virtual machine, you must confirm with --force.
+remote-not-fenced: The remote node is out of reach and might still be running services. Make sure \
+that it is off and run `pcsx stonith confirm NODE`, or use --force to risk running them twice.
 causes-outage: A running service would stop, or lose its primary, although it is meant to keep \
 running. Fix the cause and repeat the command, or use --force to accept the outage.
 stale-copy: A replica that is not known to be up to date would become the primary. Wait until it \

@@ -34,9 +34,12 @@ def check_deletions(run: CommandContext, base: Cib, new: Cib) -> Iterator[Findin
     removal = removal_of(base, new)
     if run.is_live:
         yield from _lost_records(base, likely_renames(base, new))
-    if not cluster_options(new).stop_removed_resources or not base.holds("status"):
+    if not base.holds("status"):
         return
     work = read_now(base)
+    yield from _unknown_remotes(work, deleted)
+    if not cluster_options(new).stop_removed_resources:
+        return
     running = {
         id: nodes for id in deleted if (nodes := ", ".join(active_nodes(primitives_of(work, id))))
     }
@@ -90,6 +93,15 @@ def _lost_records(base: Cib, renamed: dict[str, str]) -> Iterator[Finding]:
         )
         hint = f"Keep the name {id}, unless {renamed[id]} is a different service with its own data."
         yield Finding.error("loses-records", id, text, hint=hint, force="loses-records")
+
+
+def _unknown_remotes(work: WorkingSet, deleted: Set[str]) -> Iterator[Finding]:
+    """Yield an error for each *deleted* remote node that may be running services out of reach."""
+    lost = (node for node in work.nodes if node.is_remote and node.running and not node.online)
+    for name in sorted(deleted & {node.name for node in (*lost, *work.unseen_remotes)}):
+        text = f"{name} might still be running services, which would start a second time"
+        hint = f"Make sure that it is off, and then run: pcsx stonith confirm {name}"
+        yield Finding.error("remote-not-fenced", name, text, hint=hint, force="remote-not-fenced")
 
 
 def _unmanaged_deletions(base: Cib, running: Locations) -> Iterator[Finding]:

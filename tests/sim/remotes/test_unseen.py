@@ -8,7 +8,7 @@ from pcsx.protocol import ConfirmFence
 from tests.sim.faults import Faults
 from tests.sim.remotes.test_hands_off import maintain
 from tests.sim.remotes.test_migration import migrating_to_remote
-from tests.sim.remotes.test_remotes import UNFENCED, served
+from tests.sim.remotes.test_remotes import UNFENCED, boot_of, served
 from tests.sim.remotes.world import RemoteCluster, append_to
 from tests.sim.reporting.test_recovery_status import state, texts
 from tests.sim.resources.test_left_running import set_meta
@@ -96,17 +96,67 @@ def test_without_fencing_an_unseen_node_is_taken_over_after_the_usual_wait() -> 
     made.until(lambda: made.active("db") not in ([], ["n4"]), 40_000)
 
 
-@pytest.mark.parametrize("reason", ["left", "disabled"])
-def test_nothing_waits_for_a_node_that_was_taken_out_of_service(reason: str) -> None:
+def set_role(made: RemoteCluster, role: str) -> None:
+    made.edit(lambda tree: set_meta(tree, "primitive", "n4", "target-role", role))
+
+
+@pytest.mark.parametrize("reason", ["left", "disabled", "cluster stopped"])
+def test_nothing_waits_for_a_node_that_was_drained(reason: str) -> None:
     made = served()
     if reason == "left":
         made.terminate(4)
+    elif reason == "disabled":
+        set_role(made, "Stopped")
     else:
-        made.edit(lambda tree: set_meta(tree, "primitive", "n4", "target-role", "Stopped"))
+        for id in (1, 2, 3):
+            made.terminate(id)
     made.run(10_000)
     made.faults = Faults(fence_fails=1)
     lose_power(made)
     made.until(lambda: bool(made.active("db")), 30_000)
+
+
+def test_a_drained_node_is_used_again_without_a_failure() -> None:
+    made = served()
+    set_role(made, "Stopped")
+    made.run(10_000)
+    known = len(made.story)
+    set_role(made, "Started")
+    made.until(lambda: made.active("db") == ["n4"], 5000)
+    assert not [line for line in made.story[known:] if "failed" in line or "is lost" in line]
+
+
+def test_an_empty_node_is_not_restarted_when_its_connection_fails_over() -> None:
+    made = served()
+    made.edit(lambda tree: set_meta(tree, "primitive", "n4", "allow-migrate", "false"))
+    for resource in ("db", "all"):
+        made.prefer(resource, "n4", "-INFINITY")
+    made.run(5000)
+    boot = boot_of(made, "n4")
+    made.prefer("n4", "n2" if made.host_of("n4").name != "n2" else "n3")
+    made.run(5000)
+    made.power_off(made.host_of("n4").id)
+    made.run(30_000)
+    assert made.online("n4") and boot_of(made, "n4") == boot
+
+
+@pytest.mark.parametrize("is_restarted_first", [False, True])
+def test_disabling_the_connection_is_no_proof_that_a_node_is_empty(is_restarted_first) -> None:
+    made = served()
+    maintain(made, "cluster", on=True)
+    if not is_restarted_first:
+        maintain(made, "resource", on=True)
+        set_role(made, "Stopped")
+        maintain(made, "cluster", on=False)
+        made.run(10_000)
+    restart_cluster_nodes(made)
+    made.run(10_000)
+    assert "pcsx stonith confirm n4" in texts(state(made, 1))
+    set_role(made, "Stopped")
+    maintain(made, "resource", on=False)
+    maintain(made, "cluster", on=False)
+    made.run(20_000)
+    assert made.active("db") == ["n4"]
 
 
 @pytest.mark.parametrize("properties", [(), UNFENCED], ids=["fencing", "no fencing"])
@@ -115,7 +165,7 @@ def test_services_wait_while_the_connection_to_an_unseen_node_is_unmanaged(prope
     maintain(made, "connection", on=True)
     restart_cluster_nodes(made)
     made.run(20_000)
-    assert "pcsx resource manage n4" in texts(state(made, 1))
+    assert "might be running on n4" in texts(state(made, 1))
     maintain(made, "connection", on=False)
     made.until(lambda: made.online("n4") and made.at_rest(), 30_000)
     assert len(made.active("db")) == 1 and not made.judge.fencings
