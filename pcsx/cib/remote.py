@@ -118,13 +118,29 @@ def check_remote(
 ) -> list[Finding]:
     """Return an error for each new remote or guest node: the cluster must add its machine first.
 
-    `cluster node add-remote` and `add-guest` add the machine, and then force the change.
+    `cluster node add-remote` and `add-guest` add the machine, and then force the change. Cloning a
+    node's resource is an error too, because the scheduler would lose sight of the node.
     """
     if touched is not None and all(child.section != "resources" for child in touched):
         return []
     known = implied_nodes(old)
     added = (node for name, node in sorted(implied_nodes(new).items()) if name not in known)
-    return [_machine_missing(node) for node in added if node.kind is not NodeKind.BUNDLE]
+    findings = [_machine_missing(node) for node in added if node.kind is not NodeKind.BUNDLE]
+    cloned = _cloned_resources(new) - _cloned_resources(old)
+    for id in sorted(cloned & {node.resource for node in known.values()}):
+        text = f"{id} cannot be cloned, because it defines a remote or guest node"
+        findings.append(Finding.error("remote-clone", id, text, force="remote-clone"))
+    return findings
+
+
+def _cloned_resources(cib: Cib) -> set[str]:
+    """Return the ids of the resources that imply nodes and are inside a clone or bundle."""
+    resources = _node_implying_resources(cib.tree) if _may_imply_nodes(cib) else ()
+    return {
+        resource.get("id") or ""
+        for resource in resources
+        if next(resource.iterancestors("clone", "master", "bundle"), None) is not None
+    }
 
 
 def _machine_missing(node: ImpliedNode) -> Finding:

@@ -27,7 +27,6 @@ from pcsx.pe.standby_stops import with_standby_stops
 from pcsx.pe.start_retries import retry_failed_starts
 from pcsx.pe.transition import Transition
 from pcsx.pe.unknown import unprobed_first
-from pcsx.pe.unseen_remotes import block_starts
 from pcsx.pe.waiting import build_wait_predicate
 
 _ASSIGNERS: Final = (primitive, group, clone, bundle)
@@ -84,7 +83,6 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     for rsc in work.resources:
         create_actions(work, rsc)
     removals.postpone_starts(awaiting_removal)
-    block_starts(work)
     remote.order_remote_actions(work)
     fencing_orders.fence_and_shut_down(work)
     apply.apply_orderings(work)

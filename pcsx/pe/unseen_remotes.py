@@ -13,7 +13,8 @@ from collections.abc import Iterator
 from pcsx.cib.status import UNREACHABLE, UNSEEN
 from pcsx.pe.actions import fencing
 from pcsx.pe.actions.probes import may_be_active
-from pcsx.pe.flags import RUNNABLE
+from pcsx.pe.constraints.propagate import Propagation
+from pcsx.pe.flags import OPTIONAL, RUNNABLE
 from pcsx.pe.model import Action, Node, Role, WorkingSet
 
 
@@ -34,16 +35,19 @@ def read_unseen(work: WorkingSet) -> None:
             fencing.request(work, node, "peer has not been seen by the cluster", explanation=cause)
 
 
-def block_starts(work: WorkingSet) -> None:
+def block_starts(work: WorkingSet, propagation: Propagation) -> None:
     """Block what might duplicate a service on an unseen node that is neither probed nor fenced."""
     for node in work.unseen_remotes:
-        connection = node.connection
-        assert connection is not None
-        if node.unclean or (connection.managed and connection.next_role > Role.STOPPED):
+        assert node.connection is not None
+        if node.unclean or any(map(_is_due_start, node.connection.actions)):
             continue
         for action in _risky_actions(work, node):
-            action.flags &= ~RUNNABLE
             action.reason = f"it might be running on {node.name}, which is not connected"
+            propagation.block(action, because=action)
+
+
+def _is_due_start(action: Action) -> bool:
+    return action.task == "start" and action.flags & (RUNNABLE | OPTIONAL) == RUNNABLE
 
 
 def _risky_actions(work: WorkingSet, node: Node) -> Iterator[Action]:

@@ -31,6 +31,14 @@ def test_a_new_part_is_refused_and_an_old_one_is_kept(part: str):
     assert check_remote(new, new, proposal()) == check_remote(new, old, proposal()) == []
 
 
+@pytest.mark.parametrize("part", [CONNECTION, GUEST])
+def test_the_resource_of_a_node_can_be_grouped_but_not_cloned(part: str):
+    old, cloned = cluster(part), cluster(f'<clone id="c">{part}</clone>')
+    assert [finding.code for finding in check_remote(old, cloned, proposal())] == ["remote-clone"]
+    assert check_remote(cloned, cloned, proposal()) == []
+    assert check_remote(old, cluster(f'<group id="g">{part}</group>'), proposal()) == []
+
+
 @pytest.mark.parametrize("part", ["", WEB, ALONE, BUNDLE])
 def test_what_needs_no_remote_node_is_taken(part: str):
     assert check_remote(cluster(""), cluster(part), proposal()) == []

@@ -55,6 +55,8 @@ EXIT_STUCK: Final = 72
 
 EXIT_RESTART: Final = 10
 """The exit status of a brain that requests a restart. This is not a crash."""
+EXIT_RESTART_AT_ONCE: Final = 11
+"""Likewise for an idle remote node, for which a cluster node is waiting. There is no pause."""
 
 GROUP_WAIT_S: Final = 20.0
 HEART_WAIT_S: Final = 6.0
@@ -161,8 +163,11 @@ def supervise(
                 _log(_STUCK)
                 return EXIT_STUCK
             now = time.monotonic()
-            pause_s = crash_records.pause_s(len(crash_records.recent(exit_times, now)))
-            exit_times = [*crash_records.recent(exit_times, now), now]
+            if code == EXIT_RESTART_AT_ONCE:
+                code, pause_s = EXIT_RESTART, 0.0
+            else:
+                pause_s = crash_records.pause_s(len(crash_records.recent(exit_times, now)))
+                exit_times = [*crash_records.recent(exit_times, now), now]
             # Give up at once only if no other boot ended recently; otherwise the problem may be
             # temporary, and counts as a crash.
             cannot_run = code == EXIT_CANNOT_RUN and len(exit_times) == 1

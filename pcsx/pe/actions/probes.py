@@ -8,6 +8,7 @@ from pcsx.pe.actions.connection import ConnectionState, connection_state
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.actions.unfencing import order_after_unfencing
 from pcsx.pe.constraints.stored import order, order_after_action, order_before_action
+from pcsx.pe.dependencies import dependency_relations, transitive_dependencies
 from pcsx.pe.flags import (
     FIRST_BLOCKS_THEN,
     OPTIONAL,
@@ -49,8 +50,26 @@ def _probe_nodes(work: WorkingSet) -> None:
             ):
                 fencing.request(work, node, "the connection is unrecoverable")
         elif not node.unclean and not is_exempt(work, node):
+            needed = _needed_to_connect(work, node)
             for rsc in remote_capable if node.is_pcmk_remote else work.resources:
-                _probe(work, rsc, node)
+                if rsc not in needed:
+                    _probe(work, rsc, node)
+
+
+def _needed_to_connect(work: WorkingSet, node: Node) -> set[Resource]:
+    """Return the top-level resources that must start before the remote *node* can be connected.
+
+    Their starts would wait for their probes on the node, which wait for the connection. They are
+    probed there in a later transition. In Pacemaker's CIBs this loop stays, as it does there.
+    """
+    connection = node.connection
+    if connection is None or connection.active or not node.is_remote:
+        return set()
+    states = (state for state in work.cib.states if state.uname == node.name)
+    if not any(dict(state.extra.attributes).get("crm-debug-origin") == "pcsx" for state in states):
+        return set()
+    needed = transitive_dependencies(connection, dependency_relations(work)[0])
+    return {rsc.topmost for rsc in needed}
 
 
 def _probe_leftover(work: WorkingSet, rsc: Primitive, node: Node) -> None:

@@ -20,6 +20,7 @@ from pcsx.pe.constraints.stuck_stops import block_under_stuck_stops
 from pcsx.pe.flags import ABORT_STOP, FIRST_IMPLIES_THEN, FREES_CAPACITY, GUEST_ALLOWED
 from pcsx.pe.graph import is_input
 from pcsx.pe.model import Action, Ordering, OrderLink, Primitive, Resource, Role, WorkingSet
+from pcsx.pe.unseen_remotes import block_starts
 
 
 def apply_orderings(work: WorkingSet) -> None:
@@ -33,6 +34,7 @@ def apply_orderings(work: WorkingSet) -> None:
     for action in reversed(work.actions):
         propagation.settle(action)
     block_under_stuck_stops(work, propagation)
+    block_starts(work, propagation)
     for action in reversed(work.actions):
         for link in reversed(action.before):
             if link.kind and _is_invalid(work, action, link):

@@ -21,16 +21,17 @@ def read_implied(work: WorkingSet) -> list[objects.PrimitiveDefinition]:
         if isinstance(config, objects.PrimitiveDefinition) and not isinstance(
             config, objects.Template
         ):
-            agent = (config.class_ or "", config.provider or "", config.type or "")
-            if tuple(word.lower() for word in agent) == CONNECTION:
-                remote_node(work, config.id)
-                continue
             candidates: tuple[objects.PrimitiveDefinition, ...] = (config,)
         elif isinstance(config, objects.GroupDefinition):
             candidates = config.members
         else:
             continue
         for candidate in candidates:
+            agent = (candidate.class_ or "", candidate.provider or "", candidate.type or "")
+            # Pacemaker overlooks a connection in a group, and with it the node's resources.
+            if tuple(word.lower() for word in agent) == CONNECTION:
+                remote_node(work, candidate.id)
+                continue
             connection = _guest_of(candidate)
             if connection is not None:
                 remote_node(work, connection.id)

@@ -216,6 +216,7 @@ not-promotable: A resource can be promoted only if it is in a promotable clone, 
 supports promote and demote.
 remote-by-create: This command would only partly create a remote or guest node. Use pcsx cluster \
 node add-remote or add-guest.
+remote-clone: The resource that defines a remote or guest node cannot be cloned.
 resource-inside: The resource is in a clone or bundle, and cannot be moved separately.
 resource-tagged: The resource belongs to a tag. pcsx 0.2.0 and earlier refused to delete tagged \
 resources.

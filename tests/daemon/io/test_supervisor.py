@@ -18,6 +18,7 @@ from pcsx.daemon.io.supervisor import (
     EXIT_BUG,
     EXIT_CANNOT_RUN,
     EXIT_RESTART,
+    EXIT_RESTART_AT_ONCE,
     EXIT_STUCK,
     EXIT_TOO_OFTEN,
     ProcessGroupNames,
@@ -206,6 +207,20 @@ def test_lives_that_were_ended_by_others_are_followed_by_any_number_of_new_ones(
     story.begin(heart_of(story), brain)
     assert story.status() == 0
     assert len(story.lines("brain")) == 12
+    assert faults.load_crashes(story.crashes) == []
+
+
+def test_a_routine_restart_is_no_crash_and_has_no_pause(
+    story: Story, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("pcsx.daemon.state.crash_records.PAUSES_S", (600.0,))
+
+    def brain(heart: socket.socket, supervisor: socket.socket) -> int:
+        story.report("brain", os.getpid())
+        return EXIT_RESTART_AT_ONCE if len(story.lines("brain")) < 3 else 0
+
+    story.begin(heart_of(story), brain)
+    assert story.status() == 0
     assert faults.load_crashes(story.crashes) == []
 
 

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
-import pytest
+from unittest.mock import Mock
 
+import pytest
+from lxml import etree
+
+from pcsx.daemon.controller.admissions import Admissions
+from pcsx.daemon.io.supervisor import EXIT_RESTART_AT_ONCE
 from pcsx.protocol import ConfirmFence
+from pcsx.ring.transport.frames import Boot, ReachReason
 from tests.sim.faults import Faults
 from tests.sim.remotes.test_hands_off import maintain
 from tests.sim.remotes.test_migration import migrating_to_remote
@@ -18,6 +24,8 @@ PROMOTABLE = """<clone id="store">
   </meta_attributes>
   <primitive id="copy" class="ocf" provider="pcsx" type="dummy"/>
 </clone>"""
+ROUTE = '<primitive id="route" class="ocf" provider="pcsx" type="dummy"/>'
+ROUTE_NOT_ON_N4 = '<rsc_location id="route-on-n4" rsc="route" node="n4" score="-INFINITY"/>'
 PROMOTE_ON = '<rsc_location id="lead-{0}" rsc="store" role="Promoted" node="{0}" score="{1}"/>'
 
 
@@ -96,8 +104,8 @@ def test_without_fencing_an_unseen_node_is_taken_over_after_the_usual_wait() -> 
     made.until(lambda: made.active("db") not in ([], ["n4"]), 40_000)
 
 
-def set_role(made: RemoteCluster, role: str) -> None:
-    made.edit(lambda tree: set_meta(tree, "primitive", "n4", "target-role", role))
+def set_role(made: RemoteCluster, role: str, id: str = "n4") -> None:
+    made.edit(lambda tree: set_meta(tree, "primitive", id, "target-role", role))
 
 
 @pytest.mark.parametrize("reason", ["left", "disabled", "cluster stopped"])
@@ -124,6 +132,92 @@ def test_a_drained_node_is_used_again_without_a_failure() -> None:
     set_role(made, "Started")
     made.until(lambda: made.active("db") == ["n4"], 5000)
     assert not [line for line in made.story[known:] if "failed" in line or "is lost" in line]
+    assert made.machines[4].quits[-1] == EXIT_RESTART_AT_ONCE
+
+
+@pytest.mark.parametrize(
+    "doubt", [None, "connection active", "start ordered", "status forgotten", "lost"]
+)
+def test_a_boot_ends_only_if_the_node_is_known_to_be_empty(doubt: str | None) -> None:
+    made = served()
+    cluster, id = made.machines[1].node.member.cluster_state, made.remote_id("n4")
+    node = cluster.node_table.nodes[id]
+    node.present, node.why = False, ReachReason.SILENCE if doubt == "lost" else ReachReason.HEARD
+    node.history.forget("")
+    if doubt != "connection active":
+        for host in cluster.node_table.nodes.values():
+            host.history.forget("n4")
+    if doubt == "start ordered":
+        node.remember_orders([Mock(task="start", resource="db")])
+    elif doubt == "status forgotten":
+        node.boot = Boot(0, 0)
+    admissions, now = Admissions(cluster), made.machines[1].clock.now(made.now_ms)
+    assert bool(admissions.entries_to_commit(now, at_rest=True)) == (doubt is None)
+    # No plan may start the connection again until the end is committed.
+    admissions.entries_to_commit(now, at_rest=False)
+    assert admissions.is_unsettled == (doubt is None)
+
+
+def with_prerequisite() -> RemoteCluster:
+    """Return a cluster whose connection to n4 starts after the resource `route`."""
+    made = served()
+
+    def add(tree) -> None:
+        append_to(tree, "configuration/resources", ROUTE)
+        append_to(tree, "configuration/constraints", ROUTE_NOT_ON_N4)
+
+    made.edit(add)
+    made.run(3000)
+    order = '<rsc_order id="route-first" first="route" then="n4"/>'
+    made.edit(lambda tree: append_to(tree, "configuration/constraints", order))
+    made.run(3000)
+    return made
+
+
+@pytest.mark.parametrize("event", ["disabled", "power cut"])
+def test_a_connection_starts_again_after_the_resource_that_it_needs(event: str) -> None:
+    made = with_prerequisite()
+    if event == "disabled":
+        set_role(made, "Stopped", "route")
+        made.until(lambda: not made.active("route"), 10_000)
+        made.run(3000)
+        set_role(made, "Started", "route")
+    else:
+        lose_power(made)
+        made.switch_on(made.machines[4])
+    made.until(lambda: made.online("n4") and made.active("db") == ["n4"], 30_000)
+
+
+def test_services_wait_while_the_connection_to_an_unseen_node_cannot_start() -> None:
+    made = with_prerequisite()
+    made.prefer("db", "n4", "0")
+    made.prefer("db", "n2", "5")
+    maintain(made, "cluster", on=True)
+    restart_cluster_nodes(made)
+    set_role(made, "Stopped", "route")
+    maintain(made, "cluster", on=False)
+    made.run(20_000)
+    assert made.active("db") == ["n4"] and not made.active("route")
+
+
+def test_a_connection_in_a_group_still_has_its_node() -> None:
+    made = with_prerequisite()
+
+    def group(tree) -> None:
+        (order,) = tree.iterfind("configuration/constraints/rsc_order[@id='route-first']")
+        order.getparent().remove(order)
+        resources = tree.find("configuration/resources")
+        members = [resources.find(f"primitive[@id='{id}']") for id in ("route", "n4")]
+        etree.SubElement(resources, "group", id="link").extend(members)
+
+    made.edit(group)
+    made.run(10_000)
+    assert made.active("db") == ["n4"]
+    made.switch_off(made.machines[4])
+    made.until(lambda: bool(made.active("db")), 30_000)
+    made.switch_on(made.machines[4])
+    made.until(lambda: made.active("db") == ["n4"], 30_000)
+    assert [name for _, name, _ in made.judge.fencings] == ["n4"]
 
 
 def test_an_empty_node_is_not_restarted_when_its_connection_fails_over() -> None:

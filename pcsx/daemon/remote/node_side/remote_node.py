@@ -85,6 +85,8 @@ from pcsx.values import Now, Tick, earlier
 
 EXIT_RESTART: Final = 10
 """The exit status on which the supervisor restarts the daemon."""
+EXIT_RESTART_AT_ONCE: Final = 11
+"""Likewise, but without the pause that follows repeated exits."""
 SHUTDOWN_WAIT_MS: Final = 10_000
 """How long a stopping daemon waits for a cluster node before it stops its resources, in ms."""
 TOOL_TIMEOUT_MS: Final = 20_000
@@ -591,8 +593,10 @@ class RemoteNode:
                 return [
                     ResetMachine(f"this node was fenced, but could not stop {' '.join(failed)}")
                 ]
-            return [ExitDaemon(EXIT_RESTART)]
+            return [ExitDaemon(status)]
 
+        # The cluster also ends the boot of a node that it has drained, which is routine.
+        status = EXIT_RESTART if self.local.history.active else EXIT_RESTART_AT_ONCE
         text = "the cluster has recorded this node as down; stopping all resources"
         note = Note("remote", text, Priority.WARNING)
         return [note, *self._stop_all("the cluster has recorded this node as down", then, now)]
