@@ -185,7 +185,10 @@ def test_a_connection_starts_again_after_the_resource_that_it_needs(event: str) 
     else:
         lose_power(made)
         made.switch_on(made.machines[4])
+    known = len(made.story)
     made.until(lambda: made.online("n4") and made.active("db") == ["n4"], 30_000)
+    made.run(1000)
+    assert [line for line in made.story[known:] if "n4 executor route monitor" in line]
 
 
 def test_services_wait_while_the_connection_to_an_unseen_node_cannot_start() -> None:
