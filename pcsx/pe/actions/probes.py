@@ -41,6 +41,7 @@ def create_probes(work: WorkingSet) -> None:
 
 def _probe_nodes(work: WorkingSet) -> None:
     remote_capable = [rsc for rsc in work.resources if not _needs_cluster_node(rsc)]
+    needed_by_node = _needed_to_connect(work)
     for node in work.nodes:
         if not node.online:
             if (
@@ -50,26 +51,36 @@ def _probe_nodes(work: WorkingSet) -> None:
             ):
                 fencing.request(work, node, "the connection is unrecoverable")
         elif not node.unclean and not is_exempt(work, node):
-            needed = _needed_to_connect(work, node)
+            needed = needed_by_node.get(node, ())
             for rsc in remote_capable if node.is_pcmk_remote else work.resources:
                 if rsc not in needed:
                     _probe(work, rsc, node)
 
 
-def _needed_to_connect(work: WorkingSet, node: Node) -> set[Resource]:
-    """Return the top-level resources that must start before the remote *node* can be connected.
+def _needed_to_connect(work: WorkingSet) -> dict[Node, set[Resource]]:
+    """Return, by disconnected remote node, the top-level resources that its connection needs.
 
     Their starts would wait for their probes on the node, which wait for the connection. They are
     probed there in a later transition. In Pacemaker's CIBs this loop stays, as it does there.
     """
-    connection = node.connection
-    if connection is None or connection.active or not node.is_remote:
-        return set()
-    states = (state for state in work.cib.states if state.uname == node.name)
-    if not any(dict(state.extra.attributes).get("crm-debug-origin") == "pcsx" for state in states):
-        return set()
-    needed = transitive_dependencies(connection, dependency_relations(work)[0])
-    return {rsc.topmost for rsc in needed}
+    connections = {
+        node: node.connection
+        for node in work.nodes
+        if node.is_remote and node.connection is not None and not node.connection.active
+    }
+    if not connections:
+        return {}
+    written_by_pcsx = {
+        state.uname
+        for state in work.cib.states
+        if dict(state.extra.attributes).get("crm-debug-origin") == "pcsx"
+    }
+    before = dependency_relations(work)[0]
+    return {
+        node: {rsc.topmost for rsc in transitive_dependencies(connection, before)}
+        for node, connection in connections.items()
+        if node.name in written_by_pcsx
+    }
 
 
 def _probe_leftover(work: WorkingSet, rsc: Primitive, node: Node) -> None:
