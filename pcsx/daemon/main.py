@@ -471,13 +471,16 @@ def _run_witness_command(options: argparse.Namespace) -> int:
                     print(f"{row['cluster']} ({row['uuid']}): {nodes}; {last_vote}")
         case "can-restart":
             from pcsx.daemon.io.tcp_peers import peers_of
-            from pcsx.daemon.witness.dependents import dependent_clusters
+            from pcsx.daemon.witness.dependents import LISTEN_MS, dependent_clusters
 
             configs = [state.config for state in files.read_voter_states().values()]
-            if names := dependent_clusters(configs, peers_of(options.port)):
+            if not configs:
+                return 0
+            time.sleep(LISTEN_MS / 1000)
+            if names := dependent_clusters(configs, peers_of(options.address, options.port)):
                 raise Failed(
-                    f"a restart of the witness would cost {', '.join(names)} its quorum, because a "
-                    "node is down",
+                    f"a restart of the witness could cost {', '.join(names)} its quorum, because a "
+                    "node is down or cannot reach the witness",
                     "When all nodes are online, run: systemctl restart pcsx-witness",
                 )
         case "forget":

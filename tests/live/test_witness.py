@@ -16,6 +16,10 @@ pytestmark = pytest.mark.live
 Figure = Callable[[str, str, float | str], None]
 
 
+def witness_command(machine: Machine, verb: str) -> str:
+    return f"{PCSX} witness {verb} --address {machine.address} --state-dir /var/lib/pcsx/witness"
+
+
 @pytest.fixture(scope="module")
 def pair() -> Iterator[Cluster]:
     with Lab(3) as lab:
@@ -25,10 +29,9 @@ def pair() -> Iterator[Cluster]:
         lab.machines = nodes
         made.form(power=False)
         made.fencing()
-        where = f"--address {third.address} --state-dir /var/lib/pcsx/witness"
-        third.spawn(f"{PCSX} witness {where}", "witness.log")
+        third.spawn(witness_command(third, "run"), "witness.log")
         until(lambda: (third.path("/var/lib/pcsx/witness/identity.key")).exists(), 20, "it runs")
-        token = third.run(f"{PCSX} witness token {where}").out.strip()
+        token = third.run(witness_command(third, "token")).out.strip()
         made.pcsx(f"quorum witness add {token}")
         made.web()
         made.third = third  # type: ignore[attr-defined]
@@ -83,3 +86,17 @@ def test_the_side_that_reaches_the_witness_goes_on_and_the_other_is_fenced(pair:
     seen = probe.stop()
     assert [line for line in pair.lab.power_log if holder.name in str(line)]
     assert seen.doubled == [] and seen.two_at_once() == []
+
+
+def test_restart_of_the_witness_is_refused_while_a_lost_node_is_still_connected(pair: Cluster):
+    whole(pair)
+    third = pair.third  # type: ignore[attr-defined]
+    can_restart = witness_command(third, "can-restart")
+    until(lambda: third.run(can_restart, check=False).status == 0, 30, "both nodes are connected")
+    lost, survivor = pair.lab.machines
+    pair.lab.partition((lost,), (survivor, third))
+    assert third.run(can_restart, check=False).status == 1
+    assert lost.address in third.run("ss -Htn state established sport = 5451").out
+    pair.lab.partition()
+    whole(pair)
+    until(lambda: third.run(can_restart, check=False).status == 0, 30, "the node is back")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import socket
 import subprocess
 import sys
 import time
@@ -86,7 +87,10 @@ def test_of_two_nodes_the_survivor_goes_on_with_the_witness(town: Town, stand: S
 
     town["n1"].kill()
     town.until_online("n2", 1)
-    assert "would cost web its quorum" in stand.run("can-restart").stderr
+    # A silent connection, such as a power cut leaves, does not stand in for the lost node.
+    with socket.create_connection((stand.address, 5451)):
+        refused = stand.run("can-restart")
+    assert refused.returncode == 1 and "cost web its quorum" in refused.stderr
     assert "is responding" in town.run("n2", "quorum", "status").stdout
     ran = town.run("n2", "node", "attribute", "n2", "alone=yes")
     assert ran.returncode == 0, ran.stderr

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from ipaddress import ip_interface
 from typing import Final
 
-_RTM_NEWADDR: Final = 20
+from pcsx.daemon.io import netlink
+
 _RTM_GETADDR: Final = 22
-_REQUEST_DUMP: Final = 0x301
 _IFA_ADDRESS: Final = 1
 _IFA_LOCAL: Final = 2
 _UNUSABLE_FLAGS: Final = 0x01 | 0x08 | 0x20 | 0x40
@@ -19,9 +19,7 @@ _UNUSABLE_FLAGS: Final = 0x01 | 0x08 | 0x20 | 0x40
 _SIOCGIFFLAGS: Final = 0x8913
 _IFF_LOOPBACK: Final = 0x08
 _IFF_RUNNING: Final = 0x40
-_HEADER: Final = struct.Struct("=IHHII")
 _ADDRESS: Final = struct.Struct("=BBBBI")
-_ATTRIBUTE: Final = struct.Struct("=HH")
 
 
 def own_addresses() -> tuple[str, ...]:
@@ -64,27 +62,13 @@ def disconnected_interfaces() -> frozenset[str]:
 
 def _dump_addresses() -> Iterator[str]:
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
-        kernel.settimeout(2)
-        size = _HEADER.size + _ADDRESS.size
-        kernel.send(_HEADER.pack(size, _RTM_GETADDR, _REQUEST_DUMP, 1, 0) + bytes(_ADDRESS.size))
-        while True:
-            for kind, body in _records(kernel.recv(1 << 16), _HEADER):
-                if kind != _RTM_NEWADDR:
-                    return
-                family, prefix, flags, _, index = _ADDRESS.unpack_from(body)
-                is_ip = family in (socket.AF_INET, socket.AF_INET6)
-                if is_ip and not flags & _UNUSABLE_FLAGS and _is_connected(kernel, index):
-                    values = dict(_records(body[_ADDRESS.size :], _ATTRIBUTE))
-                    packed = values.get(_IFA_LOCAL) or values[_IFA_ADDRESS]
-                    yield f"{socket.inet_ntop(family, packed)}/{prefix}"
-
-
-def _records(data: bytes, header: struct.Struct) -> Iterator[tuple[int, bytes]]:
-    """Yield the kind and the body of each record. Its *header* begins with length and kind."""
-    while data:
-        length, kind, *_ = header.unpack_from(data)
-        yield kind, data[header.size : length]
-        data = data[(length + 3) & ~3 :]
+        for entry in netlink.dump(kernel, _RTM_GETADDR, bytes(_ADDRESS.size)):
+            family, prefix, flags, _, index = _ADDRESS.unpack_from(entry)
+            is_ip = family in (socket.AF_INET, socket.AF_INET6)
+            if is_ip and not flags & _UNUSABLE_FLAGS and _is_connected(kernel, index):
+                values = netlink.attributes(entry[_ADDRESS.size :])
+                packed = values.get(_IFA_LOCAL) or values[_IFA_ADDRESS]
+                yield f"{socket.inet_ntop(family, packed)}/{prefix}"
 
 
 def _is_connected(kernel: socket.socket, index: int) -> bool:

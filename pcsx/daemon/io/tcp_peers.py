@@ -1,30 +1,51 @@
-"""Lists who is connected to a TCP port of this machine, from the kernel's tables."""
+"""Lists who is connected to a TCP port of this machine, and when each last sent data."""
 
 from __future__ import annotations
 
-import contextlib
 import ipaddress
+import socket
 import struct
-from pathlib import Path
+from collections.abc import Iterator
 from typing import Final
 
-_ESTABLISHED: Final = "01"
+from pcsx.daemon.io import netlink
+from pcsx.daemon.witness.dependents import TcpPeer
+from pcsx.errors import Failed
+
+# See sock_diag(7).
+_NETLINK_SOCK_DIAG: Final = 4
+_SOCK_DIAG_BY_FAMILY: Final = 20
+_INET_DIAG_INFO: Final = 2
+_ESTABLISHED: Final = 1
+_REQUEST: Final = struct.Struct("=BBBxI48x")
+"""`inet_diag_req_v2`: the family, the protocol, and masks of the attributes and states wanted."""
+_CONNECTION: Final = struct.Struct("!4xH2x16s16s32x")
+"""Of `inet_diag_msg`: the local port, the local address and the remote address."""
+_LAST_DATA_RECEIVED: Final = struct.Struct("=52xI")
+"""Of `tcp_info`: `tcpi_last_data_recv`, in ms."""
 
 
-def peers_of(port: int) -> list[str]:
-    """Return the remote address of each established connection to the local *port*."""
-    peers = []
-    for table in ("tcp", "tcp6"):
-        with contextlib.suppress(FileNotFoundError):  # a kernel without IPv6
-            for line in Path("/proc/net", table).read_text().splitlines()[1:]:
-                _, local, remote, state, *_ = line.split()
-                if state == _ESTABLISHED and int(local.partition(":")[2], 16) == port:
-                    peers.append(_address(remote.partition(":")[0]))
-    return peers
+def peers_of(host: str, port: int) -> list[TcpPeer]:
+    """Return the peer of each established connection to *port* at *host*, or at any address."""
+    found = socket.getaddrinfo(host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+    listening = {(family, str(address[0]).partition("%")[0]) for family, *_, address in found}
+    try:
+        return [peer for family, local in sorted(listening) for peer in _peers(family, local, port)]
+    except OSError as error:
+        raise Failed(
+            f"cannot list the connections to port {port}: {error.strerror or error}",
+            "The kernel needs the module tcp_diag.",
+        ) from error
 
 
-def _address(digits: str) -> str:
-    """Decode an address that is printed as 32-bit numbers in the machine's byte order."""
-    words = [int(digits[start : start + 8], 16) for start in range(0, len(digits), 8)]
-    address = ipaddress.ip_address(struct.pack(f"={len(words)}I", *words))
-    return str(getattr(address, "ipv4_mapped", None) or address)
+def _peers(family: int, host: str, port: int) -> Iterator[TcpPeer]:
+    is_any_host = ipaddress.ip_address(host).is_unspecified
+    size = 4 if family == socket.AF_INET else 16
+    request = _REQUEST.pack(family, socket.IPPROTO_TCP, 1 << _INET_DIAG_INFO - 1, 1 << _ESTABLISHED)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG) as kernel:
+        for entry in netlink.dump(kernel, _SOCK_DIAG_BY_FAMILY, request):
+            local_port, *packed = _CONNECTION.unpack_from(entry)
+            local, remote = (socket.inet_ntop(family, address[:size]) for address in packed)
+            if local_port == port and (is_any_host or local == host):
+                tcp_info = netlink.attributes(entry[_CONNECTION.size :])[_INET_DIAG_INFO]
+                yield TcpPeer(remote, *_LAST_DATA_RECEIVED.unpack_from(tcp_info))

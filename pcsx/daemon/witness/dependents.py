@@ -1,30 +1,51 @@
-"""Finds the clusters that would lose quorum if the witness were restarted now.
+"""Finds the clusters that could lose quorum if the witness were restarted now.
 
-A witness of any release can be judged this way, from its files and its open connections alone.
+A witness of any release can be judged this way, from its files and its connections alone. An open
+connection does not show that a node is running: after a power cut, it stays open for minutes. A
+running node pings the witness, so only the connections that carry data count.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
+from typing import Final
 
-from pcsx.ring.config import RingConfig
+from pcsx.common.lean import dataclass
+from pcsx.daemon.witness.line import PING_MS
+from pcsx.ring.config import RingConfig, RingNode
 from pcsx.ring.quorum import has_quorum
 
+LISTEN_MS: Final = 3 * PING_MS
+"""How long to wait before listing the peers, so that one that was already lost shows as silent."""
 
-def dependent_clusters(configs: Collection[RingConfig], peers: Sequence[str]) -> list[str]:
-    """Return the names of those of *configs* that need the vote of the witness.
 
-    *peers* has the address of each connection. Every running node has one.
-    """
-    known = {a.host for config in configs for node in config.nodes for a in node.addresses}
-    # A node can connect through NAT, or from an address that its cluster does not use.
-    unknown_count = sum(peer not in known for peer in peers)
+@dataclass(frozen=True, slots=True)
+class TcpPeer:
+    """The other end of a connection to the witness, which has sent nothing for *silent_ms*."""
+
+    host: str
+    silent_ms: int
+
+
+def dependent_clusters(configs: Collection[RingConfig], peers: Collection[TcpPeer]) -> list[str]:
+    """Return the names of those of *configs* that may need the vote of the witness."""
+    known = {host for config in configs for node in config.nodes for host in _hosts(node)}
+    connected = {peer.host for peer in peers}
+    heard = [peer.host for peer in peers if peer.silent_ms < LISTEN_MS]
+    unheard = [[node for node in c.nodes if _hosts(node).isdisjoint(heard)] for c in configs]
+    # A node can connect through NAT, or from an address that its cluster does not use. Assume the
+    # worst for each cluster: such connections are from the other clusters' nodes first, and then
+    # from its own nodes with the fewest votes.
+    down_count = max(0, sum(map(len, unheard)) - sum(host not in known for host in heard))
     names = []
-    for config in configs:
-        voters = sorted((node for node in config.nodes if node.votes), key=lambda n: n.votes)
-        running = [node.id for node in voters if any(a.host in peers for a in node.addresses)]
-        # Assume that the unknown connections are from its other voters, the fewest votes first.
-        running += [node.id for node in voters if node.id not in running][:unknown_count]
-        if running and not has_quorum(config, running):
+    for config, nodes in zip(configs, unheard, strict=True):
+        down = sorted(nodes, key=lambda node: node.votes, reverse=True)[:down_count]
+        running = [node.id for node in config.nodes if node not in down]
+        may_be_up = connected - known or any(_hosts(node) & connected for node in config.nodes)
+        if may_be_up and not has_quorum(config, running):
             names.append(str(config.name))
     return sorted(names)
+
+
+def _hosts(node: RingNode) -> set[str]:
+    return {address.host for address in node.addresses}

@@ -17,7 +17,6 @@ from hypothesis import strategies as st
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.ports.dialogue import Credentials, LocalEndpoint
-from pcsx.daemon.witness.dependents import dependent_clusters
 from pcsx.daemon.witness.line import (
     Enrolled,
     Enrolment,
@@ -331,21 +330,6 @@ def test_ping_during_a_write_does_not_break_the_connection():
     assert stand.writes and not stand.received(line)
     stand.written()
     assert line.is_reachable and len(stand.received(line)) == 1
-
-
-@pytest.mark.parametrize(
-    ("peers", "expected"),
-    [
-        ([], []),
-        (["192.0.2.1", "192.0.2.2"], []),
-        (["192.0.2.2"], ["web"]),
-        (["192.0.2.2", "192.0.2.2"], ["web"]),
-        (["198.51.100.7"], ["web"]),
-        (["198.51.100.7", "198.51.100.7"], []),
-    ],
-)
-def test_cluster_depends_on_the_witness_while_only_one_node_is_connected(peers, expected):
-    assert dependent_clusters([PAIR], peers) == expected
 
 
 @pytest.mark.parametrize("profile", PROFILES)
