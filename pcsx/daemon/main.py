@@ -476,11 +476,14 @@ def _run_witness_command(options: argparse.Namespace) -> int:
             configs = [state.config for state in files.read_voter_states().values()]
             if not configs:
                 return 0
+            before = peers_of(options.address, options.port)
             time.sleep(LISTEN_MS / 1000)
-            if names := dependent_clusters(configs, peers_of(options.address, options.port)):
+            after = peers_of(options.address, options.port)
+            if names := dependent_clusters(configs, before, after):
+                clusters = " and ".join(f"cluster {name}" for name in names)
                 raise Failed(
-                    f"a restart of the witness could cost {', '.join(names)} its quorum, because a "
-                    "node is down or cannot reach the witness",
+                    f"{clusters} could lose quorum if the witness is restarted, because a node is "
+                    "down or cannot reach the witness",
                     "When all nodes are online, run: systemctl restart pcsx-witness",
                 )
         case "forget":

@@ -90,7 +90,7 @@ def test_of_two_nodes_the_survivor_goes_on_with_the_witness(town: Town, stand: S
     # A silent connection, such as a power cut leaves, does not stand in for the lost node.
     with socket.create_connection((stand.address, 5451)):
         refused = stand.run("can-restart")
-    assert refused.returncode == 1 and "cost web its quorum" in refused.stderr
+    assert refused.returncode == 1 and "cluster web could lose quorum" in refused.stderr
     assert "is responding" in town.run("n2", "quorum", "status").stdout
     ran = town.run("n2", "node", "attribute", "n2", "alone=yes")
     assert ran.returncode == 0, ran.stderr

@@ -1,8 +1,7 @@
-"""Lists who is connected to a TCP port of this machine, and when each last sent data."""
+"""Lists who is connected to a TCP server on this machine, and how much each has sent."""
 
 from __future__ import annotations
 
-import ipaddress
 import socket
 import struct
 from collections.abc import Iterator
@@ -12,40 +11,58 @@ from pcsx.daemon.io import netlink
 from pcsx.daemon.witness.dependents import TcpPeer
 from pcsx.errors import Failed
 
+_ANY_HOST: Final = frozenset({"0.0.0.0", "::"})
 # See sock_diag(7).
 _NETLINK_SOCK_DIAG: Final = 4
 _SOCK_DIAG_BY_FAMILY: Final = 20
 _INET_DIAG_INFO: Final = 2
 _ESTABLISHED: Final = 1
+_LISTEN: Final = 10
 _REQUEST: Final = struct.Struct("=BBBxI48x")
 """`inet_diag_req_v2`: the family, the protocol, and masks of the attributes and states wanted."""
-_CONNECTION: Final = struct.Struct("!4xH2x16s16s32x")
-"""Of `inet_diag_msg`: the local port, the local address and the remote address."""
-_LAST_DATA_RECEIVED: Final = struct.Struct("=52xI")
-"""Of `tcp_info`: `tcpi_last_data_recv`, in ms."""
+_SOCKET: Final = struct.Struct("!4xHH16s16s32x")
+"""Of `inet_diag_msg`: the local and the remote port, and the local and the remote address."""
+_BYTES_RECEIVED: Final = struct.Struct("=128xQ")
+"""Of `tcp_info`: `tcpi_bytes_received`."""
 
 
-def peers_of(host: str, port: int) -> list[TcpPeer]:
-    """Return the peer of each established connection to *port* at *host*, or at any address."""
-    found = socket.getaddrinfo(host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
-    listening = {(family, str(address[0]).partition("%")[0]) for family, *_, address in found}
+def peers_of(host: str, port: int) -> dict[TcpPeer, int]:
+    """Return the bytes received from each peer of the server that listens at *host* and *port*.
+
+    An empty *host* matches any address. Raise `Failed` if there is no such server.
+    """
+    wanted = {str(info[4][0]).partition("%")[0] for info in socket.getaddrinfo(host or None, port)}
     try:
-        return [peer for family, local in sorted(listening) for peer in _peers(family, local, port)]
+        listening = {local for local, _, _ in _sockets(port, _LISTEN)}
+        connections = list(_sockets(port, _ESTABLISHED))
     except OSError as error:
         raise Failed(
             f"cannot list the connections to port {port}: {error.strerror or error}",
             "The kernel needs the module tcp_diag.",
         ) from error
+    if host and wanted.isdisjoint(_ANY_HOST):
+        listening &= wanted | _ANY_HOST
+    if not listening:
+        raise Failed(
+            f"nothing is listening on port {port}" + (f" at {host}" if host else ""),
+            "If the witness is running, specify its --address and --port.",
+        )
+    return {
+        peer: received
+        for local, peer, received in connections
+        if local in listening or listening & _ANY_HOST
+    }
 
 
-def _peers(family: int, host: str, port: int) -> Iterator[TcpPeer]:
-    is_any_host = ipaddress.ip_address(host).is_unspecified
-    size = 4 if family == socket.AF_INET else 16
-    request = _REQUEST.pack(family, socket.IPPROTO_TCP, 1 << _INET_DIAG_INFO - 1, 1 << _ESTABLISHED)
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG) as kernel:
-        for entry in netlink.dump(kernel, _SOCK_DIAG_BY_FAMILY, request):
-            local_port, *packed = _CONNECTION.unpack_from(entry)
-            local, remote = (socket.inet_ntop(family, address[:size]) for address in packed)
-            if local_port == port and (is_any_host or local == host):
-                tcp_info = netlink.attributes(entry[_CONNECTION.size :])[_INET_DIAG_INFO]
-                yield TcpPeer(remote, *_LAST_DATA_RECEIVED.unpack_from(tcp_info))
+def _sockets(port: int, state: int) -> Iterator[tuple[str, TcpPeer, int]]:
+    """Yield the local address, the peer and the bytes received of each socket in *state*."""
+    for family, size in ((socket.AF_INET, 4), (socket.AF_INET6, 16)):
+        request = _REQUEST.pack(family, socket.IPPROTO_TCP, 1 << (_INET_DIAG_INFO - 1), 1 << state)
+        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG) as kernel:
+            for entry in netlink.dump(kernel, _SOCK_DIAG_BY_FAMILY, request):
+                local_port, remote_port, *packed = _SOCKET.unpack_from(entry)
+                if local_port == port:
+                    local, remote = (socket.inet_ntop(family, host[:size]) for host in packed)
+                    tcp_info = netlink.attributes(entry[_SOCKET.size :])[_INET_DIAG_INFO]
+                    (received,) = _BYTES_RECEIVED.unpack_from(tcp_info)
+                    yield local, TcpPeer(remote, remote_port), received

@@ -80,8 +80,10 @@ class Files:
 
         A witness that has forgotten its vote must not continue as the same voter.
         """
-        states = {}
-        for file in sorted((self.path / "seats").glob("*.json")):
+        states, seats = {}, self.path / "seats"
+        # `glob` would take a directory that it cannot read for an empty one.
+        files = sorted(seats.iterdir()) if seats.exists() else []
+        for file in (file for file in files if file.suffix == ".json"):
             try:
                 states[file.stem] = VoterState.from_bytes(file.read_bytes())
             except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:

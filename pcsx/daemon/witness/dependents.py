@@ -7,7 +7,7 @@ running node pings the witness, so only the connections that carry data count.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Final
 
 from pcsx.common.lean import dataclass
@@ -16,22 +16,28 @@ from pcsx.ring.config import RingConfig, RingNode
 from pcsx.ring.quorum import has_quorum
 
 LISTEN_MS: Final = 3 * PING_MS
-"""How long to wait before listing the peers, so that one that was already lost shows as silent."""
+"""The time between the two readings of the connections."""
 
 
 @dataclass(frozen=True, slots=True)
 class TcpPeer:
-    """The other end of a connection to the witness, which has sent nothing for *silent_ms*."""
+    """The other end of a connection to the witness."""
 
     host: str
-    silent_ms: int
+    port: int
 
 
-def dependent_clusters(configs: Collection[RingConfig], peers: Collection[TcpPeer]) -> list[str]:
-    """Return the names of those of *configs* that may need the vote of the witness."""
+def dependent_clusters(
+    configs: Collection[RingConfig], before: Mapping[TcpPeer, int], after: Mapping[TcpPeer, int]
+) -> list[str]:
+    """Return the names of those of *configs* that may need the vote of the witness.
+
+    *before* and *after* are the bytes received from each peer, `LISTEN_MS` apart.
+    """
     known = {host for config in configs for node in config.nodes for host in _hosts(node)}
-    connected = {peer.host for peer in peers}
-    heard = [peer.host for peer in peers if peer.silent_ms < LISTEN_MS]
+    connected = {peer.host for peer in (*before, *after)}
+    # A connection that is new may be a monitoring probe, or a node that is being turned away.
+    heard = [peer.host for peer in before if after.get(peer, 0) > before[peer]]
     unheard = [[node for node in c.nodes if _hosts(node).isdisjoint(heard)] for c in configs]
     # A node can connect through NAT, or from an address that its cluster does not use. Assume the
     # worst for each cluster: such connections are from the other clusters' nodes first, and then

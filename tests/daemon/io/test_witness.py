@@ -87,3 +87,11 @@ def test_no_link_in_the_directory_is_followed(files: Files, tmp_path: Path):
     (files.path / "tokens.lock").symlink_to(tmp_path / "private")
     with pytest.raises(OSError):
         token_of(files)
+
+
+def test_votes_that_cannot_be_listed_are_not_taken_for_none(tmp_path):
+    files = Files(str(tmp_path))
+    assert files.read_voter_states() == {}
+    (tmp_path / "seats").touch()
+    with pytest.raises(OSError, match="seats"):
+        files.read_voter_states()

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.daemon.witness.dependents import LISTEN_MS, TcpPeer, dependent_clusters
+from pcsx.daemon.witness.dependents import TcpPeer, dependent_clusters
 from pcsx.ring.config import Address
 from tests.daemon.witness.test_witness import PAIR, WITNESS_CONFIG, config
 
@@ -24,7 +24,9 @@ OTHER_PAIR = replace(
 
 
 def peers(heard, silent=()):
-    return [TcpPeer(host, 900) for host in heard] + [TcpPeer(host, LISTEN_MS) for host in silent]
+    """Return the bytes received from each peer, at the two readings."""
+    before = {TcpPeer(host, port): 500 for port, host in enumerate([*heard, *silent])}
+    return before, {peer: 600 if peer.port < len(heard) else 500 for peer in before}
 
 
 @pytest.mark.parametrize(
@@ -44,7 +46,7 @@ def peers(heard, silent=()):
     ],
 )
 def test_pair_depends_on_the_witness_unless_both_nodes_are_heard(heard, silent, expected):
-    assert dependent_clusters([PAIR], peers(heard, silent)) == expected
+    assert dependent_clusters([PAIR], *peers(heard, silent)) == expected
 
 
 @pytest.mark.parametrize(
@@ -60,11 +62,20 @@ def test_pair_depends_on_the_witness_unless_both_nodes_are_heard(heard, silent, 
     ],
 )
 def test_node_of_one_cluster_does_not_stand_in_for_a_node_of_another(heard, expected):
-    assert dependent_clusters([PAIR, OTHER_PAIR], peers(heard)) == expected
+    assert dependent_clusters([PAIR, OTHER_PAIR], *peers(heard)) == expected
+
+
+def test_connection_counts_only_if_it_lasts_from_the_first_reading_to_the_second():
+    before, after = peers([N1])
+    brief = {TcpPeer(NAT, 40_000): 100}
+    assert dependent_clusters([PAIR], before, after | brief) == ["web"]
+    assert dependent_clusters([PAIR], before | brief, after) == ["web"]
+    assert dependent_clusters([PAIR], before, {}) == ["web"]
+    assert dependent_clusters([PAIR], {}, after) == ["web"]
 
 
 def test_node_without_a_vote_does_not_stand_in_for_a_voter():
     three = config("n1", "n2", "n3", witness=WITNESS_CONFIG)
     three = replace(three, nodes=(*three.nodes[:2], replace(three.nodes[2], votes=0)))
-    assert dependent_clusters([three], peers([NAT, NAT])) == ["web"]
-    assert dependent_clusters([three], peers([N1, N2])) == []
+    assert dependent_clusters([three], *peers([NAT, NAT])) == ["web"]
+    assert dependent_clusters([three], *peers([N1, N2])) == []
