@@ -482,9 +482,10 @@ def _run_witness_command(options: argparse.Namespace) -> int:
             if names := dependent_clusters(configs, before, after):
                 clusters = " and ".join(f"cluster {name}" for name in names)
                 raise Failed(
-                    f"{clusters} could lose quorum if the witness is restarted, because a node is "
-                    "down or cannot reach the witness",
-                    "When all nodes are online, run: systemctl restart pcsx-witness",
+                    f"{clusters} could lose quorum if the witness is restarted, because too few "
+                    "nodes are in contact with the witness",
+                    "To find out why, run pcsx status on a cluster node. When the cause is fixed, "
+                    "run: pcsx witness can-restart && systemctl restart pcsx-witness",
                 )
         case "forget":
             lock = StateDirectory(options.state_dir)  # fails while the witness is running
