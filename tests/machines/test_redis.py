@@ -157,12 +157,21 @@ def test_a_killed_primary_is_replaced_and_rejoins(
 def test_status_shows_a_replica_that_cannot_log_in(cluster: Cluster):
     node = wait_until_whole(cluster)
     replica = next(other for other in cluster.machines.nodes if other != node)
+
+    def warnings() -> list[str]:
+        return [one["text"] for one in cluster.status()["problems"] if one["code"] == "health"]
+
+    # After a failover, the replicas are reported as disconnected until their next monitor.
+    until(lambda: not warnings(), 60, "the earlier warnings end")
     cluster.run(f"{CLIENT} config set masterauth other; {CLIENT} client kill type master", replica)
-    until(lambda: "not connected to its primary" in cluster.run("pcsx status"), 60, "a warning", 2)
-    assert cluster.machines.run(
-        node, f"pcsx resource move cache {replica} --promoted", check=False
-    ).status
-    cluster.run(f"{CLIENT} config set masterauth {PASSWORD}", replica)
+    try:
+        expected = f"on {replica}: replica; is not connected to its primary"
+        until(lambda: any(expected in text for text in warnings()), 60, "a warning")
+        move = f"pcsx resource move cache {replica} --promoted"
+        refused = cluster.machines.run(node, move, check=False)
+        assert refused.status == 1 and "Nothing was changed" in refused.out
+    finally:
+        cluster.run(f"{CLIENT} config set masterauth {PASSWORD}", replica)
 
 
 def test_systemd_starts_neither_a_second_primary_nor_an_empty_one(
