@@ -259,9 +259,10 @@ def test_way_back_leaves_maintenance_on_if_pacemaker_would_stop_a_service(site: 
     n1, pcsx = site.lab["n1"], site.ours.pcsx
     pcsx("cluster takeover --yes")
     before = site.lives()
-    # Under Pacemaker, every probe of a Dummy resource revokes the ticket.
+    # Under Pacemaker, every probe of a Dummy resource disables geo. A change to the running state
+    # would not do, because the way back may write that state after the last probe.
     agent = "/usr/lib/ocf/resource.d/pacemaker/Dummy"
-    hook = "pidof -q pacemaker-execd && crm_ticket -t site -r --force"
+    hook = "pidof -q pacemaker-execd && crm_resource -r geo --meta -p target-role -v Stopped"
     for machine in site.lab.machines:
         machine.run(f"sed -i '2i [ $1 != monitor ] || {{ {hook}; }}' {agent}")
     ran = pcsx("cluster takeover back", check=False)
@@ -271,7 +272,7 @@ def test_way_back_leaves_maintenance_on_if_pacemaker_would_stop_a_service(site: 
 
     for machine in site.lab.machines:
         machine.run(f"sed -i 2d {agent}")
-    n1.run("crm_ticket -t site -g --force")
+    n1.run("crm_resource -r geo --meta -d target-role")
     site.go_back(before)
 
 
