@@ -34,6 +34,12 @@ from tests.pe.small import NOON
 _NAMES = [f"r{n}" for n in range(8)]
 
 
+@pytest.fixture(autouse=True)
+def no_collection(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A worker here inherits the objects of the whole test run, which take seconds to visit."""
+    monkeypatch.setattr(worker._GarbageCollector, "collect_if_due", lambda self: None)
+
+
 def _history(name: str, task: str, rc: int, expected: int) -> ResourceHistory:
     pairs = (
         ("operation", task), ("call-id", "1"), ("rc-code", str(rc)), ("op-status", "0"),
