@@ -28,7 +28,10 @@ def test_only_connections_to_the_given_server_are_listed():
 
 
 def test_server_on_all_addresses_has_all_its_peers_whichever_address_is_given():
-    with socket.create_server(("", 0)) as server:
+    with socket.socket() as server:
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"lo")
+        server.bind(("", 0))
+        server.listen()
         port = server.getsockname()[1]
         with socket.create_connection(("127.0.0.2", port)) as client:
             assert list(peers_of("localhost", port)) == [TcpPeer(*client.getsockname())]
