@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import shlex
+import threading
 import time
 from collections.abc import Iterator
 
@@ -43,6 +44,8 @@ class Terminal:
     @contextlib.contextmanager
     def connected(self, cluster: Cluster, id: int) -> Iterator[None]:
         """Let every client talk to the daemon of machine *id*."""
+        # The shell asks several nodes from a pool of threads, and the simulator is not thread-safe.
+        simulator_lock = threading.RLock()
 
         def connect(client, path=None, timeout_s=60.0, *, only_asks=False):
             client.only_asks = only_asks
@@ -50,9 +53,10 @@ class Terminal:
         def call(client, request, progress=None, timeout_s=None):
             if client.only_asks and not request.only_reads:
                 raise NotSent(request)
-            self.requests.append(request)
-            asked = cluster.ask(id, request)
-            cluster.until(lambda: asked.done, int((timeout_s or 60) * 1000), 10)
+            with simulator_lock:
+                self.requests.append(request)
+                asked = cluster.ask(id, request)
+                cluster.until(lambda: asked.done, int((timeout_s or 60) * 1000), 10)
             if asked.ok is None:
                 raise from_json(asked.replies[-1]["error"])
             return asked.ok
@@ -64,6 +68,10 @@ class Terminal:
                 except PcsxError as error:
                     yield request, error
 
+        def sleep(seconds):
+            with simulator_lock:
+                cluster.run(int(seconds * 1000))
+
         with self._monkeypatch.context() as patch:
             patch.setattr(Client, "__init__", connect)
             patch.setattr(Client, "call", call)
@@ -73,7 +81,7 @@ class Terminal:
             patch.setattr(leaving, "Lock", lambda _name, wait_s: contextlib.nullcontext())
             patch.setattr("pcsx.shell.sources.live._is_disconnected", lambda _client: False)
             patch.setattr(time, "monotonic", lambda: cluster.now_ms / 1000)
-            patch.setattr(time, "sleep", lambda seconds: cluster.run(int(seconds * 1000)))
+            patch.setattr(time, "sleep", sleep)
             yield
 
 
