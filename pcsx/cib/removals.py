@@ -103,7 +103,7 @@ def removal_of(before: Cib, after: Cib) -> Removal:
     gone = {id: element for id, element in old.items() if id not in new}
     parts = {id: _history_names(element) for id, element in gone.items()}
     orders = {
-        order._replace(dependent=dependent, dependency=dependency)
+        StopOrder(dependent, dependency, order.is_mandatory, order.task)
         for order in _orders_to_keep(before, after, gone.keys())
         for dependent in parts.get(order.dependent, (order.dependent,))
         for dependency in parts.get(order.dependency, (order.dependency,))

@@ -25,6 +25,8 @@ class StopOrder(NamedTuple):
     """
     task: str = "stop"
     """What *dependent* does first: `stop`, or `demote` if only its promoted role is ordered."""
+    needs_primary: bool = False
+    """Whether the order is with the promoted role of *dependency*."""
 
 
 class _Stage(NamedTuple):
@@ -119,9 +121,10 @@ def _orders_between(stages: Iterable[_Stage], *, is_mandatory: bool) -> Iterator
         task = "demote" if dependents.action in ("promote", "demote") else "stop"
         # If one resource stops so that the other can start, neither needs the other.
         is_needed = is_mandatory and first_ends == then_ends
+        needs_primary = dependencies.action in ("promote", "demote")
         for dependent, dependency in product(dependents.ids, dependencies.ids):
             if dependent != dependency:
-                yield StopOrder(dependent, dependency, is_needed, task)
+                yield StopOrder(dependent, dependency, is_needed, task, needs_primary)
 
 
 def _is_false(element: etree._Element, attribute: str) -> bool:

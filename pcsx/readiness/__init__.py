@@ -22,6 +22,7 @@ the instances of a replicated service report about their copies.
 and `guest_memory` have the warnings that commands print.
 
 **The change guard.** `impact` simulates a change (`rehearsal`) with the faults from `prechecks` and
-`present_faults`. `impact_findings` turns the result into refusals and warnings, and `verification`
-names the services that must be healthy afterwards. `known_faults` passes faults to the scheduler.
+`present_faults`, and `unmanaged_dependents` finds the orders that it breaks. `impact_findings`
+turns the result into refusals and warnings, and `verification` names the services that must be
+healthy afterwards. `known_faults` passes faults to the scheduler.
 """

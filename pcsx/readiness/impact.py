@@ -42,6 +42,7 @@ from pcsx.readiness.rehearsal import (
     serving_nodes,
 )
 from pcsx.readiness.replicas import can_take_over, count_needed, find_uncounted
+from pcsx.readiness.unmanaged_dependents import BrokenOrder, broken_orders
 from pcsx.text.listing import listed
 from pcsx.values import parse_score
 
@@ -111,6 +112,7 @@ class Impact(NamedTuple):
     """The copies that would replace a running primary, but are not known to be current."""
     withheld_promotions: Sequence[Place] = ()
     """The promotions that the configuration asks for, but that wait until the copy is current."""
+    broken_orders: Sequence[BrokenOrder] = ()
 
 
 class ImpactPlanner:
@@ -170,7 +172,15 @@ class ImpactPlanner:
         outages += self._await_fencing(relocations)
         stale = self._stale_promotions(after.places("promote") - unchanged.places("promote"))
         depends_on_nodes = is_risky or bool(relocations)
-        return Impact(outages, relocations, starts, stops, depends_on_nodes, stale, withheld)
+        broken = self._broken_orders(after, ended)
+        return Impact(
+            outages, relocations, starts, stops, depends_on_nodes, stale, withheld, broken
+        )
+
+    def _broken_orders(self, after: Rehearsal, ended: dict[str, set[Place]]) -> list[BrokenOrder]:
+        """Return the orders that *ended* breaks. A live migration interrupts nothing."""
+        ended = ended | {"stop": ended["stop"] - after.places("migrate_to")}
+        return sorted(set(broken_orders(self._operation.new, self._now, after.work, ended)))
 
     def _await_fencing(self, relocations: list[Relocation]) -> Iterator[Outage]:
         """Yield a possible outage for each of *relocations* while a lost node is not fenced yet.

@@ -8,9 +8,12 @@ from typing import Final, NamedTuple
 from pcsx.errors import Finding, Severity
 from pcsx.readiness.impact import Impact, NodeFaults, Outage, Relocation
 from pcsx.readiness.rehearsal import Place
+from pcsx.readiness.unmanaged_dependents import BrokenOrder
 from pcsx.text.listing import listed
 
 STALE_COPY: Final = "stale-copy"
+NEEDED_BY_UNMANAGED: Final = "needed-by-unmanaged"
+RISKS_TO_DATA: Final = (STALE_COPY, NEEDED_BY_UNMANAGED)
 
 
 class FindingRules(NamedTuple):
@@ -34,6 +37,7 @@ def impact_findings(impact: Impact, faults: NodeFaults, rules: FindingRules) -> 
         hint = f"pcsx why {stuck[0]}"
         yield Finding.error("cannot-stop", stuck[0], text, hint=hint, force="cannot-stop")
         return
+    yield from _unmanaged_dependents(impact.broken_orders)
     withheld = [place for place in impact.withheld_promotions if place[1] == rules.target]
     if withheld or impact.stale_promotions:
         id, node = (withheld or impact.stale_promotions)[0]
@@ -53,6 +57,25 @@ def impact_findings(impact: Impact, faults: NodeFaults, rules: FindingRules) -> 
         if relocation.part.primitive not in restarted or relocation.source != relocation.target
     ]
     yield from _interruptions(side_effects, rules.moves)
+
+
+def _unmanaged_dependents(orders: Sequence[BrokenOrder]) -> Iterator[Finding]:
+    """Yield a finding for each unmanaged resource that would lose something that it needs."""
+    labels: dict[tuple[str, str, bool], list[str]] = {}
+    for dependent, node, needed, is_local in orders:
+        label = f"the primary of {needed.primitive}" if needed.is_promoted else needed.primitive
+        labels.setdefault((dependent, node, is_local), []).append(label)
+    for (dependent, node, is_local), names in labels.items():
+        text = (
+            f"{dependent} is unmanaged, and would keep running on {node} while the cluster stops "
+            f"{listed(names)}, which it needs"
+        )
+        hint = f"Take {dependent} out of maintenance or manage it, so that it is stopped first."
+        if is_local:
+            force = NEEDED_BY_UNMANAGED
+            yield Finding.error("needed-by-unmanaged", dependent, text, hint=hint, force=force)
+        else:
+            yield Finding.warning("needed-by-unmanaged", dependent, text)
 
 
 class _Consequence(NamedTuple):

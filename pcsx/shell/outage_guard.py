@@ -104,7 +104,7 @@ def _check_operation(
     run: CommandContext, base: Cib, operation: PlannedOperation, rules: FindingRules
 ) -> list[Finding]:
     """Return the findings on *operation* in the cluster whose CIB is *base*."""
-    from pcsx.readiness.impact_findings import STALE_COPY, impact_findings
+    from pcsx.readiness.impact_findings import RISKS_TO_DATA, impact_findings
     from pcsx.shell.validation.change import as_warning
 
     try:
@@ -124,12 +124,13 @@ def _check_operation(
     # for pcs and crm expect no refusal.
     only_warns = is_partial or run.source.doubt or operation.fenced or is_called("pcs", "crm")
     # Asking for a stop accepts an outage, but not the loss of data.
-    loses_data = any(finding.code == STALE_COPY for finding in findings)
-    only_warns = only_warns or (is_among(run.path, _STOPPING_COMMANDS) and not loses_data)
-    findings = [
-        as_warning(finding) if only_warns or finding.force in run.accepted else finding
-        for finding in findings
-    ]
+    asks_for_stop = is_among(run.path, _STOPPING_COMMANDS)
+
+    def is_accepted(finding: Finding) -> bool:
+        is_intended = asks_for_stop and finding.code not in RISKS_TO_DATA
+        return bool(only_warns) or is_intended or finding.force in run.accepted
+
+    findings = [as_warning(finding) if is_accepted(finding) else finding for finding in findings]
     if not run.force and any(finding.severity is Severity.ERROR for finding in findings):
         # After a refusal, nothing moves or restarts.
         return [finding for finding in findings if finding.code != "interrupts-service"]

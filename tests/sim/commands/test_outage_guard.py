@@ -186,6 +186,17 @@ def test_restart_of_a_group_with_an_unmanaged_member_stops_nothing(site):
     assert ran.status == 1 and "vip would not stop" in ran.err
 
 
+def test_nothing_is_stopped_under_an_unmanaged_resource(typed):
+    site = Site(typed, f'<group id="website">{dummy("web")}</group>{dummy("proxy")}')
+    site.must("constraint colocation add proxy with website")
+    site.must("constraint order website then proxy")
+    site.must("resource unmanage proxy")
+    for line in ("node standby n2", "resource disable web", "cluster stop n2"):
+        assert "unmanaged" in site.refuses(line)
+    assert "proxy is unmanaged" in site.must("resource disable web --force")
+    assert site.nodes_of("web") == []
+
+
 def test_move_to_a_node_that_will_fail_is_refused(site):
     site.broken = "n3"
     for verb in ("move", "move-with-constraint"):

@@ -1,0 +1,68 @@
+"""Find the unmanaged resources from under which an operation would take something that they need.
+
+The scheduler cannot stop such a resource first. Outside a group it stops the other one anyway, as
+Pacemaker's does, and so it would unmount a file system that an unmanaged database is using.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import NamedTuple
+
+from pcsx.cib.document import Cib
+from pcsx.cib.stop_order import stop_orders
+from pcsx.pe.model import Node, Primitive, WorkingSet
+from pcsx.readiness.rehearsal import Place, ServicePart, service_parts, serving_nodes
+
+
+class BrokenOrder(NamedTuple):
+    """*needed* would stop or be demoted while the unmanaged *dependent* is running on *node*."""
+
+    dependent: str
+    node: str
+    needed: ServicePart
+    is_local: bool
+    """Whether it happens on the same machine, where it can kill *dependent* or damage its data."""
+
+
+def broken_orders(
+    cib: Cib, before: WorkingSet, after: WorkingSet, ended: Mapping[str, Collection[Place]]
+) -> Iterator[BrokenOrder]:
+    """Yield the mandatory orders of *cib* that the stops and demotions in *ended* would break."""
+    unmanaged: dict[ServicePart, list[Node]] = {}
+    for part, _, node in _serving(after, only_unmanaged=True):
+        unmanaged.setdefault(part, []).append(node)
+    if not unmanaged:
+        return
+    interrupted: dict[ServicePart, set[str]] = {}
+    spared: set[ServicePart] = set()
+    for part, instance, node in _serving(before):
+        if (instance.base_id, node.name) in ended["demote" if part.is_promoted else "stop"]:
+            interrupted.setdefault(part, set()).add(_machine_of(node))
+        else:
+            spared.add(part)
+    for order in (order for order in stop_orders(cib) if order.is_mandatory):
+        needed = ServicePart(order.dependency, order.needs_primary)
+        for node in unmanaged.get(ServicePart(order.dependent, order.task == "demote"), ()):
+            machine = _machine_of(node)
+            is_local = machine in interrupted.get(needed, ())
+            # A clone can lose an instance on another node, as long as one keeps running.
+            if is_local or (needed in interrupted and needed not in spared):
+                yield BrokenOrder(order.dependent, machine, needed, is_local)
+
+
+def _serving(
+    work: WorkingSet, *, only_unmanaged: bool = False
+) -> Iterator[tuple[ServicePart, Primitive, Node]]:
+    """Yield each part that is up, with each of its instances and that instance's node."""
+    serving = serving_nodes(work)
+    for part, instance in service_parts(work):
+        if not (only_unmanaged and instance.managed):
+            nodes = (node for node in instance.active if node.name in serving.get(part, ()))
+            yield from ((part, instance, node) for node in nodes)
+
+
+def _machine_of(node: Node) -> str:
+    """Return the name of *node*, or of its host if it is a guest or a bundle's container."""
+    launcher = node.connection.launcher if node.connection else None
+    return next((host.name for host in launcher.active), node.name) if launcher else node.name
