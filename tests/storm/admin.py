@@ -85,10 +85,16 @@ class Administrator:
         if self._chance.random() < 0.5:
             self._type("maintenance on")
             return lambda: self._undone('name="maintenance-mode" value="true"', "maintenance off")
+        self._lab.history.note(node.name, "maintenance begins")
         self._type(f"node maintenance {node.name}")
-        return lambda: self._undone(
-            'name="maintenance" value="(on|true)"', "node unmaintenance --all"
-        )
+
+        def finish() -> bool:
+            pattern = 'name="maintenance" value="(on|true)"'
+            if has_ended := self._undone(pattern, "node unmaintenance --all"):
+                self._lab.history.note(node.name, "maintenance ends")
+            return has_ended
+
+        return finish
 
     def unmanage(self, _: Node) -> Finish:
         what = self._chance.choice(("plain", "vm", "grp"))

@@ -53,11 +53,13 @@ def ordered(lines: list[Line]) -> Iterator[str]:
     """Nothing starts before what it needs, and nothing is stopped under what needs it.
 
     Between nodes this is judged only where the cluster is whole: a part without quorum stops alone.
+    A service on a node in maintenance cannot be stopped first, and holds up no other node.
     """
     where: dict[str, set[str]] = {}
     lost: dict[str, float] = {}
     """Services that ended by a fault, and until when the cluster may believe that they run."""
     stuck: set[tuple[str, str]] = set()
+    in_maintenance: set[str] = set()
     trouble = _Trouble((*CAUSES, "disk"))
     for line in lines:
         trouble.follow(line)
@@ -71,6 +73,10 @@ def ordered(lines: list[Line]) -> Iterator[str]:
                 lost.pop(service, None)
             case ("mischief", service, "stop", "fail" | "hang"):
                 stuck.add((service, line.who))
+            case ("maintenance", "begins"):
+                in_maintenance.add(line.who)
+            case ("maintenance", "ends"):
+                in_maintenance.discard(line.who)
             case ("call", service, action):
                 for first, then, same in ORDERS:
                     if not same and trouble.since(line.at - UNNOTICED_S):
@@ -79,6 +85,7 @@ def ordered(lines: list[Line]) -> Iterator[str]:
                     if same:
                         firsts, thens = firsts & {line.who}, thens & {line.who}
                     thens = {node for node in thens if (then, node) not in stuck}
+                    thens -= in_maintenance - {line.who}
                     starts = (service, action) == (then, "start")
                     ends = service == first.partition(".")[0] and action in ("stop", "demote")
                     if starts and not firsts and lost.get(first, 0) < line.at:
