@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from pcsx.cib.document import Cib
 from pcsx.cib.stop_order import stop_orders
-from pcsx.pe.model import Node, Primitive, WorkingSet
-from pcsx.readiness.rehearsal import Place, ServicePart, service_parts, serving_nodes
+from pcsx.pe.model import Node, Primitive, Role, WorkingSet
+from pcsx.readiness.rehearsal import Place, ServicePart, service_parts
 
 
 class BrokenOrder(NamedTuple):
@@ -30,13 +30,14 @@ def broken_orders(
 ) -> Iterator[BrokenOrder]:
     """Yield the mandatory orders of *cib* that the stops and demotions in *ended* would break."""
     unmanaged: dict[ServicePart, list[Node]] = {}
-    for part, _, node in _serving(after, only_unmanaged=True):
-        unmanaged.setdefault(part, []).append(node)
+    for part, instance, node in _active(after):
+        if not instance.managed:
+            unmanaged.setdefault(part, []).append(node)
     if not unmanaged:
         return
     interrupted: dict[ServicePart, set[str]] = {}
     spared: set[ServicePart] = set()
-    for part, instance, node in _serving(before):
+    for part, instance, node in _active(before):
         if (instance.base_id, node.name) in ended["demote" if part.is_promoted else "stop"]:
             interrupted.setdefault(part, set()).add(_machine_of(node))
         else:
@@ -51,15 +52,11 @@ def broken_orders(
                 yield BrokenOrder(order.dependent, machine, needed, is_local)
 
 
-def _serving(
-    work: WorkingSet, *, only_unmanaged: bool = False
-) -> Iterator[tuple[ServicePart, Primitive, Node]]:
-    """Yield each part that is up, with each of its instances and that instance's node."""
-    serving = serving_nodes(work)
+def _active(work: WorkingSet) -> Iterator[tuple[ServicePart, Primitive, Node]]:
+    """Yield each part with each instance that may be running in its role, even a failed one."""
     for part, instance in service_parts(work):
-        if not (only_unmanaged and instance.managed):
-            nodes = (node for node in instance.active if node.name in serving.get(part, ()))
-            yield from ((part, instance, node) for node in nodes)
+        if not part.is_promoted or instance.role is Role.PROMOTED:
+            yield from ((part, instance, node) for node in instance.active)
 
 
 def _machine_of(node: Node) -> str:

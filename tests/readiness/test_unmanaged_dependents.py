@@ -85,6 +85,14 @@ def test_demotion_counts_only_if_the_primary_is_needed(action, expected):
     assert verdict(base, PlannedOperation(new)) == expected
 
 
+def test_order_before_a_promotion_concerns_only_the_primary():
+    order = '<rsc_order id="o1" first="all" then="db-clone" then-action="promote"/>'
+    base = cluster(f'{DATABASE}<clone id="all">{primitive("fs")}</clone>', order, attributes=SCORES)
+    base = resources.unmanage(base, ["db-clone"])
+    assert standby(base, "n2") == []
+    assert standby(base, "n1") == [f"refused: {loses('fs').replace('app', 'db')}"]
+
+
 def test_bundle_runs_on_the_host_of_its_container():
     bundle = (
         '<bundle id="app"><podman image="app"/><network control-port="3121"/>'
