@@ -17,12 +17,14 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import field
 from datetime import datetime
+from itertools import chain
 from typing import Final, NamedTuple
 
 from pcsx.cib.checks import FAILS, HOLDS, RESULT_PREFIX
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.cib.status import KEPT_OFF
+from pcsx.cib.stop_order import stop_orders
 from pcsx.common.health import ReplicaState
 from pcsx.common.lean import dataclass
 from pcsx.pe.injections import InjectedEvents
@@ -180,7 +182,9 @@ class ImpactPlanner:
     def _broken_orders(self, after: Rehearsal, ended: dict[str, set[Place]]) -> list[BrokenOrder]:
         """Return the orders that *ended* breaks. A live migration interrupts nothing."""
         ended = ended | {"stop": ended["stop"] - after.places("migrate_to")}
-        return sorted(set(broken_orders(self._operation.new, self._now, after.work, ended)))
+        # An order that the operation deletes, as `unclone` does, still says what a service needs.
+        orders = chain(stop_orders(self._base), stop_orders(self._operation.new))
+        return sorted(set(broken_orders(orders, self._now, after.work, ended)))
 
     def _await_fencing(self, relocations: list[Relocation]) -> Iterator[Outage]:
         """Yield a possible outage for each of *relocations* while a lost node is not fenced yet.

@@ -70,7 +70,10 @@ def _unmanaged_dependents(orders: Sequence[BrokenOrder]) -> Iterator[Finding]:
             f"{dependent} is unmanaged, and would keep running on {node} while the cluster stops "
             f"{listed(names)}, which it needs"
         )
-        hint = f"Take {dependent} out of maintenance or manage it, so that it is stopped first."
+        hint = (
+            f"To have it stopped first, run pcsx resource manage {dependent}, or end its "
+            f"maintenance. If you have stopped it by hand, run pcsx resource refresh {dependent}."
+        )
         if is_local:
             force = NEEDED_BY_UNMANAGED
             yield Finding.error("needed-by-unmanaged", dependent, text, hint=hint, force=force)

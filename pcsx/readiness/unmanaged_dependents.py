@@ -1,16 +1,16 @@
 """Find the unmanaged resources from under which an operation would take something that they need.
 
-The scheduler cannot stop such a resource first. Outside a group it stops the other one anyway, as
-Pacemaker's does, and so it would unmount a file system that an unmanaged database is using.
+The scheduler cannot stop such a resource first. In a group it keeps the other one running too. With
+a plain order constraint it stops the other one anyway, as Pacemaker's does, and so it would unmount
+a file system that an unmanaged database is using.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from pcsx.cib.document import Cib
-from pcsx.cib.stop_order import stop_orders
+from pcsx.cib.stop_order import StopOrder
 from pcsx.pe.model import Node, Primitive, Role, WorkingSet
 from pcsx.readiness.rehearsal import Place, ServicePart, service_parts
 
@@ -26,9 +26,12 @@ class BrokenOrder(NamedTuple):
 
 
 def broken_orders(
-    cib: Cib, before: WorkingSet, after: WorkingSet, ended: Mapping[str, Collection[Place]]
+    orders: Iterable[StopOrder],
+    before: WorkingSet,
+    after: WorkingSet,
+    ended: Mapping[str, Collection[Place]],
 ) -> Iterator[BrokenOrder]:
-    """Yield the mandatory orders of *cib* that the stops and demotions in *ended* would break."""
+    """Yield the mandatory *orders* that the stops and demotions in *ended* would break."""
     unmanaged: dict[ServicePart, list[Node]] = {}
     for part, instance, node in _active(after):
         if not instance.managed:
@@ -42,7 +45,7 @@ def broken_orders(
             interrupted.setdefault(part, set()).add(_machine_of(node))
         else:
             spared.add(part)
-    for order in (order for order in stop_orders(cib) if order.is_mandatory):
+    for order in (order for order in orders if order.is_mandatory):
         needed = ServicePart(order.dependency, order.needs_primary)
         for node in unmanaged.get(ServicePart(order.dependent, order.task == "demote"), ()):
             machine = _machine_of(node)

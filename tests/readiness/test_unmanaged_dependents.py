@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.edit import nodes, resources
+from pcsx.cib.edit import clones, nodes, resources
 from pcsx.readiness.impact import PlannedOperation
 from tests.readiness.test_impact import (
     DATABASE,
@@ -83,6 +83,13 @@ def test_demotion_counts_only_if_the_primary_is_needed(action, expected):
     ban = '<rsc_location id="ban" rsc="db-clone" role="Promoted" node="n1" score="-INFINITY"/>'
     new = edited(base, "</constraints>", f"{ban}</constraints>")
     assert verdict(base, PlannedOperation(new)) == expected
+
+
+def test_order_that_the_change_deletes_still_counts():
+    base = unmanaged_app(DATABASE, 'first-action="promote"', attributes=SCORES)
+    new = clones.unclone(base, "db-clone")
+    assert b"rsc_order" not in new.to_bytes()
+    assert f"refused: {loses('the primary of db')}" in verdict(base, PlannedOperation(new))
 
 
 def test_order_before_a_promotion_concerns_only_the_primary():

@@ -466,8 +466,9 @@ in-this-cluster: The node is already a member of this cluster. Exit status 1, or
 quorum-lost: The change would leave too few votes for quorum, and all resources would stop. Use \
 --force if that is intended.
 needed-by-unmanaged: An unmanaged resource depends on a managed one that would have to stop. Make \
-both resources managed, or both unmanaged. With --force, the managed resource is stopped anyway, \
-unless they are in one group. In that case both keep running, and their node may be fenced.
+both resources managed, or both unmanaged. With --force, the managed resource is stopped anyway. \
+If the cluster cannot stop it, as in a group, both keep running, and a node that you stop may be \
+fenced.
 left-running: Unmanaged services would be left running on the node, and the node would be fenced \
 when the cluster resumes managing them. Take the services out of maintenance first.
 stops-unmanaged: Deleting an unmanaged resource stops it, unless stop-orphan-resources is false. \
