@@ -213,6 +213,9 @@ def test_upgrade_from_0_2_ends_the_old_handshakes(town: Releases, tmp_path: Path
     (seat,) = (town.stand.place / "seats").iterdir()
     doors = [(town[name].address, 5450, seat.stem) for name in ("n1", "n2", "n3")]
     doors.append((town.stand.address, 5451, seat.stem))
+    # This test upgrades the witness last, against the manual's advice. An old witness can drop its
+    # connection when a node leaves, and the other node is then briefly without quorum.
+    town.must("property set no-quorum-policy=freeze")
 
     town.upgrade("n1")
     assert town.feature()["held_back"] == {"n2": "only supports levels up to 2"}
