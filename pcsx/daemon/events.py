@@ -164,6 +164,11 @@ class DiskChecked:
 
 
 @dataclass(frozen=True, slots=True)
+class DiskHasRoom:
+    """The disk on which the log ran out of space has had enough free space for a while."""
+
+
+@dataclass(frozen=True, slots=True)
 class CarrierChanged:
     """A network interface of this machine has lost or regained its carrier."""
 
@@ -343,6 +348,7 @@ Event = (
     | LossesSimulated
     | StartsChecked
     | DiskChecked
+    | DiskHasRoom
     | CarrierChanged
     | PacemakerChecked
     | PlanTried

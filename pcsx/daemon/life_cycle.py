@@ -62,6 +62,8 @@ from pcsx.values import Now
 EXIT_OK: Final = 0
 EXIT_REFUSED: Final = 10
 """Exit status if the other nodes reject this boot. The supervisor then restarts the daemon."""
+EXIT_DISK_RETURNED: Final = 11
+"""Exit status for an immediate restart. After a pause, the other nodes would fence this one."""
 
 _TRIGGERS: Final = {
     "": NodeTrigger.LEFT,
@@ -416,13 +418,13 @@ class LifeCycle:
         assert self.life.member is not None
         return self.life.member.shutdown.begin(now)
 
-    def disk_returned(self, _effect: Effect, _now: Now) -> list[Effect]:
+    def disk_returned(self, _cause: object, _now: Now) -> list[Effect]:
         """Restart after the disk has recovered, to vote again, unless this node is leaving."""
         member = self.life.member
         if self.life.phase is not NodePhase.MEMBER or member is None or member.shutdown.verdict:
             return []
         note = Note("node", "the disk has recovered; restarting the daemon")
-        return [note, ExitDaemon(EXIT_REFUSED)]
+        return [note, ExitDaemon(EXIT_DISK_RETURNED)]
 
     # --- outside of the ring ----------------------------------------------------------------------
 

@@ -93,6 +93,7 @@ class Brain:
             events.ClientGone: self.requests.client_gone,
             events.NodeDiscovered: self.formation.on_node_discovered,
             events.PacemakerChecked: life_cycle.on_pacemaker_checked,
+            events.DiskHasRoom: life_cycle.disk_returned,
             events.StreamOpened: self._stream_opened,
             events.Terminate: life_cycle.terminate,
             Tick: self._tick,

@@ -56,7 +56,7 @@ EXIT_STUCK: Final = 72
 EXIT_RESTART: Final = 10
 """The exit status of a brain that requests a restart. This is not a crash."""
 EXIT_RESTART_AT_ONCE: Final = 11
-"""Likewise for an idle remote node, for which a cluster node is waiting. There is no pause."""
+"""Likewise without a pause: other nodes wait for an idle remote node, or for a recovered disk."""
 
 GROUP_WAIT_S: Final = 20.0
 HEART_WAIT_S: Final = 6.0
@@ -145,6 +145,8 @@ def supervise(
     panic_writer = _PanicFileWriter(panic_file, signals)
     exit_times: list[float] = []
     """The times at which recent boots ended, by a crash or not."""
+    pause_times: list[float] = []
+    """Those of them that make the next pause longer."""
     crash_times: list[float] = []
     version = _installed_version()
     try:
@@ -163,11 +165,12 @@ def supervise(
                 _log(_STUCK)
                 return EXIT_STUCK
             now = time.monotonic()
+            exit_times = [*crash_records.recent(exit_times, now), now]
             if code == EXIT_RESTART_AT_ONCE:
                 code, pause_s = EXIT_RESTART, 0.0
             else:
-                pause_s = crash_records.pause_s(len(crash_records.recent(exit_times, now)))
-                exit_times = [*crash_records.recent(exit_times, now), now]
+                pause_s = crash_records.pause_s(len(crash_records.recent(pause_times, now)))
+                pause_times = [*crash_records.recent(pause_times, now), now]
             # Give up at once only if no other boot ended recently; otherwise the problem may be
             # temporary, and counts as a crash.
             cannot_run = code == EXIT_CANNOT_RUN and len(exit_times) == 1

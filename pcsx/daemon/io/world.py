@@ -51,7 +51,6 @@ from pcsx.daemon.io.streams import Streams
 from pcsx.daemon.io.threads import in_a_thread
 from pcsx.daemon.io.units import Units
 from pcsx.daemon.io.worker import WorkerProcess
-from pcsx.daemon.life_cycle import EXIT_REFUSED
 from pcsx.daemon.node import Brain
 from pcsx.daemon.remote.credentials import RemoteCredentials
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
@@ -89,7 +88,7 @@ LOAD_MS: Final = 5000
 FREE_SPACE_CHECKS: Final = 4
 """How many checks in a row must find space on a full disk before the daemon restarts.
 
-Several failed restarts in a short time would count as a crash loop.
+The supervisor does not delay such a restart, so this also limits how often it can happen.
 """
 CRASH_REPORTED_S: Final = 3600
 """How long after a crash it is still reported, in seconds."""
@@ -593,13 +592,13 @@ class World:
         self.feed(events.DiskChecked(await in_a_thread(disk.find_hidden_fault)))
 
     async def _check_free_space(self, disk: Disk) -> None:
-        """Restart the daemon once a full disk has space again, to resume writing the log."""
+        """Report when a full disk has space again, so that the log can be written again."""
         has_room = await asyncio.to_thread(disk.has_room)
         self._free_space_checks = self._free_space_checks + 1 if has_room else 0
         if self._free_space_checks >= FREE_SPACE_CHECKS:
-            log("world", "the disk has free space again; restarting the daemon")
-            self._exit_status = EXIT_REFUSED
-            self._turn_soon()
+            self._free_space_checks = 0
+            log("world", "the disk has free space again")
+            self.feed(events.DiskHasRoom())
 
     # --- the disk ---------------------------------------------------------------------------------
 

@@ -269,6 +269,16 @@ def test_a_brain_that_cannot_be_here_is_not_started_again(story: Story) -> None:
     assert len(story.lines("brain")) == 1
 
 
+@pytest.mark.usefixtures("_no_pauses")
+def test_a_brain_that_cannot_run_after_a_routine_restart_is_tried_again(story: Story) -> None:
+    def brain(heart: socket.socket, supervisor: socket.socket) -> int:
+        story.report("brain", os.getpid())
+        return (EXIT_RESTART_AT_ONCE, EXIT_CANNOT_RUN, 0)[len(story.lines("brain")) - 1]
+
+    story.begin(heart_of(story), brain)
+    assert story.status() == 0
+
+
 def test_both_die_with_the_supervisor(story: Story) -> None:
     story.begin(heart_of(story), idle(story))
     wait_for(lambda: len(story.lines()) == 2)

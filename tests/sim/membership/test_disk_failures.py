@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.daemon.events import DiskHasRoom, Terminate
+from pcsx.daemon.io.supervisor import EXIT_RESTART_AT_ONCE
 from pcsx.daemon.state.node_states import LOG
 from pcsx.ring.log import state
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
@@ -109,6 +111,27 @@ def test_a_pair_goes_on_while_one_disk_hangs_and_is_whole_again_afterwards(role:
     assert commits(made, sound, 2) and "is not responding" in shown(made, sound, sick)
     made.until(lambda: votes(made, sound) == [1, 2] and made.at_rest(), 15_000)
     assert not shown(made, sound, sick)
+    assert set(made.machines[sick].quits) == {EXIT_RESTART_AT_ONCE}
+
+
+@pytest.mark.parametrize("is_leaving", [False, True])
+def test_room_on_a_full_disk_restarts_the_daemon_at_once_unless_it_is_leaving(is_leaving: bool):
+    made = started(3)
+    made.faults.agent_ms = (1000, 1000)
+    names = made.active(min(EXCLUSIVE))
+    (machine,) = (each for each in made.machines.values() if each.name in names)
+    machine.disk.failing = "No space left on device"
+    change(made, machine.id, 1)
+    made.run(2000)
+    machine.disk.failing = ""
+    if is_leaving:
+        made.hand(machine, Terminate())
+        made.run(100)
+    assert not machine.quits
+    made.hand(machine, DiskHasRoom())
+    made.run(15_000)
+    assert machine.quits == [0 if is_leaving else EXIT_RESTART_AT_ONCE]
+    assert not made.judge.fencings
 
 
 @pytest.mark.parametrize("count", [2, 3])
