@@ -194,11 +194,17 @@ def test_recovery_end_command_runs_once_after_the_promotion(node: PostgresqlNode
 
 
 @pytest.mark.parametrize(
-    "fault", ["exit 127", "while [ -e fault ]; do sleep 0.1; done"], ids=["missing", "hung"]
+    ("call", "fault"),
+    [
+        ("if", "then exit 127; fi"),
+        ("until", "do sleep 0.001; done; exit 127"),
+        ("if", "then while [ -e fault ]; do sleep 0.1; done; fi"),
+    ],
+    ids=["missing", "missing before the request", "hung"],
 )
-def test_restore_command_cannot_fail_a_promotion(node: PostgresqlNode, fault):
+def test_restore_command_cannot_fail_a_promotion(node: PostgresqlNode, call, fault):
     # The agent writes this file when a promotion begins.
-    command = f"if [ -e {node.own}/promoted ]; then {fault}; fi; exit 1"
+    command = f"{call} [ -e {node.own}/promoted ]; {fault}; exit 1"
     node.create_database()
     node.must("start")
     (node.data / "fault").touch()

@@ -13,11 +13,23 @@ import time
 from collections.abc import Iterator
 from typing import Final
 
-from .parameters import read
-from .server import OPEN_S, LocalServer
+from .parameters import ActionFailed, read
+from .server import OPEN_S, LocalServer, wait
 
 RESTORE_S: Final = 10
 """How long a promotion waits for `restore_command` while replay does not advance."""
+EXIT_S: Final = 3
+"""How long the postmaster may take to exit after it has ended its sessions."""
+
+
+@contextlib.contextmanager
+def tolerating_exit(server: LocalServer) -> Iterator[None]:
+    """Ignore a statement that fails because the server exits. `RestoreWatch` then restarts it."""
+    try:
+        yield
+    except ActionFailed:
+        if not wait(lambda: not server.postmaster(), EXIT_S):
+            raise
 
 
 class RestoreWatch:
@@ -33,19 +45,24 @@ class RestoreWatch:
         if self._is_disabled or (server.postmaster() and now_s < self._since_s + 1):
             return False
         if server.postmaster():
-            is_restoring = server.startup_wait() == "RestoreCommand"
-            # The archive may have commits that no server has, so any progress is worth the wait.
-            replayed = server.sql("SELECT pg_last_wal_replay_lsn()")[0][0] if is_restoring else ""
-            if is_restoring and replayed != self._replayed:
-                self._replayed, self._since_s = replayed, now_s
-            if not is_restoring or now_s < self._since_s + RESTORE_S:
-                return False
+            with tolerating_exit(server):
+                if not self._is_stuck(now_s):
+                    return False
         elif not server.configuration.values().get("restore_command"):
             return False
         self._is_disabled = True
         server.stop(OPEN_S)
         server.start(server.parameters.timeout_s / 4, pinned={"restore_command": ""})
         return True
+
+    def _is_stuck(self, now_s: float) -> bool:
+        if self._server.startup_wait() != "RestoreCommand":
+            return False
+        # The archive may have commits that no server has, so any progress is worth the wait.
+        replayed = self._server.sql("SELECT pg_last_wal_replay_lsn()")[0][0]
+        if replayed != self._replayed:
+            self._replayed, self._since_s = replayed, now_s
+        return now_s >= self._since_s + RESTORE_S
 
 
 @contextlib.contextmanager

@@ -21,7 +21,7 @@ from .cluster import FORCE, Cluster
 from .divergence import MANUAL, Promotion
 from .evidence import ACKNOWLEDGED, REACHED, DataEvidence
 from .health import EXCLUDED, Report, age_of, check_peers
-from .hooks import RestoreWatch
+from .hooks import RestoreWatch, tolerating_exit
 from .lag import track_lag
 from .parameters import FAILED_PROMOTED, ActionFailed, write
 from .peers import PeerServers
@@ -84,7 +84,7 @@ class PrimaryRole:
         self._evidence.note_promotion(record.system, timeline)
         self._evidence.reset(record.system, source.replay_position)
         skipped = range(source.timeline + 1, timeline)
-        self._begin_promotion(previous, candidacy, skipped)
+        request = self._begin_promotion(previous, candidacy, skipped)
 
         # PostgreSQL is promoting meanwhile. If this fails, diverged WAL is kept, which is safe.
         with contextlib.suppress(ActionFailed):
@@ -94,7 +94,7 @@ class PrimaryRole:
                 self._cluster.note_verified()
         self._expire_requests(None)
         self._cluster.publish_preview("")
-        actual_timeline = self._await_promotion(skipped)
+        actual_timeline = self._await_promotion(request, skipped)
         if (
             actual_timeline != timeline
         ):  # `restore_command` has found a history file with that number
@@ -106,7 +106,8 @@ class PrimaryRole:
 
     def _begin_promotion(
         self, previous: DatabaseRecord | None, candidacy: Candidacy, skipped: range
-    ) -> None:
+    ) -> str:
+        """Ask the server to promote itself; return the request, which a restart would cancel."""
         server, seen = self._server, candidacy.survey.seen
         source = seen[candidacy.assessment.source]
         followers = frozenset(
@@ -125,10 +126,13 @@ class PrimaryRole:
         # If slots are short, the running replicas come first. The others create theirs later.
         nodes = sorted(known, key=lambda node: (node not in followers, node))
         slots = "".join(_CREATE_SLOT.format(literal(rules.slot_of(node))) for node in nodes)
+        request = f"\\set ON_ERROR_STOP off\n{slots}\\set ON_ERROR_STOP on\n{_PROMOTE}"
         server.skip_timelines(skipped)
-        server.sql(f"\\set ON_ERROR_STOP off\n{slots}\\set ON_ERROR_STOP on\n{_PROMOTE}")
+        with tolerating_exit(server):
+            server.sql(request)
+        return request
 
-    def _await_promotion(self, skipped: range) -> int:
+    def _await_promotion(self, request: str, skipped: range) -> int:
         """Wait until the server accepts writes; return its timeline."""
         server, files = self._server, [""]
         # A request that arrives just after a reload finds the startup process about to sleep for
@@ -141,10 +145,11 @@ class PrimaryRole:
         restore = RestoreWatch(server)
 
         def is_done() -> bool:
+            was_running = server.postmaster()  # if it exits later, the next call restarts it
             if restore.restart_if_stuck():
                 server.skip_timelines(skipped)
-                server.sql(_PROMOTE)
-            if not server.postmaster():
+                server.sql(request)
+            elif not was_running:
                 raise ActionFailed(f"PostgreSQL exited during its promotion: {server.last_error()}")
             if not server.is_replica():
                 files[:] = server.sql(
