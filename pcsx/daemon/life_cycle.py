@@ -465,6 +465,7 @@ class LifeCycle:
         effects += member.forwards.end()
         effects += self._observer.on_left()
         effects += member.fences.fencer.end_agents()
+        effects += member.local.executor.end_operations()
         # Keep the transient attributes if the daemon exits, or stops and leaves services running.
         # A running primary would be demoted if the node came back without its promotion score.
         is_detached = self.life.phase is NodePhase.STOPPED and member.local.history.left_running

@@ -331,6 +331,10 @@ class Executor:
         running = (item.running for item in self._resources.values())
         return (item for item in running if item is not None and item.recurring is None)
 
+    def end_operations(self) -> list[Kill]:
+        """Kill the operations that still run when this node leaves, as a crash would."""
+        return [Kill(operation.child) for operation in self._running_one_offs()]
+
     def recurring_keys(self, name: str) -> set[str]:
         """Return the keys of the recurring operations that the resource *name* has here."""
         resource = self._resources.get(name, _Resource())

@@ -96,6 +96,8 @@ class Shutdown(MemberPart):
         """When this node began to leave; time-based rules are evaluated for that moment."""
         self._probe_check_ms: int | None = None
         """When to check again whether this node was probed, so that it may leave."""
+        self._reported_ms = 0
+        """When the others will have the results of the operations that delayed the shutdown."""
         self._parting_probes = PartingProbes(local)
         self._shutdown_since_ms: int | None = None
         self._dc_check_ms = 0
@@ -229,11 +231,14 @@ class Shutdown(MemberPart):
         An earlier boot may have crashed and left resources running, which only a probe finds. The
         others would consider a node that leaves without those records empty, and start the
         resources a second time. So would they with a guest that is still migrating to this node.
+        In maintenance mode, no DC holds this node back until its operations have ended.
         """
         self._probe_check_ms = None
         state, has_just_started = self._cluster_state, now.ms < self.began_ms + PROBE_WAIT_MS
         lacks_probes = has_just_started and self._local.lacks_probes(state.ledger.replica.cib)
-        if lacks_probes or self._is_receiving_guest:
+        if self._is_changing_resources(now) and self.is_maintenance:
+            self._reported_ms = now.ms + CHECK_MS + REPORT_MS
+        if lacks_probes or self._is_receiving_guest or now.ms < self._reported_ms:
             self._probe_check_ms = now.ms + CHECK_MS
             return []
         # The executor accepts no orders, and so no probes, while it is stopping all resources.
@@ -252,6 +257,9 @@ class Shutdown(MemberPart):
         reports = self._member_port.apply_local_effects(self._local.report_unrecorded(now), now)
         self._has_announced_shutdown = True
         return [*reports, *self._report_shutdown(str(now.wall_s), now)]
+
+    def _is_changing_resources(self, now: Now) -> bool:
+        return any(operation.task != "monitor" for operation in self._local.executor.in_flight(now))
 
     @property
     def _is_receiving_guest(self) -> bool:
