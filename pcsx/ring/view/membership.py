@@ -719,6 +719,7 @@ class Views:
         unsent = self._finish_old_view(install)
         self.view = view
         self.peers.inside = view.nodes
+        self.peers.inside_boots = {member.node: member.boot for member in view.members}
         self._failed_attempts = 0
         role = CoordinatorOrder if view.id.coordinator == self._me else MemberOrder
         self.order = role(self._me, view, self._out, self.readers_of)

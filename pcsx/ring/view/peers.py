@@ -42,6 +42,8 @@ class Peers:
         """Newest JOIN of each node that is gathering."""
         self.inside: tuple[int, ...] = ()
         """Members of the view."""
+        self.inside_boots: dict[int, Boot] = {}
+        """The boots in which they entered it."""
         self.silent: set[int] = set()
         """Nodes that send heartbeats but did not answer the membership protocol."""
         self.held: dict[int, int] = {}
@@ -150,12 +152,12 @@ class Peers:
         At first, neither a one-way link nor a report replaces a member of a majority view with a
         node from outside. Nodes from different views may not agree on that, so the preference
         expires while the view is being formed. Against reports, it lasts as long as a slow member
-        may take to answer.
+        may take to answer, and so it does if a member has restarted and is still connecting.
         """
         self._update_held_nodes(now)
         timers = self.config.timers
         is_kept = self._is_majority(self.inside) and self.leader in (0, *self.inside)
-        members = self.inside if is_kept else ()
+        members = tuple(id for id in self.inside if is_kept and not self._has_restarted(id))
         left_out = self._excluded_nodes(members if forming_for_ms < timers.down_ms else ())
         nodes = (self._me, *(node for node in self.reachable() if node not in left_out))
         cuts = self._confirmed_cuts(nodes, now)
@@ -163,8 +165,19 @@ class Peers:
             return tuple(sorted(nodes))
         if set(component(self._me, nodes, cuts)) == {self._me}:
             return (self._me,)
-        preferred = members if forming_for_ms < timers.gather_ms else ()
+        preference_ms = timers.gather_ms if members == self.inside else timers.down_ms
+        preferred = members if forming_for_ms < preference_ms else ()
         return group_of(self._me, nodes, cuts, weights(self.config), self.leader, preferred)
+
+    def _has_restarted(self, member: int) -> bool:
+        """Return whether *member* has a later boot than in the view, and so comes from outside.
+
+        Its peers accept the new boot at different times. Those that have not yet done so learn of
+        it from its row, which the others pass on.
+        """
+        entered, row = self.inside_boots.get(member), self.rows.get(member)
+        boots = (self._boot_of(member), row.boot if row else None)
+        return entered is not None and any(boot is not None and boot > entered for boot in boots)
 
     def _is_majority(self, nodes: Iterable[int]) -> bool:
         weight = weights(self.config)
