@@ -61,7 +61,7 @@ from pcsx.daemon.state.open_orders import OpenOrders
 from pcsx.daemon.state.owed_notifications import OwedNotifications
 from pcsx.daemon.state.remote_registry import RemoteEntry
 from pcsx.daemon.state.removal_log import LoggedRemoval
-from pcsx.daemon.state.removed_replicas import with_containers
+from pcsx.daemon.state.removed_guests import with_containers
 from pcsx.daemon.state.replicas import replica_attributes, with_attributes
 from pcsx.daemon.state.ring_nodes import with_ring_nodes
 from pcsx.daemon.state.solo_status import SoloStatus
@@ -476,12 +476,11 @@ class ClusterState:
                 state = with_attributes(state, replicas.get(state.id, {}))
                 states.append(left_alone(state) if is_held else state)
         states += [self._remote_state(remote, cut_off) for remote in remotes]
-        removed = [
-            entry.name for entry in self.ledger.remotes.inside if entry.name not in self.implied
-        ]
+        if remotes:
+            states = with_containers(states, self.ledger.remotes, self.implied)
         return Situation(
             configuration,
-            self._with_fence_limits(with_containers(states, removed)),
+            self._with_fence_limits(states),
             (
                 ("have_quorum", "1" if self.quorum.quorate else "0"),
                 ("dc_uuid", str(self.dc) if self.dc else ""),

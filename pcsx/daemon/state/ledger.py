@@ -444,6 +444,7 @@ class Ledger:
     def _apply_change(self, change: Change, until_s: int, ends: str) -> None:
         before = self.replica.cib
         self.replica.apply(change)
+        self.remotes.remember_machines(before, self.replica.cib)
         self.removals.record(self.index, change, before, self.replica.cib)
         self.history.add(change)
         self._end_trial(ends)
@@ -539,6 +540,8 @@ class Ledger:
             plain["removals"] = self.removals.to_json()
         if self.remotes:
             plain["remotes"] = self.remotes.to_json()
+        if self.remotes.machines:
+            plain["guest_machines"] = sorted(self.remotes.machines.items())
         if self.failure_fencings.resources:
             plain["failure_fencings"] = self.failure_fencings.to_json()
         if self.standby_failures:
@@ -579,6 +582,7 @@ class Ledger:
         ledger.trust = KeyAndTokenState.from_json(plain.get("trust", {}))
         ledger.tickets = {name: dict(state) for name, state in plain.get("tickets", ())}
         ledger.remotes = RemoteRegistry.from_json(plain.get("remotes", ()))
+        ledger.remotes.machines = dict(plain.get("guest_machines", ()))
         ledger.failure_fencings = FailureFencings(plain.get("failure_fencings", ()))
         ledger.standby_failures = restore_failures(plain.get("standby_failures", ()))
         ledger.unproven_checks = set(plain.get("unproven_checks", ()))

@@ -9,6 +9,8 @@ from collections.abc import Iterable
 from dataclasses import field, replace
 from typing import Any, Final
 
+from pcsx.cib.document import Cib
+from pcsx.cib.remote import NodeKind, implied_nodes
 from pcsx.common.lean import dataclass
 
 REMOTES_FROM: Final = 1 << 20
@@ -67,6 +69,8 @@ class RemoteRegistry:
         self._by_name = {entry.name: entry for entry in self.by_id.values()}
         self.inside: list[RemoteEntry] = []
         """The nodes inside bundle containers. They have no key."""
+        self.machines: dict[str, str] = {}
+        """By name, the resource that ran each guest node; see `removed_guests.py`."""
         self._update_inside()
 
     def _update_inside(self) -> None:
@@ -80,6 +84,7 @@ class RemoteRegistry:
         if isinstance(fact, RemoteRemoved):
             if (removed := self.by_id.pop(fact.node, None)) is not None:
                 del self._by_name[removed.name]
+                self.machines.pop(removed.name, None)
                 self._update_inside()
             return
         if (existing := self.named(fact.name)) is not None:
@@ -89,6 +94,16 @@ class RemoteRegistry:
         id = REMOTES_FROM + index
         self.by_id[id] = self._by_name[fact.name] = RemoteEntry(id, fact.name, fact.key)
         self._update_inside()
+
+    def remember_machines(self, before: Cib, after: Cib) -> None:
+        """Store the machines of the guest nodes in *before*, in case *after* has removed one."""
+        if not self or before.sections.get("resources") == after.sections.get("resources"):
+            return
+        for name, node in implied_nodes(before).items():
+            if node.kind is NodeKind.GUEST and name in self._by_name:
+                self.machines[name] = node.resource
+            else:  # otherwise, stopping its former machine would count as fencing a remote node
+                self.machines.pop(name, None)
 
     def add_key(self, fact: RemoteKeyAdded) -> None:
         """Apply *fact*, unless its node was removed."""

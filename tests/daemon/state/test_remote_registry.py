@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.cib import Cib
 from pcsx.cib.new_cluster import first_document
 from pcsx.cib.replica import Replica
 from pcsx.daemon.state.ledger import Ledger, decode, encode
@@ -36,3 +37,34 @@ def test_another_machine_of_the_same_name_gets_another_number():
     assert [entry.id for entry in made.remotes.entries] == [REMOTES_FROM + 5]
     made.apply(6, RemoteRemoved(REMOTES_FROM + 5, "root"))
     assert not made.remotes
+
+
+def with_resources(text):
+    return Cib.from_bytes(
+        f"<cib><configuration><resources>{text}</resources></configuration></cib>".encode()
+    )
+
+
+def ledger_with_removed_guest():
+    made = ledger()
+    made.apply(3, RemoteAdded("w1", KEY, "root"))
+    guest = with_resources(
+        '<primitive id="vm"><meta_attributes id="meta">'
+        '<nvpair id="name" name="remote-node" value="w1"/></meta_attributes></primitive>'
+    )
+    made.remotes.remember_machines(guest, with_resources(""))
+    return made
+
+
+def test_the_machine_of_a_removed_guest_is_known_until_the_guest_is_released():
+    made = Ledger.restored(ledger_with_removed_guest().snapshot())
+    assert made.remotes.machines == {"w1": "vm"}
+    made.apply(4, RemoteRemoved(REMOTES_FROM + 3, "root"))
+    assert not made.remotes.machines
+
+
+def test_a_guest_that_became_a_remote_node_has_no_machine():
+    made = ledger_with_removed_guest()
+    remote = with_resources('<primitive id="w1" class="ocf" provider="pacemaker" type="remote"/>')
+    made.remotes.remember_machines(remote, with_resources(""))
+    assert not made.remotes.machines
