@@ -3,6 +3,9 @@
 Each step of `.ci/run all` runs in a clone of the commit, whatever happened to the step before. The
 logs and results are kept for that commit. A second call leaves out the steps that have passed and,
 within the other steps, the test files that have. This program needs only the standard library.
+
+Two steps run at a time. The first steps in the list need processor time, and the last ones mostly
+wait for machines, so one *lane* takes steps from each end.
 """
 
 from __future__ import annotations
@@ -14,8 +17,11 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
-from collections import Counter
+from collections import Counter, deque
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final
 
@@ -30,6 +36,7 @@ ENCLOSED: Final = (
     'mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns; exec "$@"', "-",
 )  # fmt: skip
 """When a command in here ends, the kernel ends its processes, mounts and network namespaces."""
+INTERRUPTED: Final = threading.Event()
 
 
 class Step:
@@ -67,14 +74,18 @@ class Step:
         own = {"PCSX_TEST_RECORD": str(self.record), "PCSX_TEST_SUMMARY": str(self.notes)}
         print(f"{self.name}: started; its log is {self.log}", flush=True)
         with self.log.open("a") as log:
+            # Linux shares the processors between sessions, so that no step starves the other.
             process = subprocess.Popen(
                 command, env=environment | own, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                process_group=0,
+                start_new_session=True,
             )  # fmt: skip
         try:
-            while (status := _wait(process, PROGRESS_S)) is None:
-                minutes = (time.monotonic() - began) / 60
-                print(f"{self.name}: {minutes:.0f} min  {self.counts()}", flush=True)
+            reported = began
+            while (status := _wait(process, 1)) is None and not INTERRUPTED.is_set():
+                if time.monotonic() - reported >= PROGRESS_S:
+                    reported = time.monotonic()
+                    minutes = (reported - began) / 60
+                    print(f"{self.name}: {minutes:.0f} min  {self.counts()}", flush=True)
         finally:
             self._runs.write_text(json.dumps([*self.runs, (status, time.monotonic() - began)]))
             if status is None:
@@ -132,7 +143,7 @@ def summary(commit: str, steps: list[Step]) -> str:
     passed = sum(step.state == "passed" for step in steps)
     lines += [
         "",
-        f"{passed} of {len(steps)} steps passed in {sum(step.minutes for step in steps):.0f} min.",
+        f"{passed} of {len(steps)} steps passed.",
         f"{totals['passed']} passed, {totals['failed']} failed, {totals['skipped']} skipped",
     ]
     return "\n".join(line.rstrip() for line in lines)
@@ -143,7 +154,16 @@ def _output(*command: str | Path) -> str:
 
 
 def _run_steps(steps: list[Step], source: Path, commit: str) -> None:
-    """Run those of *steps* that have not passed yet, in a clone of *source*."""
+    """Run those of *steps* that have not passed yet, in two lanes."""
+    pending = deque(step for step in steps if step.state != "passed")
+    with ThreadPoolExecutor() as pool:
+        ends = (pending.popleft, pending.pop)
+        for lane in [pool.submit(_run_lane, take_step, source, commit) for take_step in ends]:
+            lane.result()
+
+
+def _run_lane(take_step: Callable[[], Step], source: Path, commit: str) -> None:
+    """Run one step after another in a clone of *source*, until none is left."""
     # Under /var/tmp, because the machines' disks are too large for a /tmp in memory.
     with tempfile.TemporaryDirectory(prefix="pcsx-ci.", dir="/var/tmp") as place:
         os.chmod(place, 0o755)
@@ -152,7 +172,11 @@ def _run_steps(steps: list[Step], source: Path, commit: str) -> None:
         _output(*git, "clone", "--quiet", "--no-checkout", source, clone)
         _output("git", "-C", clone, "checkout", "--quiet", commit)
         defaults = {"PCSX_TEST_DATA": str(source.parent / "shared")}
-        for step in (step for step in steps if step.state != "passed"):
+        while not INTERRUPTED.is_set():
+            try:
+                step = take_step()
+            except IndexError:
+                return
             # The ids of processes that an earlier step has left in files mean nothing to this one.
             with tempfile.TemporaryDirectory(dir=place) as scratch:
                 os.chmod(scratch, 0o755)
@@ -180,12 +204,12 @@ def main() -> int:
     steps = [Step(folder, name) for name in known]
     chosen = [step for step in steps if step.name in (given.steps or known)]
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):  # a background job ignores SIGINT
-        signal.signal(number, signal.default_int_handler)
-    try:
-        _run_steps(chosen, source, commit)
-    except KeyboardInterrupt:
+        signal.signal(number, lambda *_: INTERRUPTED.set())
+    began = time.monotonic()
+    _run_steps(chosen, source, commit)
+    if INTERRUPTED.is_set():
         print("Interrupted. Run the same command again to go on.")
-    text = summary(commit, steps)
+    text = f"{summary(commit, steps)}\nThis run took {(time.monotonic() - began) / 60:.0f} min."
     (folder / "summary").write_text(f"{text}\n")
     print(f"\n{text}")
     return int(any(step.state != "passed" for step in chosen))

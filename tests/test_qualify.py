@@ -44,7 +44,7 @@ def test_the_summary_names_each_failed_repeated_and_skipped_test(tmp_path: Path)
         ["Repeated:", "  live: a.py::late", "  storm: the step has failed in an earlier run"],
         ["Skipped:", "  live: 1 tests: needs a tape drive", "  live: 18: no package"],
     ]
-    assert parts[-1] == ["1 of 3 steps passed in 0 min.", "2 passed, 1 failed, 1 skipped"]
+    assert parts[-1] == ["1 of 3 steps passed.", "2 passed, 1 failed, 1 skipped"]
 
 
 @pytest.mark.live
@@ -66,6 +66,7 @@ def test_a_run_goes_on_after_a_failure_and_resumes_after_an_interruption(tmp_pat
 
     first = start()
     until(lambda: calls.exists() and "hangs" in calls.read_text(), 120, "the last step")
+    until(lambda: any(tmp_path.glob("results/*/litters.runs")), 120, "the other steps, beside it")
     first.send_signal(signal.SIGTERM)
     assert "1 of 3 steps passed" in first.communicate(timeout=120)[0]
     assert first.returncode == 1
@@ -76,4 +77,4 @@ def test_a_run_goes_on_after_a_failure_and_resumes_after_an_interruption(tmp_pat
     second = start()
     assert "breaks: the step has failed in an earlier run" in second.communicate(timeout=120)[0]
     assert second.returncode == 0
-    assert calls.read_text().split() == ["breaks", "litters", "hangs", "breaks", "hangs"]
+    assert sorted(calls.read_text().split()) == ["breaks", "breaks", "hangs", "hangs", "litters"]
