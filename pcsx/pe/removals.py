@@ -20,6 +20,7 @@ from typing import Final
 
 from pcsx.cib.removals import Removal
 from pcsx.cib.stop_order import StopOrder, reachable
+from pcsx.pe.actions.probes import nodes_written_by_pcsx
 from pcsx.pe.constraints.stored import order
 from pcsx.pe.flags import FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, THEN_IMPLIES_FIRST
 from pcsx.pe.model import Action, Primitive, ResourceDiscovery, Role, WorkingSet
@@ -39,6 +40,7 @@ Waiting = dict[Primitive, str]
 
 def apply_removals(work: WorkingSet) -> Waiting:
     """Add the earlier stop orders to *work*, and return the new resources that must wait."""
+    _keep_needed_connections(work)
     removals = work.cib.removals
     if not removals or not work.options.stop_removed_resources:
         return {}
@@ -89,6 +91,24 @@ def stuck_resources(work: WorkingSet, waiting: Waiting) -> tuple[tuple[str, str]
         if rsc.managed and not all(other.managed for other in state.running(awaited))
     )
     return tuple((id, REMOVAL_STUCK) for id in dict.fromkeys(ids))
+
+
+def _keep_needed_connections(work: WorkingSet) -> None:
+    """Keep a removed remote or guest node connected while a resource there cannot be stopped.
+
+    Otherwise the cluster would lose sight of that resource, and start it a second time.
+    """
+    for node in work.nodes:
+        connection = node.connection
+        if connection is None or not (connection.removed and node.online) or node.unclean:
+            continue
+        is_drainable = all(rsc.managed for rsc in node.running)
+        if is_drainable or node.name not in nodes_written_by_pcsx(work):
+            continue
+        # Unless a deleted machine is blocked too, its history is deleted, and it is never stopped.
+        for rsc in (connection, connection.launcher):
+            if rsc is not None and rsc.removed:
+                rsc.managed, rsc.blocked = False, True
 
 
 class _ResourceStates:

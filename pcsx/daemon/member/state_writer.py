@@ -228,6 +228,8 @@ class StateWriter:
         node_state.store_result(record, finished.attributes, now.wall_s)
         if record.task == "migrate_to":
             self._assume_arrivals(self.cluster_state.id_of(record.migrate_target))
+        elif record.task == "stop":
+            self._end_removed_guests(record.resource)
         if is_unprobed(record):
             return  # a placeholder for a resource that may be running; it answers no order
         order = (record.term, record.transition, record.action)
@@ -321,6 +323,19 @@ class StateWriter:
             for record in (*source.history.sent_away(), *erased):
                 if state.id_of(record.migrate_target) == node:
                     target.assume_arrived(record)
+
+    def _end_removed_guests(self, machine: str) -> None:
+        """Delete the state of the removed guest node in *machine*, if that has stopped.
+
+        No later boot replaces this state, which would make the scheduler restart the machine again.
+        """
+        state, nodes = self.cluster_state, self.cluster_state.node_table.nodes
+        for name, resource in state.ledger.remotes.machines.items():
+            if resource != machine or name in state.implied:
+                continue
+            # The guest outlives a stop that has failed, or that concludes a migration.
+            if not any(node.history.may_run(machine) for node in nodes.values()):
+                self.end_boot(state.id_of(name), state.newest_boot(state.id_of(name)), fenced=True)
 
     def remote_back(self, node: int) -> None:
         """Mark the lost remote *node* as responding, though not connected."""

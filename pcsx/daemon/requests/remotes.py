@@ -20,7 +20,7 @@ from pcsx.daemon.remote.cluster_side.bundle_nodes import with_remote_nodes
 from pcsx.daemon.remote.credentials import RemoteCredentials
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.reading import bytes_of
-from pcsx.daemon.state.remote_registry import RemoteAdded, RemoteRemoved
+from pcsx.daemon.state.remote_registry import RemoteAdded, RemoteEntry, RemoteRemoved
 from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import RemoteAdd, RemoteRecord, RemoteRemove
 from pcsx.ring.config import Address
@@ -156,6 +156,7 @@ def remove(context: RequestContext, request: RemoteRemove, now: Now) -> list[Eff
                     f"delete-guest {request.name}"
                 )
             raise Failed(f"the connection to {request.name} is still configured", hint)
+        _require_drained(member, remote)
         split = split_address(
             request.address, member.cluster_state.config.nodes[0].addresses[0].port
         )
@@ -174,3 +175,17 @@ def remove(context: RequestContext, request: RemoteRemove, now: Now) -> list[Eff
         return [*effects, *member.proposals.propose(fact, now, on_proposed)]
 
     return context.on_leader(serve, now)
+
+
+def _require_drained(member: Member, remote: RemoteEntry) -> None:
+    """Refuse to forget a connected node whose resources would then start a second time."""
+    node = member.cluster_state.node_table.nodes.get(remote.id)
+    if node is None or not node.present or not node.history.active:
+        return
+    kind = "guest" if remote.name in member.ledger.remotes.machines else "remote"
+    raise Failed(
+        f"{remote.name} is no longer configured, but stays connected because it is still running "
+        f"{', '.join(node.history.active)}",
+        "Resources that are unmanaged, in maintenance or have failed to stop cannot move. Once "
+        f"they have moved, run: pcsx cluster node delete-{kind} {remote.name}",
+    )

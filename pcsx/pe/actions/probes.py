@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.cib.remote import containers_of
 from pcsx.pe.actions import fencing
 from pcsx.pe.actions.base import actions_on_node, key_of
 from pcsx.pe.actions.connection import ConnectionState, connection_state
@@ -70,16 +71,21 @@ def _needed_to_connect(work: WorkingSet) -> dict[Node, set[Resource]]:
     }
     if not connections:
         return {}
-    written_by_pcsx = {
-        state.uname
-        for state in work.cib.states
-        if dict(state.extra.attributes).get("crm-debug-origin") == "pcsx"
-    }
+    written_by_pcsx = nodes_written_by_pcsx(work)
     before = dependency_relations(work)[0]
     return {
         node: {rsc.topmost for rsc in transitive_dependencies(connection, before)}
         for node, connection in connections.items()
         if node.name in written_by_pcsx
+    }
+
+
+def nodes_written_by_pcsx(work: WorkingSet) -> set[str | None]:
+    """Return the names of the nodes whose state comes from pcsx, and not from Pacemaker."""
+    return {
+        state.uname
+        for state in work.cib.states
+        if dict(state.extra.attributes).get("crm-debug-origin") == "pcsx"
     }
 
 
@@ -101,9 +107,15 @@ def _needs_cluster_node(rsc: Resource) -> bool:
 
 
 def is_exempt(work: WorkingSet, node: Node) -> bool:
-    """Return whether *node* is a removed guest, or a remote node that is excluded from probes."""
-    if node.is_guest and node.connection is not None and node.connection.removed:
-        return True
+    """Return whether *node* is a removed replica, or a remote node that is excluded from probes.
+
+    Pacemaker exempts a removed guest too. After a cleanup, a service that is still running in that
+    guest would start a second time.
+    """
+    if node.connection is not None and node.connection.removed and node.connection.launcher:
+        is_replica = node.connection.launcher.id in containers_of(node.name)
+        if is_replica or node.name not in nodes_written_by_pcsx(work):
+            return True
     if not node.is_pcmk_remote or (node.is_remote and not work.options.fencing_enabled):
         return False
     discovery = node.attrs.get("resource-discovery-enabled")

@@ -70,6 +70,9 @@ def _order_guest_action(
         case "stop" | "demote" | "migrate_to" | "migrate_from":
             if not launcher.failed:
                 _order_before_stop(work, action, connection)
+        case "monitor" if connection.removed and not action.interval_ms:
+            # What the probe finds can only be stopped through the connection.
+            _order_before_stop(work, action, connection)
         case "cancel":
             pass
         case _:

@@ -135,26 +135,24 @@ def delete_remote(run: Run, words: list[str]) -> None:
         pcsx cluster node delete-remote worker1
     """
     ids = _find_connections(run.cib(), words[0])
-    if not ids and not _remove_leftover(run, words[0]):
-        if run.is_settled(f"the remote node {words[0]} does not exist"):
-            return
-        raise Failed(f"remote node '{words[0]}' does not appear to exist in configuration")
     if not ids:
-        run.note(
-            f"If '{words[0]}' is not the remote node's address, run this on that machine: pcsx "
-            "cluster destroy"
-        )
+        _remove_leftover(run, words[0], "remote")
         return
     params = dict(read.parameters_of_agent(run.cib(), ("ocf", "pacemaker", "remote")))[ids[0]]
     run.change(lambda base: delete.delete(base, ids[0]).cib)
     _release(run, ids[0], params.get("server") or ids[0], params.get("port", ""))
 
 
-def _remove_leftover(run: Run, name: str) -> bool:
-    """Remove the machine *name* if it is still enrolled although its resource was deleted."""
-    if not run.is_live or run.flag("dry-run"):
-        return False
-    return "already" not in run.source.call(RemoteRemove(name, _address(name, "")))
+def _remove_leftover(run: Run, name: str, kind: str) -> None:
+    """Remove the machine *name* if it is still enrolled although it is no longer configured."""
+    is_real = run.is_live and not run.flag("dry-run")
+    if is_real and "already" not in run.source.call(RemoteRemove(name, _address(name, ""))):
+        run.note(
+            f"If '{name}' is not the {kind} node's address, run this on that machine: pcsx "
+            "cluster destroy"
+        )
+    elif not run.is_settled(f"the {kind} node {name} does not exist"):
+        raise Failed(f"{kind} node '{name}' does not appear to exist in configuration")
 
 
 def _release(run: Run, name: str, host: str, port: str) -> None:
@@ -221,9 +219,8 @@ def delete_guest(run: Run, words: list[str]) -> None:
     """
     ids = read.guest_resources(run.cib(), words[0])
     if not ids:
-        if run.is_settled(f"the guest node {words[0]} does not exist"):
-            return
-        raise Failed(f"guest node '{words[0]}' does not appear to exist in configuration")
+        _remove_leftover(run, words[0], "guest")
+        return
     meta = read.meta(run.cib(), ids[0])
     name, port = meta["remote-node"], meta.get("remote-port", "")
     cleared: Mapping[str, str] = dict.fromkeys(("remote-node", *GUEST_OPTIONS), "")
