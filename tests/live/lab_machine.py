@@ -38,8 +38,11 @@ def main() -> int:
         return 0
     plug = GIVEN["plug"]
     here = Path(f"/run/hosts-{plug}")  # gone with the power of the host
-    runs = here.exists() and ask("status", plug) == "on\n"
+    state = ask("status", plug) if here.exists() else "elsewhere"
+    runs = state == "on\n"
     if action == "monitor":
+        if not runs:
+            print(f"ocf-exit-reason:{plug} is {state!r}", file=sys.stderr)
         return 0 if runs else 7
     if action == "start" and not runs:
         here.touch()
