@@ -114,6 +114,18 @@ def test_a_guest_that_loses_its_power_is_started_again(hosted: Cluster, figure: 
     assert {name for _, _, name in hosted.lab.power_log} == {"n4"}
 
 
+@pytest.mark.parametrize("unmanaged", ["d1", "vm"])
+def test_a_guest_node_is_not_removed_while_its_service_cannot_move(hosted: Cluster, unmanaged):
+    hosted.settle()
+    before = pids(hosted.lab["n4"])
+    hosted.pcsx(f"resource unmanage {unmanaged}")
+    refused = hosted.pcsx("cluster node remove-guest guest1 --json", check=False)
+    hosted.pcsx(f"resource manage {unmanaged}")
+    hosted.settle()
+    assert refused.status == 1 and "node-not-empty" in refused.out
+    assert pids(hosted.lab["n4"]) == before and hosted.where("d1") == ["guest1"]
+
+
 def test_a_guest_node_that_is_removed_leaves_nothing_behind(hosted: Cluster):
     hosted.settle()
     before = hosted.where("vm")

@@ -119,3 +119,17 @@ def test_a_remote_node_serves_again_after_the_cluster_was_stopped(unfenceable: T
     must(town, "cluster start --all")
     town.until("n1", "status", holds=lambda _: "db start ok" in town["n2"].log.read_text()[known:])
     assert town.json("n1", "stonith", "history") == []
+
+
+def test_a_node_is_not_removed_while_its_service_cannot_move(unfenceable: Town):
+    town = unfenceable
+    for begin, removal, end in (
+        ("resource unmanage db", "resource delete n2", "resource manage db"),
+        ("node maintenance n2", "cluster node delete-remote n2", "node unmaintenance n2"),
+    ):
+        must(town, begin)
+        refused = town.run("n1", *removal.split(), "--json")
+        assert refused.returncode == 1 and "node-not-empty" in refused.stdout
+        must(town, end)
+    assert "db stop" not in town["n2"].log.read_text()
+    must(town, "cluster node delete-remote n2")

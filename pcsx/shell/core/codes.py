@@ -475,6 +475,8 @@ stops-unmanaged: Deleting an unmanaged resource stops it, unless stop-orphan-res
 If the resource is a virtual machine, you must confirm with --force.
 remote-not-fenced: The remote node is out of reach and might still be running services. Make sure \
 that it is off and run `pcsx stonith confirm NODE`, or use --force to risk running them twice.
+node-not-empty: A service on the remote or guest node is unmanaged, is in maintenance or has \
+failed to stop. Fix that before you remove the node, or use --force to risk running it twice.
 causes-outage: A running service would stop, or lose its primary, although it is meant to keep \
 running. Fix the cause and repeat the command, or use --force to accept the outage.
 stale-copy: A replica that is not known to be up to date would become the primary. Wait until it \

@@ -11,6 +11,7 @@ from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.drbd_fences import fences_of, with_fences_of
 from pcsx.cib.edit import read
 from pcsx.cib.left_alone import left_alone
+from pcsx.cib.remote import NodeKind, implied_nodes
 from pcsx.errors import Finding
 from pcsx.text.listing import listed
 
@@ -26,6 +27,8 @@ Locations = dict[str, str]
 def check_deletions(run: CommandContext, base: Cib, new: Cib) -> Iterator[Finding]:
     """Yield the findings on the resources and DRBD's fences that *new* removes from *base*."""
     yield from _lifted_fences(base, new)
+    if run.is_live:
+        yield from _stranded_services(base, new)
     if not (deleted := set(read.resource_ids(base)).difference(read.resource_ids(new))):
         return
     from pcsx.cib.removals import removal_of
@@ -102,6 +105,27 @@ def _unknown_remotes(work: WorkingSet, deleted: Set[str]) -> Iterator[Finding]:
         text = f"{name} might still be running services, which would start a second time"
         hint = f"Make sure that it is off, and then run: pcsx stonith confirm {name}"
         yield Finding.error("remote-not-fenced", name, text, hint=hint, force="remote-not-fenced")
+
+
+def _stranded_services(base: Cib, new: Cib) -> Iterator[Finding]:
+    """Yield an error for each removed remote or guest node whose services cannot move.
+
+    The node would stay connected for them, but a connection that is no longer configured is not
+    recovered after a failure. The cluster would then start these services a second time.
+    """
+    nodes = {name for name, node in implied_nodes(base).items() if node.kind is not NodeKind.BUNDLE}
+    if not nodes or not (removed := nodes - implied_nodes(new).keys()):
+        return
+    from pcsx.shell.output.running import read_now
+
+    remaining = set(read.resource_ids(new))
+    for node in (node for node in read_now(base).nodes if node.name in removed):
+        if stuck := remaining & {rsc.base_id for rsc in node.running if not rsc.managed}:
+            text = f"{node.name} is running {listed(sorted(stuck))}, which the cluster cannot move"
+            hint = "First end maintenance, manage the resources again, or clean up a failed stop."
+            yield Finding.error(
+                "node-not-empty", node.name, text, hint=hint, force="node-not-empty"
+            )
 
 
 def _unmanaged_deletions(base: Cib, running: Locations) -> Iterator[Finding]:
