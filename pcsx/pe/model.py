@@ -278,6 +278,7 @@ class Resource:
         "failure_ignored",
         "failure_timeout_ms",
         "globally_unique",
+        "held_in_place",
         "history_name",
         "id",
         "index",
@@ -405,6 +406,8 @@ class Resource:
         """The resource failed and must stop before it starts again."""
         self.failure_ignored = False
         self.blocked = False
+        self.held_in_place = False
+        """The resource cannot move, because it might also be running on a broken standby."""
         self.start_pending = False
         self.pending_task: str | None = None
         self.pending_node: Node | None = None

@@ -368,12 +368,12 @@ def _restarts_promoted(action: Action) -> bool:
 
 
 def is_stuck_stop(action: Action) -> bool:
-    """Return whether *action* is the impossible stop of a blocked resource."""
+    """Return whether *action* is the impossible stop of a blocked or held resource."""
     rsc = action.rsc
     return (
         rsc is not None
         and not rsc.managed
-        and rsc.blocked
+        and (rsc.blocked or rsc.held_in_place)
         and action.task == "stop"
         and not action.flags & RUNNABLE
     )

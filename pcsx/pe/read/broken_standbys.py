@@ -12,10 +12,11 @@ that fails, the node is fenced, or else the resource is held where it is.
 
 from __future__ import annotations
 
+from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.cib.objects import LocationConstraint, ResourceOperations
 from pcsx.cib.status import NEVER_STARTED, PROBE_FAILED
 from pcsx.pe.actions import fencing
-from pcsx.pe.model import Node, OnFail, Primitive, Role, WorkingSet
+from pcsx.pe.model import Node, OnFail, Primitive, Requires, Role, WorkingSet
 from pcsx.pe.notes import note
 from pcsx.pe.read.consequences import fence_for_failure, mark_known
 from pcsx.pe.read.entries import DONE, HistoryReader
@@ -113,8 +114,10 @@ def hold_in_place(work: WorkingSet) -> None:
     """Leave each resource where it is if it can neither be stopped on a standby nor fenced there.
 
     Starting or promoting it elsewhere could run it twice. It is unmanaged and not blocked, because
-    the resources that depend on a blocked one are stopped.
+    the resources that depend on a blocked one are stopped. Those that it depends on stay too.
     """
+    stopping_policies = (QuorumPolicy.STOP, QuorumPolicy.DEMOTE)
+    must_give_up = not work.quorate and work.options.no_quorum_policy in stopping_policies
     for rsc, node in work.stuck_standbys:
         # The other members of its group might be in use by the hidden instance.
         work.standby_stops = [
@@ -122,9 +125,12 @@ def hold_in_place(work: WorkingSet) -> None:
         ]
         if rsc.anonymous_clone is not None and not rsc.top.promotable:
             continue
+        if must_give_up and rsc.requires != Requires.NOTHING:
+            continue  # the other partition may take over, and this one cannot start anything
         why = f"it cannot be probed or stopped on {node.name}, so it might be running there"
         for instance in _instances(work, rsc) if rsc.top.promotable else (rsc,):
             instance.managed = False
+            instance.held_in_place = bool(instance.active)
             for home in instance.active:
                 add_node_score(instance, home, INFINITY)
             note(work, Why.BLOCKED, instance, node, why)

@@ -31,6 +31,17 @@ LAYOUTS = {
         AFTER.format("promote", 'with-rsc-role="Promoted"'),
     ),
 }
+DEPENDENT = """<rsc_order id="o" first="{0}" first-action="{1}" then="db" then-action="start"/>
+<rsc_colocation id="w" rsc="db" with-rsc="{0}" score="INFINITY" {2}/>"""
+DEPENDENT_LAYOUTS = {
+    "after a primitive": (VIP + DB, DEPENDENT.format("vip", "start", "")),
+    "last in a group": (f'<group id="g">{VIP}{DB}</group>', ""),
+    "after a promotion": (
+        f'<clone id="c">{PROMOTABLE}{VIP}</clone>{DB}',
+        DEPENDENT.format("c", "promote", 'with-rsc-role="Promoted"'),
+    ),
+}
+"""In these layouts, `db` depends on `vip`."""
 
 
 class Site:
@@ -42,7 +53,7 @@ class Site:
         """How `db` answers on the standby, by action."""
         self.changes: list[tuple[str, str, str]] = []
         """The starts, stops, promotions and demotions on the other nodes."""
-        resources, constraints = LAYOUTS[layout]
+        resources, constraints = (LAYOUTS | DEPENDENT_LAYOUTS)[layout]
         properties = tuple((name.replace("_", "-"), value) for name, value in options.items())
         self.cluster = cluster = Cluster(
             1, count, profile="fast", resources=POWER + resources, constraints=constraints,
@@ -54,7 +65,7 @@ class Site:
         cluster.switch.report({})
         cluster.boot()
         cluster.until(cluster.at_rest, 30_000)
-        self.must("node attribute n1 master-db=10 --wait=60")
+        self.must("node attribute n1 master-db=10 master-vip=10 --wait=60")
         self.must(f"cluster stop n{count}")
         cluster.power_off(count)
         cluster.run(1000)
@@ -178,6 +189,28 @@ def test_service_stays_in_place_without_fencing(typed, monkeypatch, layout):
     site.exits.clear()
     site.must("resource cleanup db --wait=60")
     assert not site.changes and "blocked" not in site.run("status").out
+
+
+@pytest.mark.parametrize("layout", DEPENDENT_LAYOUTS)
+def test_service_that_stays_in_place_keeps_its_dependencies(typed, monkeypatch, layout):
+    site = Site(typed, monkeypatch, layout, stonith_enabled="false")
+    site.boot_broken(monitor=1, stop=1)
+    site.must(f"node standby {site.home[0]} --force")
+    site.cluster.run(3000)
+    assert not [change for change in site.changes if change[1] != "power"]
+
+
+@pytest.mark.parametrize("policy", ["stop", "demote"])
+def test_service_that_stays_in_place_stops_without_quorum(typed, monkeypatch, policy):
+    site = Site(
+        typed, monkeypatch, "after a promotion", 4, stonith_enabled="false", no_quorum_policy=policy
+    )
+    site.boot_broken(monitor=1, stop=1)
+    site.cluster.power_off(2)
+    site.cluster.power_off(3)
+    site.cluster.run(8000)
+    changes = [change for change in site.changes if change[1] != "power"]
+    assert changes[:2] == [("n1", "db", "stop"), ("n1", "vip", policy)]
 
 
 def test_standby_that_starts_the_service_at_boot_is_powered_off(typed, monkeypatch):
