@@ -9,6 +9,7 @@ from pcsx.protocol import GetStatus
 from pcsx.shell.sources.live import LiveSource
 from tests.shell.prompt.test_working_copy import Person
 from tests.sim.cluster import Cluster, set_property
+from tests.sim.remotes.world import RemoteCluster
 
 RESOURCES = "".join(
     f'<primitive id="{id}" class="ocf" provider="pcsx" type="dummy"/>' for id in "abc"
@@ -104,6 +105,15 @@ def test_a_change_that_was_undone_is_not_reported_as_kept(made, again):
 def test_removing_what_is_gone_succeeds(line, again, made, typed):
     assert again(line) == (0, False)
     assert typed(made, 1, line).status == 1
+
+
+def test_a_remote_node_is_not_a_guest_to_remove(typed):
+    made = RemoteCluster(1, 1, profile="fast", properties=UNFENCED)
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    name = made.add_remote().name
+    ran = typed(made, 1, f"--json --idempotent cluster node delete-guest {name}")
+    assert (ran.status, ran.json.get("changed")) == (0, False)
 
 
 @pytest.mark.parametrize(

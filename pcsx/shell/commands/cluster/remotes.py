@@ -145,8 +145,8 @@ def delete_remote(run: Run, words: list[str]) -> None:
 
 def _remove_leftover(run: Run, name: str, kind: str) -> None:
     """Remove the machine *name* if it is still enrolled although it is no longer configured."""
-    is_real = run.is_live and not run.flag("dry-run")
-    if is_real and "already" not in run.source.call(RemoteRemove(name, _address(name, ""))):
+    may_remove = run.is_live and not run.flag("dry-run") and not _find_connections(run.cib(), name)
+    if may_remove and "already" not in run.source.call(RemoteRemove(name, _address(name, ""))):
         run.note(
             f"If '{name}' is not the {kind} node's address, run this on that machine: pcsx "
             "cluster destroy"
