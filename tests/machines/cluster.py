@@ -208,9 +208,10 @@ class Cluster:
         """Return the nodes that are online."""
         return [str(node["name"]) for node in self.status()["nodes"] if node["online"]]
 
-    def fenced(self) -> list[str]:
-        """Return the nodes that were fenced so far, the last one first."""
-        return [str(each["target"]) for each in self.data("pcsx stonith history show")]
+    def fenced(self, *, only_confirmed: bool = False) -> list[str]:
+        """Return the target of each fencing attempt so far, the last one first."""
+        attempts = self.data("pcsx stonith history show")
+        return [str(each["target"]) for each in attempts if each["ok"] or not only_confirmed]
 
     def place(self, name: str, role: str = "Started") -> str:
         """Return the node on which the resource has that role, or nothing."""

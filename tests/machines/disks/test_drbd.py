@@ -7,6 +7,7 @@ import re
 import subprocess
 import time
 from collections.abc import Iterator
+from functools import partial
 
 import pytest
 
@@ -217,10 +218,12 @@ def test_a_node_with_old_data_is_not_promoted(
     figure("DRBD", "no write after the link broke", client.longest_gap_s(began))
     database.wait_for_status("replication link is down", ONE_COPY, f"{lost} must not fail")
     cluster.run("pcsx undo && pcsx cluster cib-push /host/saved.xml --config", peer)
-    fenced = cluster.fenced()
+    # On a busy host, the first attempt can outlast the survivor's turn in the fence race.
+    fenced = partial(cluster.fenced, only_confirmed=True)
+    before = fenced()
     with cluster.machines.unplugged(lost):
         until(lambda: cluster.online() == [peer], PATIENCE_S, f"{lost} is lost", 5)
-        until(lambda: cluster.fenced() == [lost, *fenced], PATIENCE_S, f"{lost} is fenced", 5)
+        until(lambda: fenced() == [lost, *before], PATIENCE_S, f"{lost} is fenced", 5)
         database.check_not_promoted(peer)
         assert BAN in cluster.run("pcsx why crm-disk", peer)
         cluster.run(LINK.format("del"), peer)
