@@ -18,6 +18,7 @@ from typing import Any
 from pcsx.agents import AgentDescription, Host
 from pcsx.cib import Cib
 from pcsx.cib.agents import agents_of, traced_of
+from pcsx.cib.transient import PRIVATE
 from pcsx.daemon.alerts.alert_delivery import AlertDelivery
 from pcsx.daemon.alerts.alert_events import AlertEvents
 from pcsx.daemon.alerts.incident_alerts import IncidentAlerts
@@ -298,10 +299,24 @@ class MemberComponents:
         effects: list[Effect] = []
         for changed in self.attributes.step(event, now):
             if changed.node == self.me:
+                is_news = not all(self._is_published(name, value) for name, value in changed.pairs)
                 self.local.set(changed.pairs)
+                if not is_news:
+                    continue
             message = messages.AttributesChanged(changed.node, changed.pairs)
             effects += self.member_port.multicast(message, now)
         return effects
+
+    def _is_published(self, name: str, value: str) -> bool:
+        """Return whether the scheduler already has this *value* of one of this node's attributes.
+
+        Agents set their scores again in each notification. Sending those would abort the
+        transition, and the next one might repeat the notification, without end.
+        """
+        own = self.cluster_state.node_table.nodes.get(self.me)
+        if own is None or name.startswith(PRIVATE):
+            return False
+        return own.attributes.get(name, "") == self.local.attributes.get(name, "") == value
 
     def next_change_number(self) -> int:
         """Return a number that is unique among this boot's changes."""

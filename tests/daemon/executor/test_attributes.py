@@ -33,6 +33,19 @@ def test_a_dampened_change_waits_and_a_further_one_begins_the_wait_anew():
     assert attributes.step(Tick(), at(9000)) == [AttributesToSend(1, (("ping", "0"),))]
 
 
+def test_repeating_a_dampened_value_does_not_postpone_it():
+    attributes = Attributes()
+    for ms in (0, 10_000, 20_000):
+        assert attributes.step(Update(1, "ping", "0", 25_000), at(ms)) == []
+    assert attributes.step(Tick(), at(25_000)) == [AttributesToSend(1, (("ping", "0"),))]
+
+
+def test_repeating_a_dampened_value_without_a_delay_sends_it():
+    attributes = Attributes()
+    attributes.step(Update(1, "ping", "0", 25_000), at(0))
+    assert attributes.step(Update(1, "ping", "0", 0), at(1))
+
+
 def test_values_of_several_nodes_go_out_together():
     attributes = Attributes()
     attributes.step(Update(2, "ping", "0", 5000), at(0))

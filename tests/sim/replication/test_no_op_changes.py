@@ -65,6 +65,21 @@ def test_a_node_without_quorum_shows_its_copy_and_warns_where_that_lacks_somethi
     assert typed(cut_off, 1, "maintenance on").status == 0
 
 
+def test_only_a_new_value_of_an_attribute_runs_the_scheduler():
+    made = in_maintenance()
+    leader = made.machines[leader_of(made)].node.member
+    node = leader.me % 3 + 1
+
+    def transition_after(*values):
+        for value in values:
+            made.ask(node, Tool("crm_attribute", ("-n", "score", "-l", "reboot", "-v", value)))
+        made.run(3000)
+        assert leader.cluster_state.node_table.nodes[node].attributes["score"] == values[-1]
+        return leader.controller.number
+
+    assert transition_after("5") == transition_after("5") < transition_after("6", "5")
+
+
 def test_a_tool_needs_quorum_to_change_nothing_unless_an_agent_calls_it(cut_off):
     assert not succeeds(answered(cut_off, 3, Tool("crm_attribute", ON)))
     assert succeeds(answered(cut_off, 1, Tool("crm_attribute", ON)))
