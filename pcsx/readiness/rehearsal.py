@@ -154,12 +154,12 @@ def service_parts(work: WorkingSet) -> Iterator[tuple[ServicePart, Primitive]]:
                     yield ServicePart(id, is_promoted=True), instance
 
 
-def serving_nodes(work: WorkingSet) -> dict[ServicePart, set[str]]:
-    """Return the nodes of each part that is up."""
+def serving_nodes(work: WorkingSet, *, with_starting: bool = True) -> dict[ServicePart, set[str]]:
+    """Return the nodes of each part that is up or, if *with_starting*, is being started."""
     serving: dict[ServicePart, set[str]] = {}
     for part, instance in service_parts(work):
         has_role = instance.role >= (Role.PROMOTED if part.is_promoted else Role.STARTED)
-        if has_role and not instance.failed:
+        if has_role and not instance.failed and (with_starting or not instance.start_pending):
             for node in (node for node in instance.active if node.online and not node.unclean):
                 serving.setdefault(part, set()).add(node.name)
     return serving

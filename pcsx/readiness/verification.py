@@ -48,8 +48,8 @@ def with_change(
     services = {service_of[part] for part in disturbed if part in service_of}
     services |= {top.id for top in work.resources for rsc in top.walk() if rsc.base_id in changed}
     # Require only what was running. Otherwise a part that was broken already would roll back an
-    # unrelated change, such as putting a node in standby.
-    running = serving_nodes(working_set(base, wall))
+    # unrelated change, such as putting a node in standby. A pending start may be a futile retry.
+    running = serving_nodes(working_set(base, wall), with_starting=False)
     parts = {part for part in running if service_of.get(part) in services}
     # Subtract last, because this change may stop on purpose what an earlier one has required.
     return AffectedServices(earlier.services | services, (earlier.parts | parts) - may_be_down)

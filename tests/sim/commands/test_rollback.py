@@ -81,6 +81,19 @@ class Site:
         self.cluster.ask(1, Tool("attrd_updater", words))
         self.cluster.run(1000)
 
+    def wait_for_a_slow_retry(self) -> None:
+        """Return during the next start, which takes 15 s."""
+        cluster, faults = self.cluster, self.cluster.faults
+
+        def is_starting():
+            calls = (call for machine in cluster.members() for call in machine.children.values())
+            return any(call.argv[-1] == "start" for call in calls)
+
+        with self._monkeypatch.context() as patch:
+            patch.setattr(faults, "agent_ms", (15_000, 15_000))
+            cluster.until(is_starting, 60_000, 5)
+        cluster.run(500)
+
     def end(self, line: str, signal: type[BaseException]):
         """Run *line*, and raise *signal* at the end of its first wait."""
         settle = LiveSource.settle
@@ -163,6 +176,13 @@ def test_service_that_was_down_does_not_undo_a_drain(site):
     site.must("resource update web fake=typo --force")
     site.cluster.run(5000)
     assert not site.cluster.active("web")
+    site.must("node drain {home}")
+
+
+def test_service_whose_start_is_being_retried_does_not_undo_a_drain(site):
+    site.must("resource update web fake=typo --force")
+    site.cluster.run(1000)
+    site.wait_for_a_slow_retry()
     site.must("node drain {home}")
 
 
