@@ -39,10 +39,12 @@ The resource's id follows the prefix.
 NEVER_STARTED = "#never-started:"
 """Prefix of a node's attribute for a resource that failed there without having been started.
 
-The resource's name in the history follows. The value is one of the next two.
+The resource's name in the history follows. The value is one of the next three.
 """
 PROBE_FAILED = "probe-failed"
 FOUND_RUNNING = "found-running"
+AWAITS_PROBE = "awaits-probe"
+"""A failed probe has been cleaned up, and the next one has not ended yet."""
 
 KEPT_OUT = "#kept-out:"
 """Prefix of the attributes that name a broken standby that was powered off. See `KEPT_OFF`.

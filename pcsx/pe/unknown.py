@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pcsx.cib.remote import CONNECTION
+from pcsx.cib.status import AWAITS_PROBE, NEVER_STARTED
 from pcsx.pe.components import (
     ResourcePartition,
     find_by_history_name,
@@ -29,8 +30,12 @@ def unprobed_first(work: WorkingSet, transition: Transition) -> Transition:
 
     Related actions are those in the same cell (`components.py`). A node's shutdown also waits for
     these probes on that node. Fencing never waits.
+
+    Related actions also wait for the probes and stops on a broken standby, whose failure would
+    leave a move half done.
     """
-    if not work.unprobed:
+    on_standbys = _actions_on_broken_standbys(work, transition)
+    if not (work.unprobed or on_standbys):
         return transition
     tops, cells = top_level_ids(work), ResourcePartition()
     node_members = {member_of(step, tops) for step in work.actions if step.rsc is None}
@@ -56,7 +61,27 @@ def unprobed_first(work: WorkingSet, transition: Transition) -> Transition:
     ]
     shutdowns = [step for step in transition.actions if step.task == "do_shutdown"]
     transition = _add_orders(transition, probes, changes, cell_of)
+    others = (step for step in changes if step not in on_standbys)
+    transition = _add_orders(transition, on_standbys, others, cell_of)
     return _add_orders(transition, probes, shutdowns, lambda action: action.node)
+
+
+def _actions_on_broken_standbys(work: WorkingSet, transition: Transition) -> list[GraphAction]:
+    if not work.quorate:  # nothing moves, and nothing may delay the stops
+        return []
+    stops = {(rsc.base_id, node.name) for rsc, node in work.standby_stops}
+    probes = {
+        (name.removeprefix(NEVER_STARTED).partition(":")[0], node.name)
+        for node in work.nodes
+        for name, mark in node.attrs.items()
+        if mark == AWAITS_PROBE and name.startswith(NEVER_STARTED)
+    }
+    return [
+        step
+        for step in (transition.actions if stops or probes else ())
+        if (step.is_probe and (_primitive_of(step), step.node) in probes)
+        or (step.task == "stop" and (_primitive_of(step), step.node) in stops)
+    ]
 
 
 def with_safe_orders(transition: Transition) -> Transition:

@@ -40,7 +40,7 @@ from pcsx.daemon.executor.executor import (
     ProbedAgain,
     ResourceForgotten,
 )
-from pcsx.daemon.executor.never_started import NeverStarted
+from pcsx.daemon.executor.never_started import NeverStarted, mark_after_cleanup
 from pcsx.daemon.executor.operation_log import OperationLog
 from pcsx.daemon.executor.unprobed import deleted, probes, unprobed, unprobed_record
 from pcsx.daemon.state.make_record import record_of
@@ -370,8 +370,10 @@ class LocalNode:
         for id in ids:
             self._saved_failures.pop(id, None)
             effects += self._report_extra_copy(id, "")
-            if NEVER_STARTED + id in self.attributes:
-                effects += self._change_attributes(((NEVER_STARTED + id, ""),))
+            if mark := self.attributes.get(NEVER_STARTED + id):
+                effects += self._change_attributes(
+                    ((NEVER_STARTED + id, mark_after_cleanup(mark)),)
+                )
         self.history.forget(resource)
         cleared = self._failure_deletions(resource)
         self.set(cleared)

@@ -10,13 +10,18 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from pcsx.agents.outcome import FAILED_PROMOTED, NOT_RUNNING, OK, RUNNING_PROMOTED, plain
-from pcsx.cib.status import FOUND_RUNNING, NEVER_STARTED, PROBE_FAILED
+from pcsx.cib.status import AWAITS_PROBE, FOUND_RUNNING, NEVER_STARTED, PROBE_FAILED
 from pcsx.daemon.state.messages import Pairs
 from pcsx.daemon.state.node_states import DONE, PENDING, failed
 from pcsx.daemon.state.records import STARTS, OpRecord
 
 _CONCLUSIVE: Final = (OK, NOT_RUNNING, RUNNING_PROMOTED, FAILED_PROMOTED)
 """The exit codes of a probe that show whether the resource is running."""
+
+
+def mark_after_cleanup(mark: str) -> str:
+    """Return what replaces *mark* when the history is deleted, which repairs nothing."""
+    return AWAITS_PROBE if mark in (PROBE_FAILED, AWAITS_PROBE) else ""
 
 
 class NeverStarted:
@@ -43,7 +48,7 @@ class NeverStarted:
             # A monitored resource is in use here, so it must be stopped after its dependents.
             mark = "" if is_conclusive or id in self._monitored else PROBE_FAILED
         elif record.task == "stop" and failed(record):
-            mark = mark or FOUND_RUNNING
+            mark = PROBE_FAILED if mark == PROBE_FAILED else FOUND_RUNNING
         if record.task == "stop" and has_ended and not failed(record):
             self._started.discard(id)
             self._monitored.discard(id)

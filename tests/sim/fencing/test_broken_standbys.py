@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.agents import Exit
+from pcsx.cib import Cib
 from pcsx.cib.edit import nodes
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.pe.schedule import schedule
@@ -88,6 +89,17 @@ class Site:
         self.cluster.power_on(self.standby)
         self.cluster.run(16_000 if codes else 4000)
 
+    def slow_down_standby(self) -> None:
+        """Have each operation on the standby take another second."""
+        cluster, finish = self.cluster, self.cluster._child
+
+        def finish_later(machine, child):
+            if machine.id != self.standby:
+                return finish(machine, child)
+            return cluster._later(machine, 1000, lambda: finish(machine, child))
+
+        cluster._child = finish_later
+
     def run(self, line: str):
         return self._typed(self.cluster, self.cluster.members()[0].id, line)
 
@@ -169,6 +181,11 @@ def test_move_waits_for_the_stop_on_the_standby(typed, monkeypatch):
     (start,) = (step for step in actions if step.task == "start")
     (stop,) = (step for step in actions if (step.task, step.node) == ("stop", "n3"))
     assert stop.id in start.inputs
+    (at_home,) = (step for step in actions if step.task == "stop" and step is not stop)
+    assert stop.id in at_home.inputs
+    inquorate = Cib.from_bytes(moving.to_bytes().replace(b'have-quorum="1"', b'have-quorum="0"'))
+    stops = [step for step in schedule(inquorate, START).actions if step.key == at_home.key]
+    assert [step.inputs for step in stops] == [(), ()]
 
 
 @pytest.mark.sample(4)
@@ -198,6 +215,24 @@ def test_service_that_stays_in_place_keeps_its_dependencies(typed, monkeypatch, 
     site.must(f"node standby {site.home[0]} --force")
     site.cluster.run(3000)
     assert not [change for change in site.changes if change[1] != "power"]
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("layout", ["group", "promotable", *DEPENDENT_LAYOUTS])
+def test_cleanup_before_the_repair_does_not_begin_a_move(typed, monkeypatch, layout):
+    site = Site(typed, monkeypatch, layout, stonith_enabled="false")
+    site.boot_broken(monitor=1, stop=1)
+    site.must("node attribute n2 master-db=5 master-vip=5")
+    top = {"group": "g", "last in a group": "g", "after a primitive": "vip"}.get(layout, "c")
+    site.must(f"constraint location {top} avoids {site.home[0]}=5000")
+    site.cluster.run(3000)
+    site.slow_down_standby()
+    site.must("resource cleanup db")
+    site.cluster.run(8000)
+    assert not [change for change in site.changes if change[1] != "power"]
+    site.exits.clear()
+    site.must("resource cleanup db --wait=60")
+    assert any(id == "db" for _, id, _ in site.changes)
 
 
 @pytest.mark.parametrize("policy", ["stop", "demote"])
