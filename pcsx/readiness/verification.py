@@ -15,6 +15,8 @@ from pcsx.cib.checks import Check
 from pcsx.cib.document import Cib
 from pcsx.pe.model import Resource, Role
 from pcsx.pe.read.working_set import working_set
+from pcsx.pe.schedule import schedule
+from pcsx.pe.transition import ActionKind
 from pcsx.readiness.endpoints import find_endpoints
 from pcsx.readiness.impact import ImpactPlanner, NodeFaults, PlannedOperation
 from pcsx.readiness.rehearsal import ServicePart, service_parts, serving_nodes
@@ -53,6 +55,38 @@ def with_change(
     parts = {part for part in running if service_of.get(part) in services}
     # Subtract last, because this change may stop on purpose what an earlier one has required.
     return AffectedServices(earlier.services | services, (earlier.parts | parts) - may_be_down)
+
+
+def broken_resources(cib: Cib, failed: Collection[str], wall: datetime) -> frozenset[str]:
+    """Return those of the *failed* primitives that are down, and any that are waiting to start."""
+    work = working_set(cib, wall)
+    down = {part.primitive for part, _ in service_parts(work)}
+    down -= {part.primitive for part in serving_nodes(work, with_starting=False)}
+    if down.isdisjoint(failed):
+        return frozenset()
+    return frozenset(down & {*failed, *_planned_resources(cib, wall)})
+
+
+def members_of_services(cib: Cib, ids: Collection[str], wall: datetime) -> set[str]:
+    """Return all resources of the services that contain one of *ids*."""
+    services = ({rsc.base_id for rsc in top.walk()} for top in working_set(cib, wall).resources)
+    return {id for members in services if not members.isdisjoint(ids) for id in members}
+
+
+def is_idle_except(cib: Cib, broken: Collection[str], wall: datetime) -> bool:
+    """Return whether the cluster only retries *broken* resources, and on no node in standby."""
+    for top in working_set(cib, wall).resources:
+        for rsc in top.primitives():
+            is_leaving = any(node.standby for node in rsc.active)
+            if is_leaving if rsc.base_id in broken else rsc.pending_task:
+                return False
+    return _planned_resources(cib, wall).issubset(broken)
+
+
+def _planned_resources(cib: Cib, wall: datetime) -> set[str]:
+    """Return the primitives that have actions left, and an empty id if a node has."""
+    actions = (step for step in schedule(cib, wall).actions if step.kind is not ActionKind.PSEUDO)
+    return {(action.resource or "").partition(":")[0] for action in actions}
 
 
 class ClientPort(NamedTuple):

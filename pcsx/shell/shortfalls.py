@@ -211,9 +211,8 @@ class Shortfalls:
 
     def _newly_failed(self) -> list[str]:
         """Return the resources that failed while the cluster carried out the command."""
-        return sorted(
-            {key[0] for key in _failures(self._state_now) - _failures(self._state_before)}
-        )
+        failed = {key[0] for key in _failures(self._state_now) - _failures(self._state_before)}
+        return sorted(failed - self._wanted.broken)
 
     def _side_effects(self, checked: set[str]) -> Iterator[Finding]:
         """Yield warnings about resources that recovered, lack a promotion, or have stopped."""

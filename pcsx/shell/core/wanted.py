@@ -60,6 +60,8 @@ class WantedState:
         self.expectations: list[Expectation] = []
         self.empty_nodes: list[str] = []
         """Nodes on which nothing may run."""
+        self.broken: frozenset[str] = frozenset()
+        """Resources that were failing before the command, so their failures are not its result."""
         self.only_warns = False
         """Only unmet expectations are errors. Scripts for pcs and crm rely on that."""
         self.before: Cib | None = None

@@ -96,9 +96,13 @@ def new_failures(before: Status, status: Status) -> list[StatusFailure]:
     return [failure for failure in status["failures"] if failure not in before["failures"]]
 
 
-def find_new_failure(before: Status, status: Status) -> Blocker | None:
-    """Return the first operation that has failed since *before*."""
+def find_new_failure(
+    before: Status, status: Status, excused: frozenset[str] = frozenset()
+) -> Blocker | None:
+    """Return the first operation that has failed since *before*, except for *excused* ids."""
     for failure in new_failures(before, status):
+        if failure["resource"] in excused:
+            continue
         id, reason = failure["resource"], f" ({failure['reason']})" if failure["reason"] else ""
         task = "health check" if failure["task"] == REPORTED else failure["task"]
         if task in MOVES:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import io
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import (
     AbstractContextManager,
     contextmanager,
@@ -27,7 +27,12 @@ from pcsx.cib.status import bare
 from pcsx.errors import Conflict, Failed, Finding, PcsxError, TimedOut
 from pcsx.protocol import Cleanup, Confirm
 from pcsx.readiness.rehearsal import ServicePart, serving_nodes
-from pcsx.readiness.verification import AffectedServices, with_change
+from pcsx.readiness.verification import (
+    AffectedServices,
+    broken_resources,
+    members_of_services,
+    with_change,
+)
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
@@ -44,7 +49,7 @@ from pcsx.shell.procedures.session import (
     retry,
 )
 from pcsx.shell.shortfalls import changed_ids
-from pcsx.shell.sources.live import LiveSource
+from pcsx.shell.sources.live import LiveSource, fail_counts
 from pcsx.shell.temporary import interruptible
 
 
@@ -68,6 +73,15 @@ class Verification:
         self._affected, self._access = AffectedServices(), ClientAccess(self._session)
         self._unconfirmed: dict[str, tuple[Cib, Cib]] = {}
         """The configuration before and after each change that is not temporary, by its name."""
+        failed = fail_counts(self._cib_before)
+        self._broken = broken_resources(self._cib_before, failed, datetime.now(UTC))
+        self._excuse_broken(except_for=run.words)
+
+    def _excuse_broken(self, *, except_for: Collection[str]) -> None:
+        """Ignore the services that were failing already, unless the command is about them."""
+        if self._broken and isinstance(source := self._run.source, LiveSource):
+            self._broken -= members_of_services(self._cib_before, except_for, datetime.now(UTC))
+            source.broken = self._run.wanted.broken = self._broken
 
     @property
     def _remaining_s(self) -> float:
@@ -89,6 +103,7 @@ class Verification:
             name = f"{new.version.admin_epoch}.{new.version.epoch}"
             self._unconfirmed[name] = bare(base), bare(new.with_version(base.version))
         self._affected = self._affected_with(base, new)
+        self._excuse_broken(except_for=changed_ids(base, new))
 
     def _affected_with(self, base: Cib, new: Cib) -> AffectedServices:
         return with_change(self._affected, base, new, changed_ids(base, new), datetime.now(UTC))
@@ -168,7 +183,7 @@ class Verification:
         homes = {id: places[id][0] for id in services if len(places.get(id, ())) == 1}
         try:
             # Read this first, because undoing a change may also clear its failures.
-            if failure := blockers.find_new_failure(self._before, session.status()):
+            if failure := blockers.find_new_failure(self._before, session.status(), self._broken):
                 lines.append(f"{failure.why[0].upper()}{failure.why[1:]}.")
             self._undo()
             lines.append("The change has been rolled back.")

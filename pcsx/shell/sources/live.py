@@ -96,6 +96,8 @@ class LiveSource:
         self._name = (AGENT if is_agent(os.environ) else "") + os.urandom(16).hex()
         self._seq = 0
         self._renewed_s = 0.0
+        self.broken: frozenset[str] = frozenset()
+        """Resources that were failing before this command, which `settle` does not wait for."""
 
     def mark_verified(self) -> None:
         """Have the cluster also clear the failures if it must undo one of the next changes."""
@@ -205,7 +207,10 @@ class LiveSource:
             waits_for = response["waits_for"]
             if waits_for:
                 self._report_migrations()
-            counts = fail_counts(self.cib())
+            cib = self.cib()
+            if self.broken and response["in_charge"] and self._only_retries_are_left(cib):
+                return
+            counts = {id: count for id, count in fail_counts(cib).items() if id not in self.broken}
             before = counts if before is None else before
             for name, count in counts.items():
                 if (times := count - before.get(name, 0)) >= FAILURES_MAX:
@@ -222,6 +227,13 @@ class LiveSource:
             wait_s,
             "The cluster is still applying the changes. To see the progress, run pcsx status.",
         )
+
+    def _only_retries_are_left(self, cib: Cib) -> bool:
+        from datetime import UTC, datetime
+
+        from pcsx.readiness.verification import is_idle_except
+
+        return not self.doubt and is_idle_except(cib, self.broken, datetime.now(UTC))
 
     def _report_migrations(self) -> None:
         """Pass on the progress that the agents of migrating resources show in the status."""

@@ -5,11 +5,14 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib.checks import HOLDS, configured
+from pcsx.cib.edit.resources import disable
 from pcsx.daemon.state.timers import LEASE_MS
 from pcsx.protocol import Tool
+from pcsx.readiness.verification import is_idle_except
 from pcsx.shell.checks import CheckResult
 from pcsx.shell.procedures import health
 from pcsx.shell.sources.live import LiveSource
+from tests.sim.clock import START
 from tests.sim.cluster import Cluster
 from tests.sim.machine import Exit, Machine
 
@@ -47,6 +50,8 @@ class Site:
                 env.get("OCF_RESKEY_fake"), env.get("OCF_RESKEY_CRM_meta_mode"),
             ):  # fmt: skip
                 return Exit(code=NOT_CONFIGURED)
+            if (action, env.get("OCF_RESOURCE_INSTANCE")) == ("start", "bad"):
+                return Exit(code=ERROR)
             code = self.exit_codes.get((machine.name, action))
             return Exit(code=code) if code else real(machine, invocation)
 
@@ -93,6 +98,14 @@ class Site:
             patch.setattr(faults, "agent_ms", (15_000, 15_000))
             cluster.until(is_starting, 60_000, 5)
         cluster.run(500)
+
+    def add_failing_service(self) -> None:
+        """Add `bad`, whose start fails and is retried without end. Each operation takes 2 s."""
+        self.must("property set start-failure-is-fatal=false")
+        self.cluster.faults.agent_ms = (2000, 2000)
+        self.must("resource create bad ocf:pcsx:dummy meta migration-threshold=INFINITY --force")
+        self.must("constraint location bad prefers {home}=100")
+        self.cluster.run(15_000)
 
     def end(self, line: str, signal: type[BaseException]):
         """Run *line*, and raise *signal* at the end of its first wait."""
@@ -184,6 +197,61 @@ def test_service_whose_start_is_being_retried_does_not_undo_a_drain(site):
     site.cluster.run(1000)
     site.wait_for_a_slow_retry()
     site.must("node drain {home}")
+
+
+@pytest.mark.sample(3)
+@pytest.mark.parametrize(
+    "line",
+    [
+        "node drain {home}",
+        "node drain {home} --wait=60",
+        "resource move web {other}",
+        "node standby {home} --rollback=60",
+    ],
+)
+def test_service_that_keeps_failing_does_not_undo_a_move(site, line):
+    site.add_failing_service()
+    site.must(line)
+    assert site.cluster.active("web")[0] in site.others
+
+
+@pytest.mark.parametrize("is_web_leaving", [True, False])
+def test_only_retries_are_left_once_the_node_is_empty(site, is_web_leaving):
+    cluster = site.cluster
+    if not is_web_leaving:
+        site.must("resource move web {other}")
+        site.must("constraint location power avoids {home} --wait")
+    site.add_failing_service()
+    site.must("node standby {home}")
+    document = cluster.members()[0].node.member.cluster_state.document
+    cluster.run(100)
+    cluster.until(lambda: is_idle_except(document(), {"bad"}, START), 60_000, 300)
+    assert cluster.active("web")[0] in site.others
+    assert not cluster.machines[int(site.home[1])].children
+    assert not is_idle_except(disable(document(), ["web"]), {"bad"}, START)
+
+
+def test_running_promotion_is_not_a_retry(typed, monkeypatch):
+    site = Site(typed, monkeypatch, RESOURCES + DATABASE)
+    site.cluster.faults.agent_ms = (5000, 5000)
+    site.set_attribute(site.home, "master-sql", "10")
+    document = site.cluster.members()[0].node.member.cluster_state.document
+    assert not is_idle_except(document(), {"bad"}, START)
+
+
+def test_service_that_keeps_failing_does_not_hide_a_new_failure(site):
+    site.add_failing_service()
+    site.fail("start", ERROR, *site.others)
+    ran = site.run("node drain {home}")
+    assert ran.status == 1 and site.cluster.active("web") == [site.home]
+    assert "bad" not in ran.err
+
+
+@pytest.mark.parametrize("line", ["resource update bad fake=x --rollback", "resource move bad"])
+def test_service_that_keeps_failing_counts_if_the_command_names_it(site, line):
+    site.add_failing_service()
+    ran = site.run(line)
+    assert ran.status == 1 and "Error: bad failed" in ran.err
 
 
 @slow
