@@ -254,6 +254,16 @@ def test_service_that_keeps_failing_counts_if_the_command_names_it(site, line):
     assert ran.status == 1 and "Error: bad failed" in ran.err
 
 
+@pytest.mark.parametrize("action", ["start", "stop"])
+def test_service_that_keeps_failing_is_not_already_running(site, action):
+    site.add_failing_service()
+    calls = site.cluster.machines[int(site.home[1])].children
+    site.cluster.until(lambda: any(call.argv[-1] == action for call in calls.values()), 10_000, 50)
+    site.cluster.run(100)
+    ran = site.run("resource move bad {home}")
+    assert ran.status == 1 and not ran.out
+
+
 @slow
 def test_drain_is_rolled_back_when_a_start_hangs(site, monkeypatch):
     spawn = Cluster._spawn

@@ -59,6 +59,10 @@ def move(run: Run, words: list[str]) -> None:
     fails if the resource could not run on the target node or would not stay there. If it fails
     there after all, it is moved back.
 
+    With --promoted, the agent's promotion scores decide whether the role stays on the target node,
+    which cannot be checked in advance. If your agent always prefers one node, use
+    --keep-constraint. Otherwise the role moves straight back.
+
     \b
     Example:
         pcsx resource move web n2
@@ -74,7 +78,7 @@ def move(run: Run, words: list[str]) -> None:
     # With --confirmed, the constraint is the change on trial. It expires even if it is kept.
     until = _parse_lifetime(f"PT{ceil(run.confirm_s)}S") if run.confirm_s else ""
     add_constraint = _make_move_edit(run, id, node, until, temporary=not until)
-    if node and _current_nodes(run, id) == [node]:
+    if node and _current_nodes(run, id) == [node] and not _is_in_doubt(run, id, node):
         run.changed = False
         run.print(f"'{id}' is already running on {node}.")
         return
@@ -246,6 +250,17 @@ def _current_nodes(run: Run, id: str) -> list[str]:
 
     run.reread()
     return promoted_on(run.cib(), id) if _role(run) == "Promoted" else nodes_of(run.cib(), id)
+
+
+def _is_in_doubt(run: Run, id: str, node: str) -> bool:
+    """Return whether *id* has failed on *node*, or is being started, promoted or stopped there."""
+    from pcsx.shell.output.running import active_nodes, primitives_of, read_now
+
+    return any(
+        primitive.failed or primitive.pending_task in ("start", "promote", "stop")
+        for primitive in primitives_of(read_now(run.cib()), id)
+        if node in active_nodes([primitive])
+    )
 
 
 def _require_finished(run: Run, id: str) -> None:
