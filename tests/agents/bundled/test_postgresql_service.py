@@ -146,6 +146,28 @@ def test_primary_that_does_not_respond_is_critical_before_the_timeout(node: Post
     assert monitor.result().returncode == 8 and "critical" not in node.health()
 
 
+def test_hung_reload_is_reported_and_marked_like_a_hung_monitor(node: PostgresqlNode):
+    node.create_database()
+    node.bring_up()
+    (file,) = node.place.rglob("password")
+    file.unlink()
+    os.mkfifo(file)  # reading it blocks
+    file.chmod(0o666)
+    mark = node.place / "run/agents/postgresql-db.monitoring"
+    with ThreadPoolExecutor() as pool:
+        reload = pool.submit(node.call, "reload-agent")
+        try:
+            until(
+                lambda: "not responding" in node.attribute("pcsx-health-db"), 40, "it is reported"
+            )
+            assert mark.exists()
+        finally:
+            with file.open("r+b", buffering=0):
+                file.unlink()
+    assert reload.result().returncode == 0 and not mark.exists()
+    assert "critical" not in node.health()
+
+
 def test_hung_disk_hangs_no_monitor_and_fails_the_stop(node: PostgresqlNode):
     node.create_database()
     node.bring_up()

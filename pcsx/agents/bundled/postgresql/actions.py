@@ -352,12 +352,19 @@ class Agent:
     def reload(self) -> int:
         """Apply a new password and settings, and restart if requested. A monitor applies `mode`."""
         self.parameters.check()
-        self.server.prepare()
-        if self._is_primary():
-            self.primary.set_password()
-        if self.server.postmaster() and not self.rebuild.is_running():
+        # No monitor runs during a reload, or between its timeout and the stop. So the reload
+        # itself must report a hang, and leave the mark that lets the stop fail early.
+        score = PRIMARY_SCORE if self._is_primary() else None
+        with self.cluster.monitoring(score):
+            self.server.prepare()
+            if score:
+                self.primary.set_password()
+            if not self.server.postmaster() or self.rebuild.is_running():
+                return OK
             self.server.refresh_configuration()
+        with self.cluster.monitoring(None):  # a restart may take long without being hung
             self._restart_if_requested()
+        with self.cluster.monitoring(score):
             self.inspection.health(now=True)
         return OK
 

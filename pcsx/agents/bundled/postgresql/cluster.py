@@ -240,9 +240,9 @@ class Cluster:
 
     @contextlib.contextmanager
     def monitoring(self, primary_score: int | None) -> Iterator[None]:
-        """Mark a monitor as running. The mark stays if the daemon kills it at its timeout.
+        """Mark a monitor or reload as running. The mark stays if it is killed at its timeout.
 
-        On a primary, a child process reports a monitor that hangs, long before that timeout.
+        On a primary, a child process reports a hang before that timeout.
         """
         with as_caller(), contextlib.suppress(OSError):  # it exists, or nothing was started yet
             os.close(os.open(self._monitoring, os.O_CREAT | os.O_EXCL, 0o600))
