@@ -13,9 +13,9 @@ from typing import Final, NamedTuple
 from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.cib.checks import Check
 from pcsx.cib.document import Cib
-from pcsx.pe.model import Resource, Role
+from pcsx.pe.model import Resource, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.schedule import schedule
+from pcsx.pe.schedule import decide
 from pcsx.pe.transition import ActionKind
 from pcsx.readiness.endpoints import find_endpoints
 from pcsx.readiness.impact import ImpactPlanner, NodeFaults, PlannedOperation
@@ -64,7 +64,7 @@ def broken_resources(cib: Cib, failed: Collection[str], wall: datetime) -> froze
     down -= {part.primitive for part in serving_nodes(work, with_starting=False)}
     if down.isdisjoint(failed):
         return frozenset()
-    return frozenset(down & {*failed, *_planned_resources(cib, wall)})
+    return frozenset(down & {*failed, *_planned_resources(work)})
 
 
 def members_of_services(cib: Cib, ids: Collection[str], wall: datetime) -> set[str]:
@@ -75,17 +75,18 @@ def members_of_services(cib: Cib, ids: Collection[str], wall: datetime) -> set[s
 
 def is_idle_except(cib: Cib, broken: Collection[str], wall: datetime) -> bool:
     """Return whether the cluster only retries *broken* resources, and on no node in standby."""
-    for top in working_set(cib, wall).resources:
+    work = working_set(cib, wall)
+    for top in work.resources:
         for rsc in top.primitives():
             is_leaving = any(node.standby for node in rsc.active)
             if is_leaving if rsc.base_id in broken else rsc.pending_task:
                 return False
-    return _planned_resources(cib, wall).issubset(broken)
+    return _planned_resources(work).issubset(broken)
 
 
-def _planned_resources(cib: Cib, wall: datetime) -> set[str]:
+def _planned_resources(work: WorkingSet) -> set[str]:
     """Return the primitives that have actions left, and an empty id if a node has."""
-    actions = (step for step in schedule(cib, wall).actions if step.kind is not ActionKind.PSEUDO)
+    actions = (step for step in decide(work).actions if step.kind is not ActionKind.PSEUDO)
     return {(action.resource or "").partition(":")[0] for action in actions}
 
 
