@@ -14,6 +14,7 @@ from pcsx.pe.actions.changes import parameters_changed
 from pcsx.pe.actions.cleanup import clear_failures
 from pcsx.pe.model import Node, Primitive, WorkingSet
 from pcsx.pe.read.failures import fail_count, failures_of
+from pcsx.pe.read.index import PENDING
 
 _VALID_PROBE_CODES: Final = frozenset((0, 7, 8, 190, 191))
 """OCF exit codes: running, not running, promoted, degraded, and degraded while promoted."""
@@ -27,12 +28,17 @@ def is_expired(
     # A missing agent does not come back with time, so this result never expires.
     if status == _STATUS_NOT_INSTALLED:
         return False
+    # Without this entry, a resource that may be running would count as stopped, and start twice.
+    if _is_unfinished(entry):
+        return False
     is_last_failure = entry.id.endswith("_last_failure_0")
     expired = rsc.failure_timeout_ms > 0 and _has_timed_out(work, rsc, node, entry)
     reason = ""
     if expired and failures_of(rsc, node).count > 0:
         # The entry is kept if a newer failure on the node has not expired yet.
-        if fail_count(work, rsc, node, operation=entry) == 0:
+        if fail_count(work, rsc, node, operation=entry) == 0 and not _is_recovering(
+            work, rsc, node
+        ):
             reason = "it expired"
         else:
             expired = False
@@ -51,6 +57,25 @@ def is_expired(
     if expired and entry.task == "monitor" and entry.interval_ms == 0:
         return entry.exit_code not in _VALID_PROBE_CODES
     return expired
+
+
+def _is_unfinished(entry: HistoryOperation) -> bool:
+    return entry.status == PENDING and not entry.interval_ms
+
+
+def _is_recovering(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
+    """Return whether an operation that began before the last failure timed out is still running.
+
+    The failure then stays, because a resource whose recovery hangs would otherwise look healthy.
+    A later operation must not bring back a failure, which could get the node fenced.
+    """
+    timeout_s = seconds_of(rsc.failure_timeout_ms)
+    deadline_s = failures_of(rsc, node).last_s + timeout_s
+    entries = work.history.operations(node, rsc) if work.history is not None else ()
+    if not any(_is_unfinished(entry) and entry.changed_s <= deadline_s for entry in entries):
+        return False
+    work.recheck_by(work.now_s + timeout_s, rsc)
+    return True
 
 
 def _has_timed_out(work: WorkingSet, rsc: Primitive, node: Node, entry: HistoryOperation) -> bool:
