@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.cib.checks import Check
 from pcsx.cib.document import Cib
+from pcsx.pe.dependencies import dependency_relations, transitive_dependencies
 from pcsx.pe.model import Resource, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
@@ -58,13 +59,21 @@ def with_change(
 
 
 def broken_resources(cib: Cib, failed: Collection[str], wall: datetime) -> frozenset[str]:
-    """Return those of the *failed* primitives that are down, and any that are waiting to start."""
+    """Return those of the *failed* primitives that are down, and any that are waiting for them."""
     work = working_set(cib, wall)
     down = {part.primitive for part, _ in service_parts(work)}
     down -= {part.primitive for part in serving_nodes(work, with_starting=False)}
-    if down.isdisjoint(failed):
+    if not (broken := down.intersection(failed)):
         return frozenset()
-    return frozenset(down & {*failed, *_planned_resources(work)})
+    starting = down & _planned_resources(work)  # this also reads the constraints
+    before, _ = dependency_relations(work)
+    # An unrelated service that is just starting must still be waited for, and its failure reported.
+    return frozenset(broken).union(
+        part.primitive
+        for part, instance in service_parts(work)
+        if part.primitive in starting
+        and any(rsc.base_id in broken for rsc in transitive_dependencies(instance, before))
+    )
 
 
 def members_of_services(cib: Cib, ids: Collection[str], wall: datetime) -> set[str]:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib.checks import HOLDS, configured
-from pcsx.cib.edit.resources import disable
+from pcsx.cib.edit.resources import disable, enable
 from pcsx.daemon.state.timers import LEASE_MS
 from pcsx.protocol import Tool
-from pcsx.readiness.verification import is_idle_except
+from pcsx.readiness.verification import broken_resources, is_idle_except
 from pcsx.shell.checks import CheckResult
 from pcsx.shell.procedures import health
 from pcsx.shell.sources.live import LiveSource
@@ -229,6 +229,25 @@ def test_only_retries_are_left_once_the_node_is_empty(site, is_web_leaving):
     assert cluster.active("web")[0] in site.others
     assert not cluster.machines[int(site.home[1])].children
     assert not is_idle_except(disable(document(), ["web"]), {"bad"}, START)
+
+
+def test_only_dependents_count_as_broken_with_a_failing_service(site):
+    site.add_failing_service()
+    for id in ("dependent", "unrelated"):
+        site.must(f"resource create {id} ocf:pcsx:dummy --disabled")
+    site.must("constraint order bad then dependent --force")
+    cib = site.cluster.members()[0].node.member.cluster_state.document()
+    cib = enable(cib, ["dependent", "unrelated"])
+    assert broken_resources(cib, {"bad"}, START) == {"bad", "dependent"}
+
+
+def test_blocked_service_is_not_reported_as_moved_to_its_node(site):
+    site.must("resource update web op monitor interval=5s on-fail=block")
+    site.fail("monitor", ERROR, site.home)
+    site.cluster.run(10_000)
+    for flags in ("", "--force"):
+        ran = site.run(f"resource move web {{home}} {flags}")
+        assert ran.status and not ran.out
 
 
 def test_running_promotion_is_not_a_retry(typed, monkeypatch):

@@ -264,13 +264,15 @@ def _is_in_doubt(run: Run, id: str, node: str) -> bool:
 
 
 def _require_finished(run: Run, id: str) -> None:
-    """Fail if *id* is between two nodes, as it is when one was lost during its migration."""
+    """Fail if *id* has failed, or is between two nodes because one was lost as it migrated."""
     from pcsx.shell.output.running import active_nodes, primitives_of, read_now
 
     for primitive in primitives_of(read_now(run.cib()), id):
         if len(nodes := active_nodes([primitive])) > 1:
             text = f"'{id}' has not finished moving; it might be running on {' or '.join(nodes)}"
             raise Failed(text, f"pcsx why {id}")
+        if primitive.failed and nodes and nodes == _current_nodes(run, id):
+            raise Failed(f"'{id}' has failed on {', '.join(nodes)}", f"pcsx why --failed {id}")
 
 
 def _single_node(run: Run, id: str) -> str:
