@@ -50,6 +50,16 @@ def test_primary_is_not_replaced_because_its_own_state_is_unknown():
     assert actions({"a": {}, "b": CURRENT | {"position": [1]}, "c": CURRENT}, "a") == []
 
 
+@pytest.mark.parametrize(
+    ("primary", "target", "moves"),
+    [({}, STALE, False), ({}, {}, False), ({}, CURRENT, True), (STALE, STALE, True)],
+)
+def test_primary_in_an_unknown_state_yields_only_to_a_current_copy(primary, target, moves):
+    move = '<rsc_location id="move" rsc="dbs" role="Promoted" node="b" score="INFINITY"/>'
+    planned = actions({"a": primary, "b": target, "c": STALE}, "a", constraints=move)
+    assert any(word.startswith("promote") for word in planned) == moves
+
+
 @pytest.mark.parametrize(("promoted", "moves"), [("abc", True), ("ab", False)])
 def test_virtual_ip_is_not_moved_while_its_start_would_wait_for_a_joiner(promoted, moves):
     states = {"a": ReplicaState(serves=False), "b": ReplicaState(serves=True), "c": {}}
