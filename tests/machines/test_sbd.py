@@ -153,7 +153,10 @@ def test_an_interrupted_takeover_gives_the_watchdog_back_to_sbd(cluster: Cluster
     cluster.run("crm_resource --wait; python3 /interrupted.py")
     assert (active(cluster, "sbd"), active(cluster, "pcsx-sbd")) == ([False] * 2, [True] * 2)
     # The start of Corosync stalls a machine with one processor, and the command loses that node.
-    cluster.run("pcsx cluster takeover back || { sleep 20; pcsx cluster takeover back; }")
+    # Each attempt has its own time limit, because one can take three minutes on a slow host.
+    back = "pcsx cluster takeover back"
+    if "AGAIN" in cluster.run(f"{back} || echo AGAIN"):
+        cluster.run(f"sleep 20; {back}")
     assert (active(cluster, "sbd"), active(cluster, "pcsx-sbd")) == ([True] * 2, [False] * 2)
     outlive_the_watchdog()
     assert (boots(cluster), starts(cluster.machines)) == before
