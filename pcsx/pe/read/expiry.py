@@ -36,12 +36,11 @@ def is_expired(
     reason = ""
     if expired and failures_of(rsc, node).count > 0:
         # The entry is kept if a newer failure on the node has not expired yet.
-        if fail_count(work, rsc, node, operation=entry) == 0 and not _is_recovering(
-            work, rsc, node
-        ):
-            reason = "it expired"
-        else:
+        has_newer_failure = fail_count(work, rsc, node, operation=entry) != 0
+        if has_newer_failure or _is_recovering(work, rsc, node):
             expired = False
+        else:
+            reason = "it expired"
     elif expired and is_last_failure and rsc.reconnect_ms:
         reason = "reconnect interval is set"
     if (
@@ -68,6 +67,7 @@ def _is_recovering(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
 
     The failure then stays, because a resource whose recovery hangs would otherwise look healthy.
     A later operation must not bring back a failure, which could get the node fenced.
+    If the failure stays, this schedules a recheck, so that it expires after the operation.
     """
     timeout_s = seconds_of(rsc.failure_timeout_ms)
     deadline_s = failures_of(rsc, node).last_s + timeout_s
