@@ -136,6 +136,20 @@ def test_mandatory_constraint_waits_until_the_copy_is_known_to_be_current(typed,
     assert cluster.primaries() == ["n2"]
 
 
+@pytest.mark.parametrize(
+    ("command", "primary", "replicas"),
+    [
+        ("node standby n1", HEALTHY, STALE),
+        pytest.param("resource ban dbs n1 --promoted", None, None, marks=pytest.mark.slow),
+    ],
+)
+def test_primary_that_is_forced_off_its_node_is_replaced(typed, command, primary, replicas):
+    cluster = Replicated()
+    cluster.report(n1=primary, n2=replicas, n3=replicas)
+    assert "could lose writes" in typed(cluster, 2, f"{command} --force").err
+    cluster.until(lambda: cluster.primaries() == ["n2"], 3000)
+
+
 @pytest.mark.slow
 def test_readiness_follows_unknown_excluded_and_vital_instances(typed):
     cluster = Replicated()
