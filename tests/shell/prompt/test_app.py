@@ -199,7 +199,7 @@ def test_mistakes_are_told_and_do_not_end_the_shell(terminal: Terminal) -> None:
     terminal.see("Usage: pcsx resource move")
     terminal.see("cib.xml> resource move ", times=1)  # the line is still there
     terminal.send("\x03")
-    terminal.see("cib.xml> ", times=5)
+    terminal.see("cib.xml> resource move\ncib.xml> ")  # the help scrolls earlier prompts away
     terminal.enter("quit")
     assert terminal.ends() == 0
     assert "Traceback" not in terminal.all
