@@ -23,19 +23,28 @@ pytestmark = pytest.mark.live
 
 SCRIPT = Path(__file__).parents[2] / "contrib/kdump/pcsx-panic"
 FILE = "/var/lib/pcsx/panic"
+PANICKED = "the kernel of node {} panicked"
+
+
+def logged_at_s(line: str) -> float:
+    """Return when a log *line* was written, as if that was today. It has only a local time."""
+    return datetime.fromisoformat(f"{time.strftime('%F')}T{line.split()[0]}").timestamp()
+
+
+def since_panic_s(machine: Machine, victim: Machine, moment_s: float) -> float:
+    """Return how long before *moment_s* the panic notice of *victim* reached *machine*."""
+    lines = (machine.place / "daemon.log").read_text().splitlines()
+    heard = next(line for line in lines if PANICKED.format(victim.number) in line)
+    return (moment_s - logged_at_s(heard)) % 86_400
 
 
 def view_after_panic_s(machine: Machine, victim: Machine) -> float:
     """Return how long after the word of *victim* the log of *machine* has a view without it."""
     log = (machine.place / "daemon.log").read_text()
-    _, _, rest = log.rpartition(f"the kernel of node {victim.number} panicked")
-    heard = log[: len(log) - len(rest)].splitlines()[-1]
+    _, _, rest = log.rpartition(PANICKED.format(victim.number))
     view = next(line for line in rest.splitlines() if " ring view " in line)
     assert victim.name not in view.split(" ring view ")[1]
-    began, ended = (
-        datetime.strptime(f"{line.split()[0]} +0000", "%H:%M:%S.%f %z") for line in (heard, view)
-    )
-    return (ended - began).total_seconds() % 86_400
+    return since_panic_s(machine, victim, logged_at_s(view))
 
 
 @pytest.mark.parametrize("by_script", [True, False])
@@ -82,7 +91,8 @@ def test_a_panic_is_out_of_the_view_at_once_and_fenced_without_waiting(
             assert took_s < 2.0
             figure("kernel panic", f"{machine.name}: from its word to a view without it", took_s)
         until(lambda: bool(lab.power_log), 20, "fencing")
-        fenced = lab.power_log[0][0] - began
+        # On a busy machine, the command can take seconds to start, so count from its notice.
+        fenced = max(since_panic_s(machine, victim, lab.power_log[0][0]) for machine in others)
         assert lab.power_log[0][2] == victim.name
         assert fenced < 2.5, "it waited for silence"
         figure("kernel panic", "fencing asked after", fenced)
