@@ -197,7 +197,8 @@ def test_peers_learn_of_a_killed_brain_by_the_will_and_then_of_the_next_life(
         end.send(ConfigureHeart(2, Boot(life, life), hearts.config.to_bytes(), secret, (PSK,)))
         while True:
             time.sleep(0.1)
-            end.receive()
+            if any(isinstance(frame, PeerMessage) for frame in end.receive()):
+                end.send(Transmit((1,), b"pong"))
             end.send(Pulse())
 
     def heart(brain: socket.socket, supervisor: socket.socket) -> int:
@@ -209,6 +210,9 @@ def test_peers_learn_of_a_killed_brain_by_the_will_and_then_of_the_next_life(
         os._exit(supervise(heart, brain))
     try:
         hearts.listen(1, PeerState, node=2, reach=Reach.UP, boot=Boot(1, 1))
+        # A heart answers a handshake just before it gives the death notice to its supervisor.
+        hearts.brains[1].send(Transmit((2,), b"ping"))
+        hearts.listen(1, PeerMessage, node=2, payload=b"pong")
         os.kill(int(pids.read_text().split()[0]), signal.SIGKILL)
         killed = time.monotonic()
         hearts.listen(1, PeerState, node=2, reach=Reach.DOWN, why=ReachReason.DIED, boot=Boot(1, 1))
