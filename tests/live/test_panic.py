@@ -7,6 +7,7 @@ script of `contrib/kdump` is run where a crash kernel would run it.
 from __future__ import annotations
 
 import json
+import math
 import signal
 import time
 from collections.abc import Callable
@@ -15,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.ring.config import PROFILES
 from tests.live.cluster import PCSX, Cluster
 from tests.live.lab import Lab, Machine, until
 from tests.live.test_adversity import strike_daemons
@@ -24,6 +26,8 @@ pytestmark = pytest.mark.live
 SCRIPT = Path(__file__).parents[2] / "contrib/kdump/pcsx-panic"
 FILE = "/var/lib/pcsx/panic"
 PANICKED = "the kernel of node {} panicked"
+TIMERS = PROFILES["wan"]
+"""With these, silence takes much longer to notice than a busy machine needs to start a command."""
 
 
 def logged_at_s(line: str) -> float:
@@ -35,7 +39,7 @@ def since_panic_s(machine: Machine, victim: Machine, moment_s: float) -> float:
     """Return how long before *moment_s* the panic notice of *victim* reached *machine*."""
     lines = (machine.place / "daemon.log").read_text().splitlines()
     heard = next(line for line in lines if PANICKED.format(victim.number) in line)
-    return (moment_s - logged_at_s(heard)) % 86_400
+    return math.remainder(moment_s - logged_at_s(heard), 86_400)
 
 
 def view_after_panic_s(machine: Machine, victim: Machine) -> float:
@@ -56,7 +60,7 @@ def test_a_panic_is_out_of_the_view_at_once_and_fenced_without_waiting(
         for machine in lab.machines:
             path = machine.place / "root/etc/pcsx/pcsx.toml"
             path.write_text(f'{path.read_text()}panic_file = "{FILE}"\n')
-        made.form()
+        made.form(TIMERS.name)
         made.fencing()
         made.web()
         if made.holder() is made.dc():  # its voters would first keep their promise
@@ -77,6 +81,7 @@ def test_a_panic_is_out_of_the_view_at_once_and_fenced_without_waiting(
         hook = victim.path("/etc/pcsx/panic.sh")
         hook.write_bytes(SCRIPT.read_bytes())
         lab.power_log.clear()
+        killed = time.time()
         strike_daemons(victim, signal.SIGKILL)
         assert len(made.online(others[0])) == 3, "silence tells nothing yet"
         began = time.time()
@@ -94,7 +99,8 @@ def test_a_panic_is_out_of_the_view_at_once_and_fenced_without_waiting(
         # On a busy machine, the command can take seconds to start, so count from its notice.
         fenced = max(since_panic_s(machine, victim, lab.power_log[0][0]) for machine in others)
         assert lab.power_log[0][2] == victim.name
-        assert fenced < 2.5, "it waited for silence"
+        assert fenced < 2.5
+        assert lab.power_log[0][0] - killed < 0.8 * TIMERS.down_ms / 1000, "it waited for silence"
         figure("kernel panic", "fencing asked after", fenced)
         until(lambda: any(machine.holds("10.79.0.200") for machine in others), 60, "the takeover")
         figure("kernel panic", "address taken over after", time.time() - began)
