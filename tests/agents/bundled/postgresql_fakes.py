@@ -58,6 +58,7 @@ class FakeServer:
         # Released nodes have only the line, and must draw the same conclusions from it.
         assert AgentHealth.from_line(health.line) == health._replace(replica=None)
         self.score, self.health, self.conditions = score, health.line, health.conditions
+        self.replica_state = health.replica or {}
 
     @property
     def timeline(self) -> int:
@@ -361,14 +362,14 @@ class World:
             return False
         return True
 
+    def replica_role(self, node: str) -> replica.ReplicaRole:
+        cluster, peers = FakeCluster(self, node), FakePeers(self, node)
+        return replica.ReplicaRole(self[node], cluster, peers, FakeRebuild(self[node]))
+
     def monitor(self, node: str) -> str:
         """Run a monitor, and restart a primary that it rejects; return the line of health."""
         server = self[node]
-        if server.is_standby:
-            cluster, peers = FakeCluster(self, node), FakePeers(self, node)
-            role = replica.ReplicaRole(server, cluster, peers, FakeRebuild(server))
-        else:
-            role = self._primary_role(node)
+        role = self.replica_role(node) if server.is_standby else self._primary_role(node)
         try:
             server.record_report(*role.check())
         except primary.UnorderedPrimary:

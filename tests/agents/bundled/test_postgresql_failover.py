@@ -5,15 +5,18 @@ from __future__ import annotations
 import os
 import shutil
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from pcsx.agents.bundled.postgresql import candidate, lag
+from pcsx.agents.bundled.postgresql.actions import Agent
 from pcsx.agents.bundled.postgresql.cluster import FORCE, REBUILD
 from pcsx.agents.bundled.postgresql.parameters import ActionFailed
 from pcsx.agents.bundled.postgresql.synchronous import Senders
 from pcsx.common.health import Condition
 from tests.agents.bundled.postgresql_fakes import (
+    FakeCluster,
     FakePeers,
     WalRecord,
     World,
@@ -546,6 +549,22 @@ def test_streaming_async_replica_is_judged_by_the_wal_that_it_has_received(tmp_p
     world["n2"].sql = lambda text: [[received]] if text == query else present(text)
     is_reported = "maximum_lag_on_failover" in world.monitor("n2")
     assert is_reported == (world["n2"].score is None) == (received == "0/0")
+
+
+@pytest.mark.parametrize("is_switchover", [False, True])
+def test_async_replica_that_is_cut_off_can_only_replace_a_lost_primary(tmp_path, is_switchover):
+    world = World(tmp_path, 2, "async")
+    world.refused.add(("n2", "n1"))
+    world.go_alone("n1")
+    if is_switchover:
+        agent = Mock(replica=world.replica_role("n2"), cluster=FakeCluster(world, "n2"))
+        Agent.before_demote(agent)
+    else:
+        world.monitor("n2")
+    assert world["n2"].score and world["n2"].replica_state == {"is_current": None}
+    world.stop("n1")
+    world.monitor("n2")
+    assert not world["n2"].replica_state and world.promote("n2")
 
 
 def test_async_replica_that_has_missed_a_promotion_must_be_forced(tmp_path):

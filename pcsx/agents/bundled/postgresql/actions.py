@@ -308,13 +308,15 @@ class Agent:
         """Prepare a switchover while clients are still served.
 
         The primary runs a checkpoint, to make its shutdown faster. A successor that cannot be
-        promoted withdraws its score, which aborts the transition before anything has stopped.
+        promoted or is cut off reports that, which aborts the transition before anything stops.
         """
         if self.parameters.node not in get_parameter("CRM_meta_notify_demote_uname").split():
             if not self.commits.is_responding():
                 self.cluster.report(None, critical("is not responding, so it cannot be promoted"))
-            elif (report := self.replica.check(may_act=False))[0] is None:
-                self.cluster.report(*report)
+                return OK
+            score, health = self.replica.check(may_act=False)
+            if score is None or not (health.replica or {}).get("is_current", True):
+                self.cluster.report(score, health)
         elif self._is_responsive_primary():
             self.server.sql(
                 f"SET statement_timeout = {self.parameters.timeout_s * 800:.0f}; CHECKPOINT"

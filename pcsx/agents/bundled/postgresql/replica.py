@@ -56,6 +56,7 @@ _STALLED: Final = warning(Condition.REPLAY_STALLED.phrase).having(Condition.REPL
 _BEYOND_LIMIT: Final = warning(
     "it is further behind than maximum_lag_on_failover allows"
 ).with_replica({"is_current": False})
+_CUT_OFF: Final = AgentHealth(replica={"is_current": None})
 _REPLAYING: Final = AgentHealth("is replaying its WAL")
 _REPLAY_MARKER: Final = "replay-waiting"
 """The marker file of a replica that has WAL left to replay. It holds the replayed position."""
@@ -506,10 +507,15 @@ class ReplicaRole:
         assert record is not None
         seen = candidacy.survey.seen
         demoted = {node for node, wal in seen.items() if wal.promoted_to == wal.timeline}
+        # The primary may still be committing. A failover may lose that, but a switchover must not.
+        is_cut_off = candidacy.basis == election.ASYNC and not self._cluster.is_offline(
+            record.primary
+        )
+        doubt = _CUT_OFF if is_cut_off else AgentHealth()
         if self._is_barred():
             # No score is low enough to outweigh the constraint of a switchover.
             can_resume = demoted - {self._me} - read_policy().nofailover
-            return None if can_resume else SCORE_PAUSED, _BARRED
+            return None if can_resume else SCORE_PAUSED, _BARRED.plus(doubt)
         if record.primary == self._me:
             if election.is_rolled_back(record, self._me, candidacy.survey.seen[self._me]):
                 return SCORE_LAGGING, warning("was the primary, but has less WAL than before")
@@ -520,8 +526,9 @@ class ReplicaRole:
         score = SCORE_PAUSED if is_stalled else SCORE
         if self._me in demoted and candidacy.assessment.source == self._me:
             score = SCORE_OF_DEMOTED
-        if (fault := self._peers.faults.get(record.primary, "")) and "FATAL" in fault:
-            return score, warning(f"{record.primary} is rejecting replication connections: {fault}")
-        return score, warning(
+        health = warning(
             f"is not replicating, because no primary is responding on {record.primary}"
         )
+        if "FATAL" in (fault := self._peers.faults.get(record.primary, "")):
+            health = warning(f"{record.primary} is rejecting replication connections: {fault}")
+        return score, health.plus(doubt)
