@@ -16,14 +16,14 @@ WITH_PRIMARY = (
 )
 
 
-def actions(states: dict[str, ReplicaState], promoted: str = "", count: int = 1, **more):
+def actions(states: dict[str, ReplicaState | None], promoted: str = "", count: int = 1, **more):
     """Return the actions if the nodes *promoted* have a primary, and all have the same score."""
     histories, attributes = {}, {}
     for node, state in states.items():
         last = operation("db", "promote" if node in promoted else "start", 2)
         histories[node] = history("db", last) + (started("vip") if node == "a" else "")
         value = escape(json.dumps(state, separators=(",", ":")), {'"': "&quot;"})
-        attributes[node] = f"master-db=1 #replica:db={value}"
+        attributes[node] = "master-db=1" + ("" if state is None else f" #replica:db={value}")
     resources = clone("dbs", primitive("db"), f"promotable=true promoted-max={count}")
     resources += primitive("vip", meta="resource-stickiness=1000")
     return decided(
@@ -52,7 +52,14 @@ def test_primary_is_not_replaced_because_its_own_state_is_unknown():
 
 @pytest.mark.parametrize(
     ("primary", "target", "moves"),
-    [({}, STALE, False), ({}, {}, False), ({}, CURRENT, True), (STALE, STALE, True)],
+    [
+        (None, STALE, False),
+        (None, CURRENT, True),
+        ({}, STALE, False),
+        ({}, {}, False),
+        ({}, CURRENT, True),
+        (STALE, STALE, True),
+    ],
 )
 def test_primary_in_an_unknown_state_yields_only_to_a_current_copy(primary, target, moves):
     move = '<rsc_location id="move" rsc="dbs" role="Promoted" node="b" score="INFINITY"/>'

@@ -62,8 +62,7 @@ def _is_promoted(instance: Resource) -> bool:
 
 def _has_usable_copy(instance: Resource) -> bool:
     """Return whether *instance* has a current copy, and is the primary or could become it."""
-    reports = (instance_state(instance, node) for node in _healthy_nodes(instance))
-    states = [state for state in reports if state is not None]
+    states = [instance_state(instance, node) or {} for node in _healthy_nodes(instance)]
     if _is_promoted(instance) and not any(rsc.pending_task for rsc in instance.primitives()):
         # A primary is current unless it says otherwise. If it had to confirm that, one observation
         # that times out would let a waiting move promote a stale copy.
