@@ -117,6 +117,14 @@ class Impact(NamedTuple):
     broken_orders: Sequence[BrokenOrder] = ()
 
 
+def _withheld_promotions(rehearsal: Rehearsal) -> list[Place]:
+    return [
+        (rehearsal.work.by_id[id].base_id, node)
+        for why, id, node, _ in rehearsal.work.notes
+        if why is Why.STALE_COPY
+    ]
+
+
 class ImpactPlanner:
     """Simulates one *operation* on the cluster whose CIB is *base*."""
 
@@ -134,11 +142,9 @@ class ImpactPlanner:
         instances = {rsc.base_id: rsc for _, rsc in service_parts(after.work)}
         starts = {(id, node) for id, node in after.places("start") if id in instances}
         is_risky = any(self._can_disturb(instances[id]) for id, _ in starts)
-        withheld = [
-            (after.work.by_id[id].base_id, node)
-            for why, id, node, _ in after.work.notes
-            if why is Why.STALE_COPY
-        ]
+        if withheld := _withheld_promotions(after):
+            waiting = _withheld_promotions(self._rehearse_unchanged(faults))
+            withheld = [place for place in withheld if place not in waiting]
         # If everything keeps running where it is, the other simulations are not needed.
         if not (stops or after.places("demote")) and all(
             serving.get(self._new_name(part)) == nodes for part, nodes in self._running.items()
@@ -146,8 +152,7 @@ class ImpactPlanner:
             return Impact([], [], starts, stops, is_risky, (), withheld)
         # Ignore what would fail or stop without the operation too. Otherwise the guard would refuse
         # the repairs during an outage.
-        unchanged = self._begin_rehearsal(self._present_faults(faults))
-        unchanged.settle()
+        unchanged = self._rehearse_unchanged(faults)
         otherwise = serving_nodes(unchanged.work)
         # A deleted resource is left running in maintenance, or if it cannot be stopped.
         removed = (rsc for top in after.work.resources if top.removed for rsc in top.primitives())
@@ -178,6 +183,11 @@ class ImpactPlanner:
         return Impact(
             outages, relocations, starts, stops, depends_on_nodes, stale, withheld, broken
         )
+
+    def _rehearse_unchanged(self, faults: NodeFaults) -> Rehearsal:
+        unchanged = self._begin_rehearsal(self._present_faults(faults))
+        unchanged.settle()
+        return unchanged
 
     def _broken_orders(self, after: Rehearsal, ended: dict[str, set[Place]]) -> list[BrokenOrder]:
         """Return the orders that *ended* breaks. A live migration interrupts nothing."""

@@ -136,6 +136,18 @@ def test_mandatory_constraint_waits_until_the_copy_is_known_to_be_current(typed,
     assert cluster.primaries() == ["n2"]
 
 
+def test_promotion_that_is_waiting_anyway_does_not_prevent_another_move(typed):
+    cluster = Replicated()
+    cluster.report(n2=STALE)
+    for line in (
+        "resource create web ocf:pcsx:dummy meta resource-stickiness=100 --wait",
+        "resource move web n3",
+        "resource move-with-constraint dbs n2 --promoted --force",
+        "resource move web n2",
+    ):
+        assert not (ran := typed(cluster, 2, line)).status, ran.err
+
+
 @pytest.mark.parametrize(
     ("command", "primary", "replicas"),
     [
