@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import io
 import time
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import (
     AbstractContextManager,
     contextmanager,
@@ -73,6 +73,8 @@ class Verification:
         self._affected, self._access = AffectedServices(), ClientAccess(self._session)
         self._unconfirmed: dict[str, tuple[Cib, Cib]] = {}
         """The configuration before and after each change that is not temporary, by its name."""
+        self.final_check: Callable[[], None] = lambda: None
+        """The command's own check, for a result that a failing health check can still undo."""
         failed = fail_counts(self._cib_before)
         self._broken = broken_resources(self._cib_before, failed, datetime.now(UTC))
         self._excuse_broken(except_for=run.words)
@@ -103,6 +105,8 @@ class Verification:
             name = f"{new.version.admin_epoch}.{new.version.epoch}"
             self._unconfirmed[name] = bare(base), bare(new.with_version(base.version))
         self._affected = self._affected_with(base, new)
+        if isinstance(source := self._run.source, LiveSource):
+            source.verified = frozenset(part.primitive for part in self._affected.parts)
         self._excuse_broken(except_for=changed_ids(base, new))
 
     def _affected_with(self, base: Cib, new: Cib) -> AffectedServices:
@@ -118,6 +122,7 @@ class Verification:
                 # Stopping a replica affects no service directly, but can block its primary.
                 if self._unconfirmed or self._affected.services:
                     self._access.require_unchanged(self._remaining_s)
+                self.final_check()
             except (PcsxError, KeyboardInterrupt) as error:
                 if self._unconfirmed or self._affected.services:
                     raise self._fail(error) from None

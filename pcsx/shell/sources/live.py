@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import select
 import time
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
@@ -58,6 +59,34 @@ def fail_counts(cib: Cib) -> dict[str, int]:
     return counts
 
 
+class NewFailures:
+    """Counts the failures since the status *before*; for *tracked* resources, expired ones too."""
+
+    def __init__(self, before: Cib, tracked: frozenset[str]) -> None:
+        self._counts, self._tracked = fail_counts(before), tracked
+        self._old = self._seen = self._last_failures(before)
+
+    def count(self, cib: Cib) -> Counter[str]:
+        """Return how often each resource has failed, up to the status *cib*."""
+        counts = Counter(fail_counts(cib)) - Counter(self._counts)
+        self._seen |= self._last_failures(cib)
+        # Count each node separately. Trying one node after another is progress.
+        repeats = Counter((id, node) for id, node, _ in self._seen - self._old)
+        for (id, _), times in repeats.items():
+            counts[id] = max(counts[id], times)
+        return counts
+
+    def _last_failures(self, cib: Cib) -> frozenset[tuple[str, str, str]]:
+        """Return the resource, the node and the time of each operation's last failure."""
+        return frozenset(
+            (id, node.get("id", ""), pair.get("value", ""))
+            for node in cib.tree.iterfind("status/node_state")
+            for pair in node.iterfind("transient_attributes//nvpair")
+            if (name := pair.get("name", "")).startswith("last-failure-")
+            if (id := name.removeprefix("last-failure-").partition("#")[0]) in self._tracked
+        )
+
+
 def _is_disconnected(client: Client) -> bool:
     poll = select.poll()
     poll.register(client, select.POLLHUP)
@@ -98,6 +127,8 @@ class LiveSource:
         self._renewed_s = 0.0
         self.broken: frozenset[str] = frozenset()
         """Resources that were failing before this command, which `settle` does not wait for."""
+        self.verified: frozenset[str] = frozenset()
+        """Resources whose failures `settle` counts even if they expire between two attempts."""
 
     def mark_verified(self) -> None:
         """Have the cluster also clear the failures if it must undo one of the next changes."""
@@ -198,7 +229,7 @@ class LiveSource:
         resource fails repeatedly. The wait continues if another node becomes the DC.
         """
         deadline, waits_for = time.monotonic() + wait_s, ""
-        before: dict[str, int] | None = None
+        failures: NewFailures | None = None
         while (remaining_s := deadline - time.monotonic()) > 0:
             slice_s = min(remaining_s, POLL_S)
             response = self._wait_idle(slice_s, deadline)
@@ -210,10 +241,9 @@ class LiveSource:
             cib = self.cib()
             if self.broken and response["in_charge"] and self._only_retries_are_left(cib):
                 return
-            counts = {id: count for id, count in fail_counts(cib).items() if id not in self.broken}
-            before = counts if before is None else before
-            for name, count in counts.items():
-                if (times := count - before.get(name, 0)) >= FAILURES_MAX:
+            failures = failures or NewFailures(cib, self.verified)
+            for name, times in failures.count(cib).items():
+                if times >= FAILURES_MAX and name not in self.broken:
                     text = f"{name} failed {times} times while this command was waiting"
                     raise Failed(text, f"pcsx why --failed {name}")
             if not response["in_charge"]:  # the responding node is no longer the DC

@@ -163,6 +163,29 @@ def test_failed_move_returns_to_the_source_and_not_to_a_third_node(site):
     assert site.cluster.active("web") == [site.home]
 
 
+@pytest.mark.parametrize(
+    "line", ["resource move web {other}", pytest.param("node drain {home}", marks=slow)]
+)
+def test_failures_that_expire_do_not_postpone_the_rollback(site, line):
+    site.must("resource meta web failure-timeout=5s --force")
+    site.cluster.faults.agent_ms = (8000, 8000)
+    site.fail("start", ERROR, *site.others)
+    assert "web failed 3 times" in site.require_rollback(f"{line} --wait=300")["error"]["message"]
+    assert site.cluster.active("web") == [site.home]
+
+
+def test_move_fails_if_the_service_leaves_the_target_while_it_is_verified(site, monkeypatch):
+    site.must("resource update web op monitor interval=2s meta migration-threshold=1")
+
+    def fail_on_target(*_, **__):
+        site.fail("monitor", ERROR, site.others[0])
+        site.cluster.run(4000)
+
+    monkeypatch.setattr(health, "find_failing_check", fail_on_target)
+    assert "did not move" in site.require_rollback("resource move web {other}")["error"]["message"]
+    assert site.cluster.active("web") == [site.home]
+
+
 @slow
 def test_drain_succeeds_if_the_second_choice_starts_the_service(site):
     site.must("constraint location web prefers {other}=50")

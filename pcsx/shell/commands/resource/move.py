@@ -102,6 +102,17 @@ def move(run: Run, words: list[str]) -> None:
             run.note("The constraint is temporary, and would be removed after the move.")
         return
     run.remark = move_remark(sources := _current_nodes(run, id))
+
+    def require_moved() -> None:
+        nodes = _current_nodes(run, id)
+        _require_finished(run, id)
+        has_failed = node not in nodes if node else nodes == sources and not has_arrived
+        if has_failed and run.verification:  # the rollback reports where it ends up
+            raise Failed(f"'{id}' did not move to {node or 'another node'}", f"pcsx why {id}")
+        if has_failed and node:
+            state = f"running on {', '.join(nodes)}" if nodes else "not running"
+            raise Failed(f"'{id}' did not move to {node}; it is {state}", f"pcsx why {id}")
+
     with verified(run):
         if until:
             run.change(add_constraint, guarded=False)
@@ -111,14 +122,9 @@ def move(run: Run, words: list[str]) -> None:
             has_arrived = bool(_current_nodes(run, id))
             guests.require_migrated(run.cib(), service=id)
         run.settle(wait_s)
-        nodes = _current_nodes(run, id)
-        _require_finished(run, id)
-        has_failed = node not in nodes if node else nodes == sources and not has_arrived
-        if has_failed and run.verification:  # the rollback reports where it ends up
-            raise Failed(f"'{id}' did not move to {node or 'another node'}", f"pcsx why {id}")
-        if has_failed and node:
-            state = f"running on {', '.join(nodes)}" if nodes else "not running"
-            raise Failed(f"'{id}' did not move to {node}; it is {state}", f"pcsx why {id}")
+        require_moved()
+        if run.verification:
+            run.verification.final_check = require_moved
     run.print(f"'{id}' is now running on {', '.join(_current_nodes(run, id)) or 'no node'}.")
 
 
