@@ -36,6 +36,9 @@ WOULD_CHANGE: Final = 2
 class Verifier(Protocol):
     """Undoes changes unless their services turn out to be healthy (`procedures/rollback.py`)."""
 
+    final_check: Callable[[], None]
+    """The command's own check, for a result that a failing health check can still undo."""
+
     def prepare_commit(self, base: Cib, new: Cib) -> float:
         """Return after how many seconds the cluster must automatically undo the next change."""
 

@@ -74,7 +74,6 @@ class Verification:
         self._unconfirmed: dict[str, tuple[Cib, Cib]] = {}
         """The configuration before and after each change that is not temporary, by its name."""
         self.final_check: Callable[[], None] = lambda: None
-        """The command's own check, for a result that a failing health check can still undo."""
         failed = fail_counts(self._cib_before)
         self._broken = broken_resources(self._cib_before, failed, datetime.now(UTC))
         self._excuse_broken(except_for=run.words)
