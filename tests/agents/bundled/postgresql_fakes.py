@@ -387,6 +387,17 @@ class World:
         for node in nodes:
             self[node].is_running = False
 
+    def shut_down(self, node: str, *receivers: str, state: str = "shut down") -> None:
+        """Demote and stop the primary *node*, whose shutdown checkpoint reaches *receivers*."""
+        control = self[node].control() | {
+            "Database cluster state": state,
+            "Latest checkpoint location": f"0/{len(self[node].wal) * RECORD_BYTES:X}",
+        }
+        self[node].control = lambda: control
+        self.commit(node, *receivers)
+        self.stop(node)
+        self._primary_role(node, is_promotion=True).protect_last_commits(self.record, NO_NODES)
+
     def start(self, *nodes: str) -> None:
         """Start servers as the agent does."""
         for server in map(self.servers.get, nodes):

@@ -567,6 +567,36 @@ def test_async_replica_that_is_cut_off_can_only_replace_a_lost_primary(tmp_path,
     assert not world["n2"].replica_state and world.promote("n2")
 
 
+@pytest.mark.parametrize("receivers", [(), ("n3",)])
+def test_async_primary_that_was_shut_down_loses_no_commit(tmp_path, receivers):
+    world = World(tmp_path, mode="async")
+    world.refused.add(("n2", "n3"))
+    commit = world.commit("n1")
+    world.shut_down("n1", *receivers)
+    assert not world.promote("n2")
+    if not receivers:
+        world.start("n1")
+    assert world.promote("n3") and commit in world["n3"].wal and world.record.is_async
+
+
+@pytest.mark.parametrize(
+    ("state", "receivers"), [("in production", ()), ("shut down", ("n2", "n3"))]
+)
+def test_any_async_replica_succeeds_after_a_crash_or_with_all_wal(tmp_path, state, receivers):
+    world = World(tmp_path, mode="async")
+    world.shut_down("n1", *receivers, state=state)
+    world.stop("n2")
+    assert world.promote("n3")
+
+
+def test_async_primary_that_was_replaced_leaves_the_record_alone(tmp_path, monkeypatch):
+    world = World(tmp_path, mode="async")
+    before = world.record
+    monkeypatch.setattr(FakeCluster, "newest_record", lambda _: before._replace(primary="n2"))
+    world.shut_down("n1")
+    assert world.record == before
+
+
 def test_async_replica_that_has_missed_a_promotion_must_be_forced(tmp_path):
     world = World(tmp_path, mode="async")
     world.stop("n1", "n3")

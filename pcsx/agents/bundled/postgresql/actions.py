@@ -272,8 +272,9 @@ class Agent:
             self.replica.note_failed_promotion()
             return OK
         seconds = self.parameters.timeout_s - OPEN_S
-        successors = set(get_parameter("CRM_meta_notify_promote_uname").split())
-        is_switchover = successors - {self.parameters.node} and self._is_responsive_primary()
+        promoted = frozenset(get_parameter("CRM_meta_notify_promote_uname").split())
+        successors = promoted - {self.parameters.node}
+        is_switchover = successors and self._is_responsive_primary()
         if is_switchover:
             seconds /= 2
             refuse_moved_addresses(self.cluster, self.parameters.port)
@@ -284,6 +285,7 @@ class Agent:
                 # someone may have restarted it since the last monitor
                 self.evidence.inspect(record)
                 self.primary.note_shutdown(record.system)
+                self.primary.protect_last_commits(record, successors)
         if self.evidence.is_unordered():
             self.server.mark_as_standby()
             return OK  # it has failed, so a stop follows

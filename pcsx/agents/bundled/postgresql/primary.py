@@ -35,6 +35,8 @@ from .wal_commands import find_unused_timeline
 SCORE: Final = 1000
 RECONNECT_GRACE_S: Final = 15
 """How long after a promotion commits wait for replicas that have not connected yet."""
+LAST_WAL_WAIT_S: Final = 3
+"""How long after a shutdown a busy replica may take to confirm that it has all WAL."""
 _CREATE_SLOT: Final = "SELECT pg_create_physical_replication_slot({}, true);\n"
 _PROMOTE: Final = "SELECT pg_promote(false)"
 
@@ -193,6 +195,31 @@ class PrimaryRole:
         if not self._evidence.is_unordered() and (timeline := self._evidence.promoted_to(system)):
             with contextlib.suppress(OSError):  # at worst, a warning about a gap remains
                 self._archive.note_shutdown(system, timeline)
+
+    def protect_last_commits(self, record: DatabaseRecord, successors: Nodes) -> None:
+        """After a clean shutdown with `mode=async`, bar the replicas that have missed some WAL.
+
+        Only the loss of the primary justifies losing commits. The record then lists who has them
+        all, as with `mode=sync`, until the next promotion.
+        """
+        if not record.is_async or record.primary != self._me or self._evidence.is_unordered():
+            return
+        control = self._server.control()
+        if control["Database cluster state"] != "shut down":
+            return
+        last = WalPoint(record.timeline, rules.lsn_of(control["Latest checkpoint location"]))
+        candidates, complete = successors or self._cluster.running_nodes(), set[str]()
+
+        def has_arrived() -> bool:
+            answers = self._peers.survey(sorted(candidates or self._cluster.addresses))
+            complete.update(node for node, wal in answers.items() if wal.position > last)
+            return bool(complete)
+
+        if wait(has_arrived, LAST_WAL_WAIT_S) and candidates <= complete:
+            return
+        if self._cluster.newest_record() == record:
+            replicas = frozenset(sorted(complete)[:1])  # a promotion waits for all that are listed
+            self._cluster.store(record._replace(replicas=replicas, is_async=False))
 
     def check(self, *, may_act: bool = True) -> Report:
         """Return score and health. With *may_act*, also update the synchronous standbys.
