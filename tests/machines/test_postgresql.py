@@ -237,6 +237,24 @@ def test_a_killed_primary_and_a_loss_of_all_power_need_no_hand(database: Databas
         machines.power_on(node)
 
 
+def test_an_async_switchover_loses_nothing_while_another_replica_is_stuck(
+    database: Database, writer: Writer
+):
+    cluster, before = database.cluster, database.primary()
+    stuck, target = others(database, before)
+    cluster.run("pcsx resource update db-server mode=async --wait")
+    until(lambda: "asynchronous" in database.health()[before], PATIENCE_S, "the mode applies")
+    database.machines.run(stuck, "kill -STOP $(pgrep -f '[w]alreceiver')")
+    try:
+        writer.wait_for_a_row()
+        cluster.run(f"pcsx resource move db {target} --promoted --wait")
+        writer.wait_for_a_row()
+        assert database.primary() == target
+    finally:
+        database.machines.run(stuck, "kill -CONT $(pgrep -f '[w]alreceiver')", check=False)
+        cluster.run("pcsx resource clear db; pcsx resource update db-server mode=sync --wait")
+
+
 def test_strict_writes_wait_for_a_replica_and_force_promotes_one_that_is_behind(database: Database):
     cluster, alone = database.cluster, database.wait_until_whole()
     replicas = others(database, alone)

@@ -387,7 +387,9 @@ class World:
         for node in nodes:
             self[node].is_running = False
 
-    def shut_down(self, node: str, *receivers: str, state: str = "shut down") -> None:
+    def shut_down(
+        self, node: str, *receivers: str, state: str = "shut down", successors=NO_NODES
+    ) -> None:
         """Demote and stop the primary *node*, whose shutdown checkpoint reaches *receivers*."""
         control = self[node].control() | {
             "Database cluster state": state,
@@ -396,7 +398,7 @@ class World:
         self[node].control = lambda: control
         self.commit(node, *receivers)
         self.stop(node)
-        self._primary_role(node, is_promotion=True).protect_last_commits(self.record, NO_NODES)
+        self._primary_role(node, is_promotion=True).protect_last_commits(self.record, successors)
 
     def start(self, *nodes: str) -> None:
         """Start servers as the agent does."""

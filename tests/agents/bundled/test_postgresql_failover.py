@@ -567,12 +567,13 @@ def test_async_replica_that_is_cut_off_can_only_replace_a_lost_primary(tmp_path,
     assert not world["n2"].replica_state and world.promote("n2")
 
 
+@pytest.mark.parametrize("planned", [(), ("n2",), ("n3",)])
 @pytest.mark.parametrize("receivers", [(), ("n3",)])
-def test_async_primary_that_was_shut_down_loses_no_commit(tmp_path, receivers):
+def test_async_primary_that_was_shut_down_loses_no_commit(tmp_path, receivers, planned):
     world = World(tmp_path, mode="async")
     world.refused.add(("n2", "n3"))
     commit = world.commit("n1")
-    world.shut_down("n1", *receivers)
+    world.shut_down("n1", *receivers, successors=frozenset(planned))
     assert not world.promote("n2")
     if not receivers:
         world.start("n1")

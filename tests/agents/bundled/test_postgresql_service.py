@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from pcsx.agents.bundled.postgresql.rules import record_of
 from tests.agents.bundled.postgresql_node import BINDIR, HOST, PostgresqlNode, node
 from tests.waiting import until
 
@@ -267,6 +268,22 @@ def test_switchover_waits_for_no_consumer_archiver_or_silent_client(node: Postgr
     until(lambda: "ready" in (node.data / "postmaster.pid").read_text(), 60, "it is open")
     log = node.log()
     assert "system was shut down at" in log and "was interrupted" not in log
+
+
+def test_demoted_async_primary_bars_a_successor_without_its_last_wal(node: PostgresqlNode):
+    node.parameters["mode"] = "async"
+    node.create_database()
+    node.bring_up()
+    (node.place / "tools/corosync-cmapctl").write_text(
+        "#!/bin/sh\necho 'nodelist.node.1.name (str) = n2'\n"
+        "echo 'nodelist.node.1.ring0_addr (str) = 127.0.0.3'\n"
+    )
+    node.must("demote", CRM_meta_notify_promote_uname="n2")
+    record = record_of(node.attribute("db-record"))
+    assert (record.primary, record.replicas, record.is_async) == ("n1", set(), False)
+    until(lambda: "ready to be promoted" in node.health(), 60, "it can resume")
+    node.must("promote")
+    assert record_of(node.attribute("db-record")).is_async
 
 
 def test_successor_that_does_not_respond_withdraws_before_the_demotion(node: PostgresqlNode):

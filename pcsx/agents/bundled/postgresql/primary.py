@@ -208,17 +208,19 @@ class PrimaryRole:
         if control["Database cluster state"] != "shut down":
             return
         last = WalPoint(record.timeline, rules.lsn_of(control["Latest checkpoint location"]))
-        candidates, complete = successors or self._cluster.running_nodes(), set[str]()
+        # If the planned successor fails, the next plan may promote any other replica.
+        candidates, complete = successors | self._cluster.running_nodes(), set[str]()
 
         def has_arrived() -> bool:
             answers = self._peers.survey(sorted(candidates or self._cluster.addresses))
             complete.update(node for node, wal in answers.items() if wal.position > last)
-            return bool(complete)
+            return bool(complete) and successors <= complete
 
         if wait(has_arrived, LAST_WAL_WAIT_S) and candidates <= complete:
             return
         if self._cluster.newest_record() == record:
-            replicas = frozenset(sorted(complete)[:1])  # a promotion waits for all that are listed
+            # List only one, because a promotion waits for all that are listed.
+            replicas = frozenset(sorted(complete & successors or complete)[:1])
             self._cluster.store(record._replace(replicas=replicas, is_async=False))
 
     def check(self, *, may_act: bool = True) -> Report:
