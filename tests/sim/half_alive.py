@@ -86,22 +86,30 @@ def awaits_fencing(member: Member, cluster: Cluster) -> bool:
 
 
 def confirm_moved_node(run: Scene) -> None:
-    """Have an operator confirm that a moved node is off, if the others lack the votes to fence it.
+    """Have an operator confirm that a moved node is off, if the others cannot establish that.
 
-    A node that has left regains its vote only from a quorum, which needs the moved node.
+    They may lack the votes to fence it: a node that has left regains its vote only from a quorum,
+    which needs the moved node. Or fencing is disabled, and no wait is long enough, as for a node
+    that was lost in maintenance mode.
     """
     cluster = run.cluster
     members = {m.id: m.node.member for m in cluster.members() if m.node and m.node.member}
-    states = [member.cluster_state for member in members.values()]
-    if any(state.quorum.quorate for state in states):
-        return
+    is_quorate = any(member.cluster_state.quorum.quorate for member in members.values())
     short = [id for id, member in members.items() if owed_votes(member.cluster_state.config)]
     for id, member in members.items():
-        if awaits_fencing(member, cluster) and (others := set(short) - {id}):
+        if not awaits_fencing(member, cluster):
+            continue
+        stuck = [m.me for m in members.values() if _waits_forever(m, id)] if is_quorate else short
+        if others := set(stuck) - {id}:
             cluster.power_off(id)
             confirm = ConfirmFence(cluster.machines[id].name)
             cluster.at(4000, partial(cluster.ask, max(others), confirm))
             cluster.at(7000, partial(cluster.power_on, id))
+
+
+def _waits_forever(member: Member, lost: int) -> bool:
+    wait = member.controller.takeover_waits.wait_of(lost)
+    return wait is not None and wait.wait_ms is None
 
 
 def fail_disk(run: Scene) -> None:
