@@ -105,6 +105,6 @@ class Bmc:
         (self.place / fault).write_text(value)
 
     def heal(self) -> None:
-        """Take all faults away."""
+        """Take all faults away, and drop the commands that are still delayed."""
         for name in (*FAULTS, "claimed"):
             (self.place / name).unlink(missing_ok=True)

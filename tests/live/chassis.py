@@ -43,7 +43,11 @@ def switch(sockets: str, place: str, machine: str, action: str) -> None:
     null = os.open(os.devnull, os.O_RDWR)
     for fd in (0, 1, 2):
         os.dup2(null, fd)
-    time.sleep(float(read(f"{place}/slow") or "0"))
+    due = time.monotonic() + float(read(f"{place}/slow") or "0")
+    while time.monotonic() < due:
+        time.sleep(0.05)
+        if not os.path.exists(f"{place}/slow"):
+            os._exit(0)  # otherwise, it would switch the power during the next test
     asked(sockets, f"{action} {machine}")
     os._exit(0)
 

@@ -55,9 +55,8 @@ def test_a_node_that_loses_power_is_fenced_by_its_bmc_and_the_service_answers_el
     made: Powered, agent: str, figure: Callable[..., None]
 ):
     for machine in made.lab.machines:
-        if agent != "fence_pcsx_ipmi":
-            made.pcsx(f"stonith delete ipmi-{machine.name}")
-            made.device(agent, machine)
+        made.pcsx(f"stonith delete ipmi-{machine.name}")
+        made.device(agent, machine)
     victim = made.holder()
     moment = victim.power_off()
     taken = until(
