@@ -21,7 +21,7 @@ from pcsx.daemon.state.ledger import Ledger
 from tests.live.cluster import PCSX, SERVICE, Cluster
 from tests.live.lab import HERE, Lab, Machine, sh, until
 from tests.live.test_adversity import never_twice, strike_daemons
-from tests.live.test_daemon import Writers
+from tests.live.test_daemon import Writers, daemons, signal_to
 from tests.sim.cluster import set_property
 
 pytestmark = pytest.mark.live
@@ -66,6 +66,17 @@ def at_rest(made: Cluster) -> dict[str, Any]:
     made.settle()
     made.lab.power_log.clear()
     return views(made)
+
+
+def rejoin(made: Cluster, machine: Machine) -> None:
+    """Start the daemon of *machine* again, and wait until the new one is a member.
+
+    The others list a killed daemon as online until it times out. If its successor takes longer
+    than that to start, they fence the machine, which then joins after its reboot.
+    """
+    made.start(machine)
+    until(lambda: agree(made), 60, f"{machine.name} has rejoined")
+    made.wait_online(3, 60)
 
 
 def drops(machine: Machine) -> dict[str, int]:
@@ -127,8 +138,7 @@ def test_a_nodes_own_key_changes_under_load_without_a_change_of_view(three: Clus
     assert identity.read_bytes() != old
     assert views(three) == before and three.lab.power_log == []
     strike_daemons(chosen, signal.SIGKILL)
-    three.start(chosen)
-    until(lambda: agree(three), 60, "the next life goes by the new key")
+    rejoin(three, chosen)  # with the new key
 
 
 def test_a_node_whose_state_is_another_than_was_decided_takes_the_leaders(three: Cluster):
@@ -138,8 +148,7 @@ def test_a_node_whose_state_is_another_than_was_decided_takes_the_leaders(three:
     strike_daemons(victim, signal.SIGKILL)
     spoil(victim)
     size = len(log_of(victim))
-    three.start(victim)
-    three.wait_online(3, 60)
+    rejoin(three, victim)
     three.pcsx("property set comment-after=1 --force")
     until(lambda: "does not match the replicated log" in log_of(victim)[size:], 30, "it notices")
     digests = [lambda m=machine: m.run(f"{PCSX} cluster cib").out for machine in three.lab.machines]
@@ -153,17 +162,17 @@ def test_a_replayed_capture_of_an_earlier_boot_changes_nothing(three: Cluster, f
     at_rest(three)
     kept = three.lab.place / "earlier"
     victim = next(machine for machine in three.lab.machines if machine is not three.dc())
-    strike_daemons(victim, signal.SIGKILL)
+    signal_to(victim, signal.SIGTERM)  # fencing would delay the handshake beyond the capture
+    until(lambda: not daemons(victim), 60, "the daemon is gone")
     recorder = subprocess.Popen(
         ["ip", "netns", "exec", three.lab.switch, sys.executable, str(HERE / "wire.py"),
          "capture", str(kept), "6"], stdout=subprocess.PIPE,
     )  # fmt: skip
-    three.start(victim)  # so that the capture has a handshake in it
-    three.wait_online(3, 60)
+    rejoin(three, victim)  # so that the capture has a handshake in it
     recorder.communicate(timeout=30)
     strike_daemons(victim, signal.SIGKILL)
     time.sleep(0.5)
-    three.start(victim)
+    rejoin(three, victim)
     before = at_rest(three)
     dropped = sum(sum(drops(machine).values()) for machine in three.lab.machines)
     sent = wire(three.lab, "replay", str(kept), "5")
