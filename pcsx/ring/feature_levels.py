@@ -14,7 +14,7 @@ from typing import Final
 Range = tuple[int, int]
 """The lowest and the highest level that a release supports."""
 
-FEATURES: Final[Range] = (1, 5)
+FEATURES: Final[Range] = (1, 6)
 """The levels that this release supports. Release 0.N supports the levels 1 to N."""
 
 REMOTE_NODES: Final = 2

@@ -35,7 +35,7 @@ from pcsx.text.released_texts import (
     suffix,
     whole,
 )
-from tests.released.tree import COMMITS, UPGRADE_SOURCES, unpack_released
+from tests.released.tree import COMMITS, unpack_released
 
 READ_TEXTS = """
 import json, os, sys
@@ -64,7 +64,7 @@ def fips_opener(way: TrustMethod) -> TrustChannel:
 def released(tmp_path_factory: pytest.TempPathFactory) -> dict[int, dict[str, str]]:
     """The texts of each release by its number, with its reply to a FIPS handshake."""
     texts = {}
-    for version in UPGRADE_SOURCES:
+    for version in ("0.3.0", "0.4.0"):
         tree = tmp_path_factory.mktemp("released")
         unpack_released(tree, version)
         output = subprocess.check_output(

@@ -7,11 +7,17 @@ from pathlib import Path
 
 import pytest
 
-COMMITS = {"0.1.0": "0d1a84d", "0.2.0": "65e1a1e3", "0.3.0": "060861c2", "0.4.0": "7b074611"}
-RELEASED_VERSION = "0.4.0"
+COMMITS = {
+    "0.1.0": "0d1a84d",
+    "0.2.0": "65e1a1e3",
+    "0.3.0": "060861c2",
+    "0.4.0": "7b074611",
+    "0.5.0": "7b2c220f",
+}
+RELEASED_VERSION = "0.5.0"
 """The last release, from which the upgrade tests start."""
 RELEASED = COMMITS[RELEASED_VERSION]
-UPGRADE_SOURCES = ("0.3.0", "0.4.0")
+UPGRADE_SOURCES = ("0.3.0", "0.4.0", "0.5.0")
 """The releases whose nodes can run in one cluster with this version."""
 
 

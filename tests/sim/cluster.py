@@ -80,6 +80,8 @@ PREVIOUS: Final[Range] = (1, 3)
 """The feature levels of release 0.3."""
 RELEASE_0_4: Final[Range] = (1, 4)
 """The feature levels of release 0.4."""
+RELEASE_0_5: Final[Range] = (1, 5)
+"""The feature levels of release 0.5."""
 HOST: Final = Host(ocf_root="/nowhere", python="python3")
 
 
