@@ -1,7 +1,7 @@
 """Work out what a planned operation would do to the services that are running.
 
 An outage is *intended* if it would happen on perfectly healthy nodes too: then the configuration
-asks for it. `shell/outage_guard.py` decides what to refuse.
+asks for it. `shell/change/outage_guard.py` decides what to refuse.
 
 The operation is simulated (a `Rehearsal`) with the nodes' known faults, and the result, `after`, is
 compared with up to three other simulations:

@@ -17,7 +17,7 @@ from pcsx.common.history_model import EventJson, HistoryPage
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, NotAuthorised
 from pcsx.protocol import Changes, FenceHistory, GetEvents, Transitions
-from pcsx.shell.recorded_events import NO_HISTORY, read_pages
+from pcsx.shell.history.recorded_events import NO_HISTORY, read_pages
 from pcsx.status.build import status_object
 from pcsx.status.model import FencingCase
 from pcsx.web.overview import overview_of

@@ -15,7 +15,7 @@ from pcsx.cib.check import check
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
 from pcsx.cib.schema import check_shape
-from pcsx.shell.agents import Agents
+from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.completion.complete import LineAdviser
 from pcsx.shell.completion.facts import CompletionFacts
 from pcsx.shell.completion.marks import Marker

@@ -10,7 +10,7 @@ from pcsx.cib import Cib
 from pcsx.client import Client
 from pcsx.errors import Severity
 from pcsx.protocol import GetCib
-from pcsx.shell.readiness import check_start_readiness
+from pcsx.shell.nodes.readiness import check_start_readiness
 from tests.loopback.conftest import Town
 from tests.loopback.test_witness import Stand, stand, until_answers
 from tests.waiting import until

@@ -6,8 +6,8 @@ import pytest
 
 from pcsx import cli
 from pcsx.protocol import Tool
+from pcsx.shell.nodes.transient import transient_value
 from pcsx.shell.sources.live import LiveSource
-from pcsx.shell.transient import transient_value
 from tests.loopback.test_two_shells import world
 from tests.waiting import until
 

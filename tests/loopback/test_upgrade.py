@@ -18,7 +18,7 @@ from pcsx.protocol import GetStatus, QuorumInfo, RingStatus, Tool
 from pcsx.readiness.decoding import decode_facts
 from pcsx.ring.feature_levels import FEATURES
 from pcsx.ring.transport.first_trust import TrustChannel, TrustMethod
-from pcsx.shell import restarting
+from pcsx.shell.install import restarting
 from pcsx.shell.sources.live import LiveSource
 from tests.loopback.conftest import Town
 from tests.loopback.test_witness import Stand

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from pcsx import __version__
-from pcsx.shell import installing
+from pcsx.shell.install import installing
 
 ROOT = Path(__file__).parents[2]
 COMMAND = ["/opt/pcsx/bin/pcsx"]

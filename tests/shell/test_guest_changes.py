@@ -11,7 +11,7 @@ from pcsx.cib.edit import checks, resources
 from pcsx.cib.sections import section_bytes
 from pcsx.pe.checks import HOLD_PREFIX, steady_since
 from pcsx.pe.read.working_set import working_set
-from pcsx.shell.guest_changes import check_changed_guests
+from pcsx.shell.change.guest_changes import check_changed_guests
 from pcsx.tools.call import ToolCall, answer
 from pcsx.tools.exits import OK, UNSAFE
 from pcsx.tools.port import ToolFacts

@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from pcsx.errors import Failed
-from pcsx.shell.timeline import TimelineEntry, deduplicate_actions, parse_since
+from pcsx.shell.history.timeline import TimelineEntry, deduplicate_actions, parse_since
 from tests.shell.demo_cluster import DemoCluster, demo
 from tests.shell.support import Shell, shell
 

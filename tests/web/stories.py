@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pcsx.daemon.state.event_history import EventHistory, HistoryEvent, HistoryWritten
 from pcsx.daemon.state.history_text import event_json
-from pcsx.shell.recorded_events import NO_HISTORY
+from pcsx.shell.history.recorded_events import NO_HISTORY
 from pcsx.web.records import ClusterRecords
 from tests.web.states import FAILOVER
 

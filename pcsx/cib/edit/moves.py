@@ -44,7 +44,7 @@ def ban(
 ) -> Cib:
     """Return *cib* with a ban of *id* from *node*, in *role*, forever or *until* a time.
 
-    A *temporary* ban spells its score differently; `shell/temporary.py` explains why.
+    A *temporary* ban spells its score differently; `shell/change/temporary.py` explains why.
     """
     name, score = f"cli-ban-{id}-on-{node}", f"-{INFINITY}" if temporary else "-INFINITY"
     return edited(cib, lambda conf: _put_constraint(conf, name, id, node, role, score, until))

@@ -40,8 +40,8 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx alert config
     """
+    from pcsx.shell.agents.secrets import shown_cib
     from pcsx.shell.output.others import alert_lines, alert_objects
-    from pcsx.shell.secrets import shown_cib
 
     run.give(alert_objects(run.cib()))
     if run.output_format == "text":

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib.editable import Element, unseal
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed
-from pcsx.shell.changes import changes_command
 from pcsx.shell.core import args
 from pcsx.shell.core.asking import yes
 from pcsx.shell.crm import formats, owners
 from pcsx.shell.crm.session import Session, read_file, refuse_to_empty
 from pcsx.shell.crm.workspace import Workspace
+from pcsx.shell.history.changes import changes_command
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
@@ -115,7 +115,7 @@ def _confirm(run: Run, session: Session) -> bool:
     )
     if not is_interactive:
         return True
-    from pcsx.shell.outage_guard import check_edit
+    from pcsx.shell.change.outage_guard import check_edit
     from pcsx.shell.preview import change
 
     lines = change.difference(session.base, session.document()).lines

@@ -31,6 +31,8 @@ from pcsx.protocol import (
     SetupNode,
 )
 from pcsx.replies import ProgressMessage, SetupReply
+from pcsx.shell.change.dry_run import require_nodes, running_nodes
+from pcsx.shell.change.outage_guard import guard_departure
 from pcsx.shell.commands.cluster.leaving import (
     completed_fencings,
     one_departure_at_a_time,
@@ -42,9 +44,7 @@ from pcsx.shell.commands.cluster.leaving import (
 from pcsx.shell.core import args
 from pcsx.shell.core.asking import typed, yes
 from pcsx.shell.core.run import Run
-from pcsx.shell.dry_run import require_nodes, running_nodes
-from pcsx.shell.guests import guests_drained
-from pcsx.shell.outage_guard import guard_departure
+from pcsx.shell.guests.migrations import guests_drained
 
 SETUP_S: Final = 60.0
 STOP_S: Final = 3600.0

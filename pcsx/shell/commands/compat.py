@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Final
 
 from pcsx.errors import Failed
-from pcsx.shell import displacing, installing
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.displacing import SBIN
+from pcsx.shell.install import displacing, installing
+from pcsx.shell.install.displacing import SBIN
 from pcsx.tools.table import TOOLS
 
 DIRECTORY: Final = Path("/usr/local/sbin")

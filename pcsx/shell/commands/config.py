@@ -6,10 +6,10 @@ import json
 from typing import TYPE_CHECKING, Any
 
 from pcsx.errors import Failed
-from pcsx.shell import changes
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
+from pcsx.shell.history import changes
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
@@ -47,13 +47,13 @@ def show(run: Run, words: list[str]) -> None:
     from pcsx.cib.edit import levels, properties, read
     from pcsx.cib.objects.document import Document
     from pcsx.cib.objects.resources import PrimitiveDefinition, Template
+    from pcsx.shell.agents.secrets import shown_cib
     from pcsx.shell.output.constraints import TITLES, constraints_object, kind_lines
     from pcsx.shell.output.defaults import defaults_lines
     from pcsx.shell.output.levels import level_lines
     from pcsx.shell.output.others import alert_lines, alert_objects, tag_lines
     from pcsx.shell.output.pairs import indented
     from pcsx.shell.output.resources import resource_lines, resources_object
-    from pcsx.shell.secrets import shown_cib
 
     cib = shown_cib(run)
     if run.output_format == "cmd":
@@ -196,7 +196,7 @@ def diff(run: Run, words: list[str]) -> None:
     Example:
         pcsx config diff web.xml live
     """
-    from pcsx.shell.changes import compare
+    from pcsx.shell.history.changes import compare
 
     compare(run, words)
 
@@ -339,7 +339,7 @@ def list_checkpoints(run: Run, words: list[str]) -> None:
     Example:
         pcsx config checkpoint list
     """
-    from pcsx.shell.changes import list_changes
+    from pcsx.shell.history.changes import list_changes
 
     list_changes(run, [])
 
@@ -359,8 +359,8 @@ def view_checkpoint(run: Run, words: list[str]) -> None:
     Example:
         pcsx config checkpoint view 17
     """
+    from pcsx.shell.agents.secrets import shown_cib
     from pcsx.shell.crm.formats import write
-    from pcsx.shell.secrets import shown_cib
 
     cib, form = _read_checkpoint(run, words[0]), _format_to_write(run, "")
     run.print(write(shown_cib(run, cib) if form == "crm" else cib, form).rstrip("\n"))
@@ -374,7 +374,7 @@ def diff_checkpoints(run: Run, words: list[str]) -> None:
     Example:
         pcsx config checkpoint diff 17 live
     """
-    from pcsx.shell.changes import compare
+    from pcsx.shell.history.changes import compare
 
     compare(run, words)
 
@@ -391,7 +391,7 @@ def restore_checkpoint(run: Run, words: list[str]) -> None:
 
 
 def _read_checkpoint(run: Run, word: str) -> Cib:
-    from pcsx.shell.changes import state_of
+    from pcsx.shell.history.changes import state_of
     from pcsx.shell.sources.lasting import without_temporary_changes
 
     return without_temporary_changes(run, state_of(run, word))

@@ -223,7 +223,7 @@ class ConfigureLevel:
 
     def _without_secrets(self, xml: str) -> str:
         from pcsx.cib.secrets import xml_with_stars
-        from pcsx.shell.secrets import private_in
+        from pcsx.shell.agents.secrets import private_in
 
         return xml_with_stars(xml, private_in(self.run, self.session.document()))
 

@@ -2,6 +2,6 @@
 
 from __future__ import annotations
 
-from pcsx.shell.changes import changes_command, keep
+from pcsx.shell.history.changes import changes_command, keep
 
 command = changes_command("confirm", keep.__doc__ or "", usage="[CHANGE]", body=keep)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.shell.changes import changes_command, compare
+from pcsx.shell.history.changes import changes_command, compare
 
 command = changes_command(
     "diff",

@@ -42,10 +42,10 @@ def drill(run: Run, words: list[str]) -> None:
         pcsx drill website --yes --json
     """
     from pcsx.cib.edit.procedures import with_failed_drill, with_last_drill, with_move_results
+    from pcsx.shell.change.temporary import interruptible
+    from pcsx.shell.nodes.readiness import check_start_readiness
     from pcsx.shell.procedures.drill import Drill
     from pcsx.shell.procedures.session import ProcedureSession, timestamp
-    from pcsx.shell.readiness import check_start_readiness
-    from pcsx.shell.temporary import interruptible
 
     if run.option("node") and (words or not run.flag("fence")):
         raise wrong_words("--node requires --fence, and cannot be combined with a service name")

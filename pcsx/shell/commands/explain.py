@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.errors import Finding, Refused
-from pcsx.shell.changes import changes_command
 from pcsx.shell.core.codes import MEANINGS
 from pcsx.shell.core.run import Run
+from pcsx.shell.history.changes import changes_command
 
 TERMS: Final = {
     name: text

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.shell.changes import changes_command, list_changes
+from pcsx.shell.history.changes import changes_command, list_changes
 
 command = changes_command(
     "history",

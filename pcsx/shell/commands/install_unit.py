@@ -12,9 +12,9 @@ import click
 
 from pcsx.corosync.lockspaces import holds_locks
 from pcsx.errors import Failed
-from pcsx.shell import installing, restarting
 from pcsx.shell.commands import compat
 from pcsx.shell.core.run import Run
+from pcsx.shell.install import installing, restarting
 from pcsx.shell.sources.live import LiveSource
 
 UNITS = (

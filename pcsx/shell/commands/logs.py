@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, TypedDict
 
 from pcsx.errors import Failed, NoCluster, PcsxError
-from pcsx.shell.changes import changes_command
+from pcsx.shell.history.changes import changes_command
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
@@ -82,8 +82,8 @@ def _nodes_where_it_ran(cib: Cib, id: str, operations: list[NodeOperation]) -> l
 def _read_journal(run: Run, primitive: Primitive, node: str) -> _Journal | None:
     """Return the last journal lines of *primitive* on *node*; warn if they cannot be read."""
     from pcsx.cib.secrets import secrets_of
+    from pcsx.shell.agents.secrets import private_in
     from pcsx.shell.crm.recipes.survey import facts_of
-    from pcsx.shell.secrets import private_in
     from pcsx.text.plain_text import one_line
     from pcsx.text.redact import redacted, without_values
 

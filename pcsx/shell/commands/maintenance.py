@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, properties, resources
 from pcsx.cib.editable import unseal
-from pcsx.shell.attribute_handover import prepare_for_restart
+from pcsx.shell.change.repeated_changes import retime_repeated
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.repeated_changes import retime_repeated
-from pcsx.shell.transient import clear_overrides
+from pcsx.shell.install.attribute_handover import prepare_for_restart
+from pcsx.shell.nodes.transient import clear_overrides
 from pcsx.values import parse_bool
 
 command = CommandGroup(

@@ -47,8 +47,8 @@ def _recent_events(run: Run) -> list[str]:
     from datetime import UTC, datetime, timedelta
 
     from pcsx.errors import PcsxError
-    from pcsx.shell.changes import history_of
-    from pcsx.shell.timeline import timeline
+    from pcsx.shell.history.changes import history_of
+    from pcsx.shell.history.timeline import timeline
 
     with suppress(PcsxError):
         entries = timeline(run, history_of(run), datetime.now(UTC) - timedelta(hours=1))

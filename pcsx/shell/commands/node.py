@@ -12,15 +12,15 @@ from pcsx.cib.edit import nodes, read, resources
 from pcsx.cib.objects.document import Document
 from pcsx.cib.settings import reverted, revertible, temporary_settings
 from pcsx.errors import Failed, FailureCause, PcsxError
-from pcsx.shell import guests
 from pcsx.shell.commands.resource.update import require_numbers, utilization_text
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.guests import migrations
+from pcsx.shell.nodes.transient import clear_overrides
 from pcsx.shell.procedures import rolling_commands
-from pcsx.shell.transient import clear_overrides
 from pcsx.text.released_texts import FAILURES
 
 command = CommandGroup(
@@ -63,7 +63,7 @@ def attribute(run: Run, words: list[str]) -> None:
     if len(words) < 2:
         form = run.output_format
         if form == "text":
-            from pcsx.shell.secrets import shown_cib
+            from pcsx.shell.agents.secrets import shown_cib
 
             _print_text(run, words, nodes.attributes(shown_cib(run)), "Node Attributes")
         else:
@@ -151,13 +151,13 @@ def _make_state_command(name: str, *, on: bool) -> Callable[[Run, list[str]], No
         run.change(lambda base: nodes.set_on_all(base, names, {name: value}))
         clear_overrides(run, names, name, on=on)
         if on and name == "maintenance":
-            from pcsx.shell.attribute_handover import prepare_for_restart
+            from pcsx.shell.install.attribute_handover import prepare_for_restart
 
             prepare_for_restart(run, names)
         if on and name == "standby":
             run.wanted.empty_nodes += names
             if run.is_live:
-                guests.retry_migrations(run, guests.stuck_guests(run.cib(), hosts=names))
+                migrations.retry_migrations(run, migrations.stuck_guests(run.cib(), hosts=names))
 
     return set_state
 
@@ -211,8 +211,8 @@ def drain(run: Run, words: list[str]) -> None:
     """
     from pcsx.client import Client
     from pcsx.readiness.impact import PlannedOperation
+    from pcsx.shell.change.outage_guard import guard_operation
     from pcsx.shell.commands.cluster import leaving
-    from pcsx.shell.outage_guard import guard_operation
 
     run.live_only("it waits for the cluster")
     with leaving.one_departure_at_a_time(run), Client() as client:
@@ -253,10 +253,10 @@ def _move_services_off(run: Run, names: list[str], may_stop: Collection[str] = (
         clear_overrides(run, names, "standby", on=True)
         if run.flag("dry-run"):
             return
-        guests.retry_migrations(run, guests.stuck_guests(run.cib(), hosts=names))
+        migrations.retry_migrations(run, migrations.stuck_guests(run.cib(), hosts=names))
         run.settle()
     run.reread()
-    guests.require_migrated(run.cib(), hosts=names)
+    migrations.require_migrated(run.cib(), hosts=names)
 
 
 @contextmanager

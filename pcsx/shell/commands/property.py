@@ -51,7 +51,7 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx property config maintenance-mode
     """
-    from pcsx.shell.secrets import shown_cib
+    from pcsx.shell.agents.secrets import shown_cib
 
     configured = properties.properties(shown_cib(run), datetime.now(UTC))
     values = dict(configured)
@@ -126,7 +126,7 @@ def unset(run: Run, words: list[str]) -> None:
 def _set_properties(run: Run, values: Mapping[str, str]) -> None:
     run.judge(_check_properties(values, run.cib(), idempotent=run.flag("idempotent")))
     if mode := values.get("maintenance-mode"):
-        from pcsx.shell.repeated_changes import retime_repeated
+        from pcsx.shell.change.repeated_changes import retime_repeated
 
         retime_repeated(run, lambda cib: properties.set_properties(cib, {"maintenance-mode": mode}))
     if run.flag("idempotent"):

@@ -10,13 +10,13 @@ import sys
 
 from pcsx.errors import Failed, NoQuorum
 from pcsx.replies import QuorumReply, TakeoverDelay, VoterSummary, WitnessSummary
-from pcsx.shell import lone_node
 from pcsx.shell.core import args
 from pcsx.shell.core.asking import yes
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.foreign import unsupported
+from pcsx.shell.nodes import lone_node
 
 command = CommandGroup(
     "quorum",
@@ -278,7 +278,7 @@ def witness_remove(run: Run, words: list[str]) -> None:
         pcsx quorum witness remove
     """
     from pcsx.protocol import WitnessSet
-    from pcsx.shell.dry_run import is_repeated
+    from pcsx.shell.change.dry_run import is_repeated
 
     run.live_only("it changes the quorum of the running cluster")
     if is_repeated(run, WitnessSet()):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pcsx.agents.names import AgentName
-from pcsx.shell.agents import Agents
+from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.commands.resource import agents, debug
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run

@@ -114,7 +114,7 @@ def run_recipe(run: Run, words: list[str]) -> None:
     """
     from pcsx.shell.crm.recipes.coming_up import ComingUp
     from pcsx.shell.crm.session import Session
-    from pcsx.shell.readiness import check_start_readiness
+    from pcsx.shell.nodes.readiness import check_start_readiness
 
     if run.flag("plan"):
         run.take({"dry-run": True})

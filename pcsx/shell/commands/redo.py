@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.shell.changes import changes_command, undo_or_redo
+from pcsx.shell.history.changes import changes_command, undo_or_redo
 
 command = changes_command(
     "redo",

@@ -24,10 +24,10 @@ from pcsx.protocol import (
     RingStatus,
     Transitions,
 )
+from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.core.files import write_bytes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import Command
-from pcsx.shell.secrets import private_in
 from pcsx.text.patterns import BadPattern, compiled
 from pcsx.text.redact import redacted, without_values
 
@@ -139,7 +139,7 @@ def _status(run: Run) -> str:
 
 
 def _changes(run: Run) -> str:
-    from pcsx.shell.changes import format_record, history_of
+    from pcsx.shell.history.changes import format_record, history_of
 
     return "".join(f"{format_record(record)}\n" for record in history_of(run).newest())
 

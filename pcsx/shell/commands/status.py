@@ -349,7 +349,7 @@ def wait(run: Run, words: list[str]) -> None:
     Example:
         pcsx status wait 60
     """
-    from pcsx.shell.quorate_wait import wait_until_quorate_and_idle
+    from pcsx.shell.nodes.quorate_wait import wait_until_quorate_and_idle
 
     limit_ms = parse_duration_ms(words[0]) if words else 0
     if limit_ms is None:

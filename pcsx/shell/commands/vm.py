@@ -64,19 +64,19 @@ def define(run: Run, words: list[str]) -> None:
         pcsx vm define vm1 vm1.xml
     """
     from pcsx.readiness.machine.domain_xml import unmasked_xml
-    from pcsx.shell import guest_definitions
-    from pcsx.shell.readiness import check_start_readiness
+    from pcsx.shell.guests import definitions
+    from pcsx.shell.nodes.readiness import check_start_readiness
 
     id, path = words
     params = _parameters(run.cib(), id)
-    xml = guest_definitions.checked_definition(path, read_text(path))
+    xml = definitions.checked_definition(path, read_text(path))
     if HIDDEN in xml:
         xml = unmasked_xml(xml, params.get("definition", ""))
     if HIDDEN in xml:
         hint = f"To get the definition with its passwords, run: pcsx vm show {id} --show-secrets"
         raise Failed(f"{path} contains asterisks in place of a password", hint)
-    guest_definitions.identify(id, xml, (), "", params.get("uuid", ""))
-    guest_definitions.refuse_shared_identity(run.cib(), id, xml)
+    definitions.identify(id, xml, (), "", params.get("uuid", ""))
+    definitions.refuse_shared_identity(run.cib(), id, xml)
 
     def edit(base: Cib) -> Cib:
         return resources.update(base, id, instance={"definition": xml}, meta={})
@@ -98,8 +98,8 @@ def define(run: Run, words: list[str]) -> None:
 def _publish_size(run: Run, id: str, xml: str) -> None:
     """Correct the guest's size on the hosts that do not run it, whose agents are not called."""
     from pcsx.agents.bundled.vm.definition import memory_mib
+    from pcsx.shell.nodes.transient import set_transient, transient_value
     from pcsx.shell.output.running import nodes_of, read_now
-    from pcsx.shell.transient import set_transient, transient_value
 
     name, hosts = f"pcsx-memory-{id}", nodes_of(run.cib(), id)
     for node in read_now(run.cib()).nodes:
@@ -118,7 +118,7 @@ def convert(run: Run, words: list[str]) -> None:
     Example:
         pcsx vm convert vm1 --wait
     """
-    from pcsx.shell.guest_conversion import convert_guests
+    from pcsx.shell.guests.conversion import convert_guests
 
     run.live_only("it reads the guests' definitions on the nodes")
     convert_guests(run, words)

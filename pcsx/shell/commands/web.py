@@ -78,7 +78,7 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
 def _masked_cib() -> Cib:
     """Return the configuration with its secrets masked."""
     from pcsx.cib.secrets import with_stars
-    from pcsx.shell.secrets import private_in
+    from pcsx.shell.agents.secrets import private_in
 
     run = Run(["--json"])
     return with_stars(run.cib(), private_in(run, run.cib()))
@@ -106,7 +106,7 @@ def require_aiohttp() -> None:
     try:
         import aiohttp  # noqa: F401
     except ImportError as error:
-        from pcsx.shell.installing import package_advice
+        from pcsx.shell.install.installing import package_advice
 
         hint = f"Install it: {package_advice('aiohttp')}"
         raise Failed("pcsx web requires the Python package aiohttp", hint) from error

@@ -103,8 +103,8 @@ def command(
     if fenced and not transition and run.is_live:
         number = _latest_transition(run, fenced=fenced)
     if moved and not transition and run.is_live:
+        from pcsx.shell.history.recorded_events import move_lines
         from pcsx.shell.output.running import primitive_ids
-        from pcsx.shell.recorded_events import move_lines
 
         ids = primitive_ids(run.cib(), moved)
         number = _latest_transition(run, moved=[moved, *ids])
@@ -135,8 +135,8 @@ def command(
 def _add_live_facts(run: Run, explanation: CibExplanation) -> None:
     """Give *explanation* what the daemon knows and the CIB does not."""
     from pcsx.protocol import GetStatus
+    from pcsx.shell.change.start_faults import start_faults
     from pcsx.shell.commands.status import read_state
-    from pcsx.shell.start_faults import start_faults
 
     live = run.source.call(GetStatus())
     explanation.fencing = live["cluster"].get("fencing", {})
@@ -154,7 +154,7 @@ def _add_live_facts(run: Run, explanation: CibExplanation) -> None:
 def _show_last_fencing(run: Run, node: str) -> bool:
     """Show why *node* was last fenced, and whether fencing is pending; False if it never was."""
     from pcsx.protocol import GetStatus
-    from pcsx.shell.recorded_events import fencing_lines
+    from pcsx.shell.history.recorded_events import fencing_lines
 
     lines, events = fencing_lines(run, node)
     if not events:

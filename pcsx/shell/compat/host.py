@@ -153,7 +153,7 @@ class LocalHost:
         """Return the metadata of an agent unchanged."""
         from pcsx.agents.invoke import metadata_invocation
         from pcsx.agents.types import Invocation
-        from pcsx.shell.agents import Agents
+        from pcsx.shell.agents.lookup import Agents
         from pcsx.shell.core.run import Run
         from pcsx.tools.local.run_here import run_here
 
@@ -167,7 +167,7 @@ class LocalHost:
     def run_agent(self, request: RunAgent) -> AgentReply:
         """Run an agent, through the daemon if there is one, so that the agent finds the tools."""
         from pcsx.client import Client
-        from pcsx.shell.agent_runs import run_without_daemon
+        from pcsx.shell.agents.runs import run_without_daemon
 
         try:
             client = Client() if self.file is None else None

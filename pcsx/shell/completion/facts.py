@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from pcsx.agents.metadata import AgentDescription
     from pcsx.agents.names import AgentName
     from pcsx.cib.editable import Element
-    from pcsx.shell.agents import Agents
+    from pcsx.shell.agents.lookup import Agents
 
 
 @dataclass(frozen=True, slots=True)

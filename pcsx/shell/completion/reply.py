@@ -44,7 +44,7 @@ def replies(root: click.Group, words: Sequence[str]) -> list[Suggestion]:
 
 def _load_facts(facts: CompletionFacts, run: Run) -> None:
     from pcsx.cib.editable import unseal
-    from pcsx.shell.agents import Agents
+    from pcsx.shell.agents.lookup import Agents
 
     facts.agents = Agents(run)
     facts.changes = lambda: recent_changes(run)
@@ -53,7 +53,7 @@ def _load_facts(facts: CompletionFacts, run: Run) -> None:
 
 def recent_changes(run: Run) -> dict[str, str]:
     """Return the newest changes with their commands, or nothing if they cannot be read."""
-    from pcsx.shell.changes import history_of
+    from pcsx.shell.history.changes import history_of
 
     with suppress(PcsxError):
         return {

@@ -16,7 +16,7 @@ from pcsx.cib.edit.placing import placed_like
 from pcsx.cib.edit.tree import by_id
 from pcsx.cib.equivalence import added, completed, is_like, replaced, unwrapped, without
 from pcsx.errors import Different, Failed, FailureCause, Finding, PcsxError, Refused, Severity
-from pcsx.shell.agents import private_names
+from pcsx.shell.agents.lookup import private_names
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import split
 from pcsx.shell.preview import change

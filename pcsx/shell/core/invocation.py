@@ -120,7 +120,7 @@ def _run_and_finish(run: Run, work: Callable[[Run], object]) -> int:
     try:
         _run_with_retries(run, work)
         if run.wait_s is not None:
-            from pcsx.shell.waiting import wait_for_wanted
+            from pcsx.shell.change.waiting import wait_for_wanted
 
             wait_for_wanted(run)
     except PcsxError as error:
@@ -151,7 +151,7 @@ def _run_with_retries(run: Run, work: Callable[[Run], object]) -> None:
             return
         except PcsxError as original_error:
             if run.flag("dry-run"):
-                from pcsx.shell.dry_run import preview_request
+                from pcsx.shell.change.dry_run import preview_request
 
                 if preview_request(run, original_error):
                     return

@@ -102,15 +102,15 @@ class Run(CommandContext):
             base = self._cib = newest
         new = edit(base)
         if new != base:
-            from pcsx.shell.change_check import validate_change
+            from pcsx.shell.change.change_check import validate_change
 
             new = validate_change(self, base, new, shape=shape)
             if self.is_live:
-                from pcsx.shell.guest_changes import check_changed_guests
-                from pcsx.shell.held_dependents import check_held_dependents
-                from pcsx.shell.memory_warning import warn_of_memory
-                from pcsx.shell.outage_guard import check_edit
-                from pcsx.shell.unprobed_nodes import warn_of_unprobed_nodes
+                from pcsx.shell.change.guest_changes import check_changed_guests
+                from pcsx.shell.change.held_dependents import check_held_dependents
+                from pcsx.shell.change.memory_warning import warn_of_memory
+                from pcsx.shell.change.outage_guard import check_edit
+                from pcsx.shell.change.unprobed_nodes import warn_of_unprobed_nodes
 
                 self.judge(check_held_dependents(base, new))
                 self.judge(check_changed_guests(base, new))
@@ -276,7 +276,7 @@ class Run(CommandContext):
         steps = []
         if self.flag("dry-run"):
             steps = change.plan(self._before, after, datetime.now().astimezone())
-        from pcsx.shell.agents import private_names
+        from pcsx.shell.agents.lookup import private_names
 
         private = private_names(self, self._before, after)
         return change.difference(self._before, after, private), steps

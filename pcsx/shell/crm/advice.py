@@ -25,7 +25,7 @@ from pcsx.values import parse_duration_ms
 if TYPE_CHECKING:
     from pcsx.agents import AgentDescription
     from pcsx.cib.document import Cib
-    from pcsx.shell.agents import Agents
+    from pcsx.shell.agents.lookup import Agents
 
 REFUSED: Final = frozenset(
     (
@@ -70,7 +70,7 @@ def _changed_agents(old: Cib, new: Cib) -> frozenset[str]:
 
 def _check_resources(cib: Cib, agents: Agents, only: Collection[str] | None) -> Iterator[Finding]:
     from pcsx.agents import parse_agent
-    from pcsx.shell.agents import check_new_parameters
+    from pcsx.shell.agents.lookup import check_new_parameters
 
     ids_by_unique_value: dict[tuple[str, str, str], list[str]] = {}
     resource_agents = agents_everywhere(cib)

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib.editable import unseal
 from pcsx.common.lean import dataclass
 from pcsx.errors import Conflict, PcsxError
-from pcsx.shell.changes import format_record, history_of
+from pcsx.shell.agents.secrets import private_in
+from pcsx.shell.history.changes import format_record, history_of
 from pcsx.shell.preview import change
-from pcsx.shell.secrets import private_in
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib

@@ -25,7 +25,10 @@ from pcsx.cib.elements import RESOURCES
 from pcsx.cib.status import bare
 from pcsx.cib.upgrade import read_document
 from pcsx.errors import Different, Failed, Finding, Refused, added_findings
-from pcsx.shell.change_check import with_members
+from pcsx.shell.agents.secrets import private_in
+from pcsx.shell.change.change_check import with_members
+from pcsx.shell.change.keep_state import with_state_kept
+from pcsx.shell.change.likely_mistakes import new_mistakes
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.files import read_text
 from pcsx.shell.crm import Workspace, read, show
@@ -35,9 +38,6 @@ from pcsx.shell.crm.lexer import LineFinding, LogicalLine, at_line
 from pcsx.shell.crm.merging import merged
 from pcsx.shell.crm.reading import plain_agent, read_definition
 from pcsx.shell.crm.workspace import name_of
-from pcsx.shell.keep_state import with_state_kept
-from pcsx.shell.likely_mistakes import new_mistakes
-from pcsx.shell.secrets import private_in
 from pcsx.shell.validation.change import as_warning, validate_change
 from pcsx.shell.validation.crmsh import is_accepted_by_crmsh
 from pcsx.shell.validation.virtual_ips import check_virtual_ips
@@ -46,7 +46,7 @@ from pcsx.values import parse_bool, parse_role
 if TYPE_CHECKING:
     from pcsx.agents.metadata import AgentDescription
     from pcsx.agents.names import AgentName
-    from pcsx.shell.agents import Agents
+    from pcsx.shell.agents.lookup import Agents
     from pcsx.shell.core.run import Run
 
 _PREFERRED_PROVIDERS: Final = ("heartbeat", "pacemaker")
@@ -130,8 +130,8 @@ class Session:
 
     def verify(self) -> list[Finding]:
         """Return all findings for the working copy, including those from the agents' metadata."""
+        from pcsx.shell.change.outage_guard import check_edit
         from pcsx.shell.crm.advice import check_agents
-        from pcsx.shell.outage_guard import check_edit
 
         new = self.document()
         from_change = validate_change(self.run, self.base, new, self.agents())
@@ -150,8 +150,8 @@ class Session:
 
         Some checks query the nodes. Without *asks_nodes*, they are left to `Run.change`.
         """
+        from pcsx.shell.change.outage_guard import check_edit
         from pcsx.shell.crm.advice import changed_advice
-        from pcsx.shell.outage_guard import check_edit
 
         findings = check_change(self.base, new)
         # Waive errors that existed before and have only moved with a renamed element.
@@ -221,7 +221,7 @@ class Session:
     def _wait(self) -> None:
         """With `--wait`, wait for the committed state; raise if the cluster does not reach it."""
         if self.run.wait_s is not None:
-            from pcsx.shell.waiting import wait_for_wanted
+            from pcsx.shell.change.waiting import wait_for_wanted
 
             self.run.changed = bool(self.run.changed)
             wait_for_wanted(self.run)
@@ -453,7 +453,7 @@ class Session:
 
     def agents(self) -> Agents:
         """Return the catalog of installed agents, which is created on first use."""
-        from pcsx.shell.agents import Agents
+        from pcsx.shell.agents.lookup import Agents
 
         if self._agents is None:
             self._agents = Agents(self.run)

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 from pcsx.cib.edit import defaults
 from pcsx.cib.objects.document import Document
 from pcsx.cib.objects.nvpairs import NvBlock
+from pcsx.shell.agents.secrets import shown_cib
 from pcsx.shell.output.pairs import indented, pair_text, pair_word, pairs_of
 from pcsx.shell.output.rules import condition_words, has_expired, is_not_yet_in_effect, rule_lines
-from pcsx.shell.secrets import shown_cib
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run

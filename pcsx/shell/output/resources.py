@@ -20,8 +20,8 @@ from pcsx.cib.objects.resources import (
     Template,
 )
 from pcsx.errors import Failed
+from pcsx.shell.agents.secrets import shown_cib
 from pcsx.shell.output.pairs import indented, pair_text, pair_word, pairs_of
-from pcsx.shell.secrets import shown_cib
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run

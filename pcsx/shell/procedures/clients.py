@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 
 from pcsx.cib.checks import Check, ConfiguredCheck
 from pcsx.readiness.verification import ClientPort, client_ports, misses_replica
-from pcsx.shell.checks import CheckResult, try_on_node
+from pcsx.shell.nodes.checks import CheckResult, try_on_node
 from pcsx.shell.procedures.blockers import Blocker
 from pcsx.shell.procedures.session import RETRY_TIMEOUT_S, SHORT_WAIT_S, ProcedureSession, require
 from pcsx.status.agent_health import health_problems

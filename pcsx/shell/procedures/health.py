@@ -15,7 +15,7 @@ from pcsx.cib.document import Cib
 from pcsx.pe.checks import instances_on
 from pcsx.pe.model import Node
 from pcsx.pe.read.working_set import working_set
-from pcsx.shell.checks import try_on_node
+from pcsx.shell.nodes.checks import try_on_node
 from pcsx.shell.procedures.blockers import Blocker, find_new_failure
 from pcsx.shell.procedures.session import POLL_INTERVAL_S, SHORT_WAIT_S, ProcedureSession, require
 from pcsx.status.model import Status

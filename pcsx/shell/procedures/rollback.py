@@ -33,6 +33,8 @@ from pcsx.readiness.verification import (
     members_of_services,
     with_change,
 )
+from pcsx.shell.change.shortfalls import changed_ids
+from pcsx.shell.change.temporary import interruptible
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
@@ -48,9 +50,7 @@ from pcsx.shell.procedures.session import (
     require,
     retry,
 )
-from pcsx.shell.shortfalls import changed_ids
 from pcsx.shell.sources.live import LiveSource, fail_counts
-from pcsx.shell.temporary import interruptible
 
 
 def verified(run: Run) -> AbstractContextManager[None]:

@@ -22,9 +22,11 @@ from pcsx.errors import Failed, NoCluster, NoQuorum, NotAuthorised, PcsxError, T
 from pcsx.protocol import CheckReadiness, GetStatus, LockList
 from pcsx.readiness.decoding import decode_facts, decode_start_report
 from pcsx.readiness.reports import FAULTS, collect_remarks
-from pcsx.shell import guests, installing, readiness
 from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
+from pcsx.shell.guests import migrations
+from pcsx.shell.install import installing
+from pcsx.shell.nodes import readiness
 from pcsx.shell.output.running import running_on
 from pcsx.shell.procedures import blockers, canary, machine, rolling_plan
 from pcsx.shell.procedures.blockers import Blocker
@@ -272,7 +274,9 @@ class RollingUpdate:
     def _drain(self, _turn: Turn) -> None:
         self._session.report(f"Moving the services off {self._me} ...")
         run = self._session.run
-        guests.retry_migrations(run, guests.stuck_guests(self._session.cib(), hosts=[self._me]))
+        migrations.retry_migrations(
+            run, migrations.stuck_guests(self._session.cib(), hosts=[self._me])
+        )
         if self._is_retry:  # nothing needs to move, and a retry must not wait for healthy services
             self._session.settle(WAIT_S)
         else:
@@ -282,7 +286,7 @@ class RollingUpdate:
                 if current_nodes == (self._me,)
             }
             self._switch_standby(standby=True)
-        guests.require_migrated(self._session.cib(), hosts=[self._me])
+        migrations.require_migrated(self._session.cib(), hosts=[self._me])
         if remaining := running_on(self._session.cib(), self._me):
             raise Failed(
                 f"{', '.join(remaining)} did not move off the node", f"pcsx why {remaining[0]}"

@@ -36,10 +36,10 @@ def rolling(run: Run, words: list[str]) -> None:
     Example:
         pcsx node rolling --reboot -- apt-get -y upgrade
     """
+    from pcsx.shell.change.temporary import interruptible
     from pcsx.shell.procedures import machine, rolling_plan
     from pcsx.shell.procedures.rolling import RollingUpdate
     from pcsx.shell.procedures.session import ProcedureSession, require
-    from pcsx.shell.temporary import interruptible
 
     reboots = run.flag("reboot")
     if not words and not reboots:
@@ -73,9 +73,9 @@ def resume(run: Run, words: list[str]) -> None:
     Example:
         pcsx node rolling-resume
     """
+    from pcsx.shell.change.temporary import interruptible
     from pcsx.shell.procedures import machine
     from pcsx.shell.procedures.rolling import RollingUpdate, await_rejoin
-    from pcsx.shell.temporary import interruptible
 
     run.live_only("it waits for the cluster")
     if run.acts("check this node and let the next node proceed"):

@@ -65,7 +65,7 @@ class ProcedureSession:
     ) -> Version:
         """Commit *edit*, which may be called repeatedly, despite errors with the codes *force*.
 
-        With *undo_s*, the change is temporary, and that is its deadline (`shell/temporary.py`).
+        With *undo_s*, the change is temporary, and that is its deadline (`temporary.py`).
         """
 
         def attempt() -> Version:

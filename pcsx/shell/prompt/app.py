@@ -201,7 +201,7 @@ class Prompt:
         return run
 
     def _connect_facts(self) -> None:
-        from pcsx.shell.agents import Agents
+        from pcsx.shell.agents.lookup import Agents
 
         self.facts.agents = Agents(self._new_run())
         self.facts.changes = lambda: recent_changes(self._new_run())

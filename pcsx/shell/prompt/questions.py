@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding, PcsxError
+from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.core.asking import choice, line, print_error
 from pcsx.shell.crm.other_authors import catch_up, follow
 from pcsx.shell.preview import change
 from pcsx.shell.prompt.drafts import ShellDraft
 from pcsx.shell.prompt.interpreter import CONFIGURE, Interpreter
-from pcsx.shell.secrets import private_in
 from pcsx.shell.sources import shadows
 from pcsx.text.plain_text import printable
 

@@ -1,4 +1,4 @@
-"""Leave the temporary changes of commands (`shell/temporary.py`) out of a saved configuration.
+"""Leave the temporary changes of commands (`temporary.py`) out of a saved configuration.
 
 Nothing would revert them after a restore, so a backup taken during a restart would stop the service
 for good.

@@ -17,8 +17,8 @@ from pcsx.cib.members import members_of
 from pcsx.cib.upgrade import NEWEST
 from pcsx.errors import Failed
 from pcsx.protocol import SetupNode
-from pcsx.shell.displacing import original
 from pcsx.shell.foreign.corosync_nodes import nodes_of, read_corosync_conf
+from pcsx.shell.install.displacing import original
 from pcsx.shell.takeover.compare import MAINTENANCE, online_nodes, with_maintenance
 from pcsx.shell.takeover.context import wait_until
 from pcsx.system.processes import PACEMAKER, running_services

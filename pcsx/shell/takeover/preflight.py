@@ -18,7 +18,7 @@ from pcsx.cib.unsupported_agents import sbd_devices
 from pcsx.cib.virtual_ips import address_conflict, owners_by_address, virtual_ips
 from pcsx.errors import Finding, Severity
 from pcsx.protocol import NodeInfo
-from pcsx.shell.agent_runs import run_without_daemon
+from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.takeover import compare, fencing, pacemaker, units
 from pcsx.shell.takeover.context import ACCEPT_ACTIONS, Context, service_error
 from pcsx.shell.takeover.prediction import as_probed

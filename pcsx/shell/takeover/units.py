@@ -16,7 +16,7 @@ from pcsx.agents.invoke import unit_of
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding, PcsxError
 from pcsx.protocol import Request, RunAgent
-from pcsx.shell.agent_runs import run_without_daemon
+from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.takeover.context import AGENT, RC_UNKNOWN_ACTION, SERVICE_TIMEOUT_S, Context
 
 _STOPPED_WITH: Final = ("Requires", "Requisite", "BindsTo", "PartOf", "StopPropagatedFrom")

@@ -18,7 +18,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.handover import for_pacemaker
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError
 from pcsx.protocol import Destroy, GetStatus, NodeInfo, QuorumInfo, WaitIdle
-from pcsx.shell import sbd_nodes
+from pcsx.shell.nodes import sbd_nodes
 from pcsx.shell.takeover import carry, compare, export, pacemaker, units
 from pcsx.shell.takeover.context import (
     ACCEPT_ACTIONS,

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.change_check import check_change
 from pcsx.errors import Finding, Severity, added_findings
-from pcsx.shell.agents import Agents
-from pcsx.shell.keep_state import with_state_kept
+from pcsx.shell.agents.lookup import Agents
+from pcsx.shell.change.keep_state import with_state_kept
 from pcsx.shell.validation.constraints import check_constraints
 from pcsx.shell.validation.options import check_changed_properties, check_duplicate_options
 from pcsx.shell.validation.resources import check_changed_resources

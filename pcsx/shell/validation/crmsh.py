@@ -10,7 +10,7 @@ from pcsx.cib.edit.read import agents_everywhere, kind_of
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
     from pcsx.errors import Finding
-    from pcsx.shell.agents import Agents
+    from pcsx.shell.agents.lookup import Agents
 
 _ACCEPTED: Final = frozenset(
     (

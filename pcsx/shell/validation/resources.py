@@ -13,7 +13,7 @@ from pcsx.cib.edit.read import agents_everywhere, every_parameter
 from pcsx.cib.options import OPERATION
 from pcsx.cib.resource_structure import promotables
 from pcsx.errors import Finding, did_you_mean
-from pcsx.shell.agents import (
+from pcsx.shell.agents.lookup import (
     TARGET_REFUSED,
     Agents,
     allowed_parameters,

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from pcsx.__main__ import main
-from pcsx.shell import installing
 from pcsx.shell.commands import compat
+from pcsx.shell.install import installing
 from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]

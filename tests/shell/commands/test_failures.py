@@ -9,7 +9,7 @@ import pytest
 from pcsx.protocol import Cleanup, Diary, FenceHistory, GetEvents, GetStatus
 from pcsx.shell.commands.resource import state, trace
 from pcsx.shell.core.run import Run
-from pcsx.shell.recorded_events import NO_HISTORY
+from pcsx.shell.history.recorded_events import NO_HISTORY
 from tests.shell.support import EMPTY, Shell
 
 COUNTS = b"".join(

@@ -10,7 +10,7 @@ import pytest
 from pcsx.errors import Failed, Refused, Severity
 from pcsx.protocol import RunAgent
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.shell.agent_runs import run_without_daemon
+from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.crm import read
 from pcsx.shell.crm.recipes.catalog import RECIPES
 from pcsx.shell.crm.recipes.survey import NodeSurvey, local_facts

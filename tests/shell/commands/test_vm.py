@@ -20,8 +20,8 @@ from pcsx.readiness.start_checks import StartCheck
 from pcsx.shell.crm import read
 from pcsx.shell.crm.recipes.catalog import RECIPES
 from pcsx.shell.crm.recipes.survey import NodeSurvey, NodeTooOld
-from pcsx.shell.guest_conversion import translate_parameters
-from pcsx.shell.guest_definitions import refuse_second_resource
+from pcsx.shell.guests.conversion import translate_parameters
+from pcsx.shell.guests.definitions import refuse_second_resource
 from pcsx.text.redact import redacted
 from tests.rigs.libvirt import domain_xml, uuid_of
 from tests.shell.support import Shell

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from pcsx import cli
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
-from pcsx.shell.agents import Agents
+from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.completion.complete import LineAdviser
 from pcsx.shell.completion.facts import CompletionFacts
 from pcsx.shell.completion.marks import Marker, MarkKind

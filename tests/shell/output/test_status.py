@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 
 import pytest
 
+from pcsx.shell.change.shortfalls import Shortfalls
 from pcsx.shell.core.wanted import WantedState
-from pcsx.shell.shortfalls import Shortfalls
 from pcsx.status.fencing_status import describe_fencing
 from pcsx.status.problems import problems
 from tests.shell.support import EMPTY, Shell

@@ -13,7 +13,7 @@ from pcsx.cib.edit.procedures import Turn
 from pcsx.errors import Failed
 from pcsx.pe.injections import InjectedEvents
 from pcsx.pe.whatif import inject_events
-from pcsx.shell.checks import CheckResult
+from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.preview.placement import settled
 from pcsx.shell.procedures import blockers, health, rolling_plan
 from pcsx.shell.procedures.drill_plan import next_return, places_of, plan_drill, scores_for

@@ -8,7 +8,7 @@ from contextlib import nullcontext
 import pytest
 
 from pcsx.cib.transient import PRIVATE
-from pcsx.shell.checks import CheckResult
+from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.procedures import clients, machine, rolling, rolling_plan
 from tests.sim.commands.test_rollback import DATABASE, RESOURCES, Site
 

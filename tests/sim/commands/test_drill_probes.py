@@ -9,8 +9,8 @@ import pytest
 
 from pcsx.cib.checks import Check
 from pcsx.errors import Failed
-from pcsx.shell.checks import CheckResult
 from pcsx.shell.core.run import Run
+from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.procedures import clients, drill
 from pcsx.shell.procedures.drill_plan import MOVE, DrillStep
 from pcsx.shell.procedures.session import ProcedureSession

@@ -6,8 +6,8 @@ import pytest
 
 from pcsx.cib.checks import HOLDS, configured
 from pcsx.errors import Failed
-from pcsx.shell.checks import CheckResult
 from pcsx.shell.commands.cluster import members
+from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.procedures import health
 from tests.sim.commands.test_rollback import ERROR, Site
 

@@ -9,7 +9,7 @@ from pcsx.cib.edit.resources import disable, enable
 from pcsx.daemon.state.timers import LEASE_MS
 from pcsx.protocol import Tool
 from pcsx.readiness.verification import broken_resources, is_idle_except
-from pcsx.shell.checks import CheckResult
+from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.procedures import health
 from pcsx.shell.sources.live import LiveSource
 from tests.sim.clock import START

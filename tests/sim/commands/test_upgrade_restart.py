@@ -11,8 +11,8 @@ from pcsx.cib import agent_rights
 from pcsx.cib.edit import nodes, restarts
 from pcsx.errors import Failed
 from pcsx.protocol import Tool
-from pcsx.shell import restarting
-from pcsx.shell.restart_blockers import OnlinePeer, QuorumOutlook, quorum_blocker
+from pcsx.shell.install import restarting
+from pcsx.shell.install.restart_blockers import OnlinePeer, QuorumOutlook, quorum_blocker
 from pcsx.shell.sources.live import LiveSource
 from tests.sim.cluster import Cluster, set_property
 from tests.sim.membership.test_daemon_restart import UNFENCED, settle
@@ -217,7 +217,7 @@ def test_service_stopped_by_hand_in_maintenance_puts_off_the_restart(
     services = cluster.machines[id].services
     state = services.pop(name)
     monkeypatch.setattr(
-        "pcsx.shell.restart_blockers.run_without_daemon",
+        "pcsx.shell.install.restart_blockers.run_without_daemon",
         lambda probe: {"rc": 0 if probe.resource in services else 7},
     )
     with pytest.raises(Failed, match=f"another node would take over {name}, found stopped"):

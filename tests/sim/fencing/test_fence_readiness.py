@@ -9,7 +9,7 @@ from pcsx.client import Client
 from pcsx.protocol import Fence, ProbeDevices
 from pcsx.readiness.redaction import without_details
 from pcsx.readiness.verdict import assess_readiness
-from pcsx.shell.readiness import failover_findings
+from pcsx.shell.nodes.readiness import failover_findings
 from tests.sim.planning import WEB, Planning, started, texts
 
 

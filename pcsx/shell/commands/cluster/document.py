@@ -182,7 +182,7 @@ def verify(run: Run, words: list[str]) -> None:
     document = FileSource(words[0]).cib() if words else run.cib()
     findings = check_cib(document)
     if run.flag("full"):
-        from pcsx.shell.agents import Agents
+        from pcsx.shell.agents.lookup import Agents
         from pcsx.shell.crm.advice import check_agents
 
         findings += check_agents(document, Agents(run))

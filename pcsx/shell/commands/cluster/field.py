@@ -74,8 +74,8 @@ def restart(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster restart --wait
     """
+    from pcsx.shell.change.temporary import outliving_terminal
     from pcsx.shell.commands.cluster_live import VERBS, wait_online
-    from pcsx.shell.temporary import outliving_terminal
 
     wait_s = run.wait_s
     run.given.pop("wait", None)

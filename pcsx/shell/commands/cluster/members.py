@@ -48,6 +48,9 @@ from pcsx.protocol import (
     RingStats,
     RingStatus,
 )
+from pcsx.shell.change.dry_run import is_repeated
+from pcsx.shell.change.outage_guard import guard_departure
+from pcsx.shell.change.temporary import interruptible
 from pcsx.shell.commands.cluster import tokens
 from pcsx.shell.commands.cluster.leaving import staying
 from pcsx.shell.commands.node import drained
@@ -55,10 +58,7 @@ from pcsx.shell.core import args
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.dry_run import is_repeated
-from pcsx.shell.guests import guests_drained
-from pcsx.shell.outage_guard import guard_departure
-from pcsx.shell.temporary import interruptible
+from pcsx.shell.guests.migrations import guests_drained
 from pcsx.status.model import DaemonNode, StatusReply
 from pcsx.values import parse_duration_ms
 
@@ -663,8 +663,8 @@ def check(run: Run, words: list[str]) -> None:
         pcsx cluster check
     """
     from pcsx.cib.unsupported_agents import unusable_findings
-    from pcsx.shell.extra_copies import find_extra_copies
-    from pcsx.shell.readiness import check_start_readiness, failover_findings
+    from pcsx.shell.nodes.extra_copies import find_extra_copies
+    from pcsx.shell.nodes.readiness import check_start_readiness, failover_findings
 
     client = _client(run)
     try:

@@ -110,7 +110,7 @@ def _other_managers(run: Run) -> list[Finding]:
 
 def _commit(run: Run, converted: Cib) -> None:
     from pcsx.cib.sections import with_configuration
-    from pcsx.shell.keep_state import with_state_kept
+    from pcsx.shell.change.keep_state import with_state_kept
 
     if run.file is not None and not Path(run.file).exists():
         run.changed = True
@@ -143,7 +143,7 @@ def _lost_protection(
 
 def installed_agents(run: Run) -> set[str]:
     """Return the full names of the agents on this node."""
-    from pcsx.shell.agents import Agents
+    from pcsx.shell.agents.lookup import Agents
 
     return {str(name) for name in Agents(run).names()}
 

@@ -14,6 +14,7 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import operations, read, resources
 from pcsx.errors import Failed, Finding
+from pcsx.shell.change.temporary import temporary_change
 from pcsx.shell.commands.postgresql.database import Database, find_database, read_servers
 from pcsx.shell.commands.postgresql.shared_config import (
     APPLY_S,
@@ -23,7 +24,6 @@ from pcsx.shell.commands.postgresql.shared_config import (
 )
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.temporary import temporary_change
 
 TIMEOUT_S: Final = 600
 """The timeout of the action that restarts one server, unless the resource sets its own."""

@@ -9,7 +9,7 @@ from pcsx.agents.metadata import AdvisedAction, AgentDescription, Parameter
 from pcsx.agents.names import AgentName
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed, PcsxError, Refused
-from pcsx.shell.agents import Agents
+from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 

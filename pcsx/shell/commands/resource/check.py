@@ -137,7 +137,7 @@ def _warn_of_guest_reboots(run: Run, added: ConfiguredCheck) -> None:
 
 def _warn_if_failing(run: Run, added: ConfiguredCheck) -> None:
     """Run a new check once, so that a typo in it is noticed at once."""
-    from pcsx.shell.checks import try_each
+    from pcsx.shell.nodes.checks import try_each
 
     id, check = added.resource, added.check
     for result in try_each(run, [added]):
@@ -249,7 +249,7 @@ def run_once(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource check run web
     """
-    from pcsx.shell.checks import try_checks
+    from pcsx.shell.nodes.checks import try_checks
 
     run.live_only("it queries the nodes")
     id, options = words[0], args.pairs(words[1:])

@@ -14,7 +14,7 @@ from pcsx.cib.edit import operations, read, resources
 from pcsx.cib.edit.operations import complete
 from pcsx.cib.unsupported_agents import limitation_of_agent
 from pcsx.errors import Finding
-from pcsx.shell.agents import (
+from pcsx.shell.agents.lookup import (
     Agents,
     advised_operations,
     check_new_parameters,
@@ -237,7 +237,7 @@ def validate_with_agent(
     """With --agent-validation, let the agent validate *params* on this machine."""
     if not run.flag("agent-validation"):
         return
-    from pcsx.shell.agent_runs import validate
+    from pcsx.shell.agents.runs import validate
 
     if metadata is None or not metadata.has_action("validate-all"):
         raise wrong_words(

@@ -8,7 +8,7 @@ from typing import Final
 from pcsx.agents.names import AgentName, parse_agent
 from pcsx.errors import Failed, Finding
 from pcsx.replies import AgentReply
-from pcsx.shell.after_wait import nodes_running
+from pcsx.shell.change.after_wait import nodes_running
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
@@ -159,8 +159,8 @@ def validate_agent(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource agent validate ocf:heartbeat:IPaddr2 ip=192.0.2.9 cidr_netmask=24
     """
-    from pcsx.shell.agent_runs import validate
-    from pcsx.shell.agents import Agents, check_new_parameters
+    from pcsx.shell.agents.lookup import Agents, check_new_parameters
+    from pcsx.shell.agents.runs import validate
 
     names, options = args.leading_and_pairs(words)
     if len(names) != 1:

@@ -6,7 +6,7 @@ from pcsx.agents.names import parse_agent
 from pcsx.cib.edit import clones, groups, read
 from pcsx.cib.edit.placing import with_members, with_order
 from pcsx.errors import Finding
-from pcsx.shell.agents import Agents
+from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run

@@ -135,7 +135,7 @@ def set_count(run: Run, words: list[str]) -> None:
     Example: record two failures of the 10 s monitor
         pcsx resource failcount set web n1 2 monitor 10s
     """
-    from pcsx.shell.transient import set_transient
+    from pcsx.shell.nodes.transient import set_transient
 
     run.live_only("it changes the cluster's operation history")
     id, node, count, *operation = words

@@ -11,13 +11,13 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read
 from pcsx.cib.settings import reverted, temporary_settings
 from pcsx.errors import Failed, unknown
-from pcsx.shell import guests
+from pcsx.shell.change.temporary import temporary_change
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.wanted import Expectation
 from pcsx.shell.core.words import IGNORED, CommandGroup
-from pcsx.shell.temporary import temporary_change
+from pcsx.shell.guests import migrations
 from pcsx.text.released_texts import move_remark
 
 
@@ -83,7 +83,7 @@ def move(run: Run, words: list[str]) -> None:
         run.print(f"'{id}' is already running on {node}.")
         return
     before = run.cib()
-    stuck = guests.stuck_guests(run.cib(), service=id)
+    stuck = migrations.stuck_guests(run.cib(), service=id)
 
     def remove_constraint(base: Cib) -> Cib:
         return reverted(base, temporary_settings(before, add_constraint(before)))
@@ -92,7 +92,7 @@ def move(run: Run, words: list[str]) -> None:
         from pcsx.shell.preview.placement import check_move
 
         check_move(
-            guests.as_if_retried(run.cib(), stuck), id, node,
+            migrations.as_if_retried(run.cib(), stuck), id, node,
             there=add_constraint, back=remove_constraint, wall=datetime.now(UTC),
         )  # fmt: skip
     _guard_move(run, add_constraint, node)
@@ -117,10 +117,10 @@ def move(run: Run, words: list[str]) -> None:
         if until:
             run.change(add_constraint, guarded=False)
         with nullcontext() if until else temporary_change(run, add_constraint, wait_s):
-            guests.retry_migrations(run, stuck)
+            migrations.retry_migrations(run, stuck)
             run.settle(wait_s)
             has_arrived = bool(_current_nodes(run, id))
-            guests.require_migrated(run.cib(), service=id)
+            migrations.require_migrated(run.cib(), service=id)
         run.settle(wait_s)
         require_moved()
         if run.verification:
@@ -207,14 +207,14 @@ def _guard_move(run: Run, edit: Callable[[Cib], Cib], node: str) -> None:
     """Guard the move to *node*, or to any other, by the state that its constraint brings about."""
     if run.is_live:
         from pcsx.readiness.impact import PlannedOperation
-        from pcsx.shell.outage_guard import guard_operation
+        from pcsx.shell.change.outage_guard import guard_operation
 
         guard_operation(run, PlannedOperation(edit(run.cib())), target=node, evacuates=not node)
 
 
 def _retry_migration(run: Run, id: str) -> None:
     if run.is_live:
-        guests.retry_migrations(run, guests.stuck_guests(run.cib(), service=id))
+        migrations.retry_migrations(run, migrations.stuck_guests(run.cib(), service=id))
 
 
 def _role(run: Run) -> str:

@@ -11,11 +11,11 @@ from datetime import UTC, datetime
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read
 from pcsx.errors import Failed
-from pcsx.shell.after_wait import nodes_running
+from pcsx.shell.change.after_wait import nodes_running
+from pcsx.shell.change.temporary import temporary_change
 from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.temporary import temporary_change
 
 PREFIX = "pcs-relocate-"
 
@@ -97,7 +97,7 @@ def relocate_now(run: Run, words: list[str]) -> None:
         return base
 
     if relocations and run.is_live:
-        from pcsx.shell.outage_guard import check_edit
+        from pcsx.shell.change.outage_guard import check_edit
 
         run.judge(check_edit(run, run.cib(), add_constraints(run.cib())))
     if run.flag("dry-run") or not relocations:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read, resources
 from pcsx.errors import Failed
-from pcsx.shell.after_wait import nodes_running
+from pcsx.shell.change.after_wait import nodes_running
+from pcsx.shell.change.temporary import STOPPED, temporary_change
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.temporary import STOPPED, temporary_change
 
 LIMIT_S = 3600.0
 
@@ -85,7 +85,7 @@ def restart(run: Run, words: list[str]) -> None:
 def _guard_restart(run: Run, id: str, node: str, stopped: Cib) -> None:
     """Refuse a restart that cannot succeed. *stopped* is the configuration that stops *id*."""
     from pcsx.readiness.impact import PlannedOperation
-    from pcsx.shell.outage_guard import guard_operation
+    from pcsx.shell.change.outage_guard import guard_operation
     from pcsx.shell.output.running import primitives_of, read_now
 
     instances = (

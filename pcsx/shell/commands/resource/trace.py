@@ -175,7 +175,7 @@ def _with_history_failures(
     run: Run, known: list[NodeOperation], resource: str, node: str
 ) -> list[NodeOperation]:
     """Return *known* and the last failure of each other operation in the event history, sorted."""
-    from pcsx.shell.recorded_events import read_events, time_of
+    from pcsx.shell.history.recorded_events import read_events, time_of
 
     failures: dict[tuple[str, str, str], StatusFailure] = {}
     for event in read_events(run, about=resource, kind=EventKind.FAILURE)["events"]:
@@ -200,7 +200,7 @@ def add_causes(
     Return a line for each other fault of the primitives *ids* (None for all), on *node* if given.
     """
     from pcsx.protocol import GetStatus
-    from pcsx.shell.start_faults import start_faults
+    from pcsx.shell.change.start_faults import start_faults
 
     live = run.source.call(GetStatus())
     faults = start_faults(live, with_invalid=True)

@@ -9,7 +9,7 @@ from pcsx.cib.attributes import with_attribute
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.errors import Finding, Refused
-from pcsx.shell.agents import Agents, check_changed_parameters
+from pcsx.shell.agents.lookup import Agents, check_changed_parameters
 from pcsx.shell.commands.resource.create import refuse_guest_meta, validate_with_agent
 from pcsx.shell.commands.resource.groups import check_promotable
 from pcsx.shell.core import args
@@ -107,7 +107,7 @@ def _validate_parameters(
     before = read.parameters(run.cib(), id)
     kind = "stonith" if name.standard == "stonith" else kind
     findings = list(check_changed_parameters(name, metadata, params, before, kind=kind))
-    from pcsx.shell.agents import check_unique_parameters
+    from pcsx.shell.agents.lookup import check_unique_parameters
 
     after = {key: value for key, value in {**before, **params}.items() if value}
     others = [

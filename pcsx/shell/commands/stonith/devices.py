@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pcsx.agents.names import AgentName
-from pcsx.shell.agents import Agents
+from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.commands.resource import update as resource_update
 from pcsx.shell.commands.resource.agents import print_agent, print_agents
 from pcsx.shell.commands.resource.create import add, parse_operations, parse_place

@@ -8,10 +8,10 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
 from pcsx.errors import Failed, NoQuorum
-from pcsx.shell import lone_node
 from pcsx.shell.core.asking import yes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.nodes import lone_node
 from pcsx.shell.output.dangers import OFF_WARNING
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ def fence(run: Run, words: list[str]) -> None:
     """
     from pcsx.cib.unsupported_agents import reader_reports
     from pcsx.protocol import Fence
-    from pcsx.shell.outage_guard import guard_departure
+    from pcsx.shell.change.outage_guard import guard_departure
 
     run.live_only("it fences a node")
     guard_departure(run, words[:1], is_fenced=True)

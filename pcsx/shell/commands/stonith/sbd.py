@@ -65,7 +65,7 @@ def enable(run: Run, words: list[str]) -> None:
     Example: enable SBD, before you create a fence_sbd device
         pcsx stonith sbd enable device=/dev/disk/by-id/scsi-sbd1 watchdog=/dev/watchdog
     """
-    from pcsx.shell import sbd_nodes
+    from pcsx.shell.nodes import sbd_nodes
 
     if not run.is_live and not any(word.startswith("device=") for word in words):
         raise _no_disks_error()
@@ -140,7 +140,7 @@ def _variables_by_node(words: list[str], nodes: list[str]) -> dict[str, dict[str
 
 
 def _read_stored_variables(nodes: list[str]) -> dict[str, dict[str, str]]:
-    from pcsx.shell import sbd_nodes
+    from pcsx.shell.nodes import sbd_nodes
 
     outputs = sbd_nodes.on_nodes("variables", {node: {} for node in nodes})
     return {node: json.loads(outputs[node]) for node in nodes}
@@ -158,7 +158,7 @@ def disable(run: Run, words: list[str]) -> None:
     from pcsx.cib.attributes import property_of
     from pcsx.cib.cluster_options import cluster_options
     from pcsx.cib.unsupported_agents import reader_reports, sbd_devices
-    from pcsx.shell import sbd_nodes
+    from pcsx.shell.nodes import sbd_nodes
 
     if run.is_live and any(reader_reports(run.cib()).values()):
         code = "fence-device-unusable"

@@ -12,12 +12,12 @@ from typing import Final
 from pcsx.errors import Failed, TimedOut
 from pcsx.pe.model import Clone, Primitive, Role
 from pcsx.protocol import GetStatus, WaitIdle
-from pcsx.shell.checks import try_checks
+from pcsx.shell.change.waiting import wait_for_wanted
 from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
+from pcsx.shell.nodes.checks import try_checks
 from pcsx.shell.output.running import read_now
 from pcsx.shell.sources.live import fail_counts
-from pcsx.shell.waiting import wait_for_wanted
 
 POLL_INTERVAL_S: Final = 0.5
 STALL_TIMEOUT_S: Final = 120.0

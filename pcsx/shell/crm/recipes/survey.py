@@ -23,7 +23,7 @@ from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.replies import AgentReply
-from pcsx.shell.agent_runs import run_without_daemon
+from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.crm.recipes.recipe import Gathered, Recipe, Values, nodes_in
 from pcsx.text.listing import listed
 

@@ -37,8 +37,8 @@ primitive $id ocf:heartbeat:VirtualDomain params config=$config hypervisor="$hyp
 def _gather(values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
     """Return `uuid`, `xml` and what follows from them; without these, `VirtualDomain` is used."""
     from pcsx.agents.bundled.vm.parameters import LOCAL_QEMU
-    from pcsx.shell import guest_definitions
     from pcsx.shell.crm.recipes.survey import NodeTooOld
+    from pcsx.shell.guests import definitions
 
     id, config, uri = values["id"], values["config"], values["hypervisor"]
     peers = {"peers": ",".join(node.name for node in nodes)}
@@ -54,15 +54,15 @@ def _gather(values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> G
     if not re.fullmatch(LOCAL_QEMU, uri):
         return fall_back("ocf:pcsx:vm supports only the local QEMU driver")
     try:
-        xml = guest_definitions.read_on_nodes(id, nodes, config) or stored.get("definition", "")
+        xml = definitions.read_on_nodes(id, nodes, config) or stored.get("definition", "")
     except NodeTooOld:
         return fall_back("a node is running pcsx 0.3.0 or older", has_old_nodes="true")
     if not xml:
         return fall_back(f"the file {config} does not exist")
-    uuid = guest_definitions.identify(id, xml, nodes, uri, stored.get("uuid", ""))
+    uuid = definitions.identify(id, xml, nodes, uri, stored.get("uuid", ""))
     if cib is not None and not stored:
-        guest_definitions.refuse_second_resource(cib, id, xml, uuid, nodes)
-    timeout_s = guest_definitions.migration_timeout_s(xml)
+        definitions.refuse_second_resource(cib, id, xml, uuid, nodes)
+    timeout_s = definitions.migration_timeout_s(xml)
     return peers | {"uuid": uuid, "xml": xml, "migration_s": str(timeout_s)}, []
 
 

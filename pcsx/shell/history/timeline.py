@@ -22,8 +22,8 @@ from pcsx.pe import transition_lines
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.shell.core.run import Run
+from pcsx.shell.history.recorded_events import read_events, time_of
 from pcsx.shell.preview.past_decision import past_decision
-from pcsx.shell.recorded_events import read_events, time_of
 from pcsx.text.redact import redacted, redacted_command
 from pcsx.values import parse_duration_ms
 

@@ -32,7 +32,7 @@ def private_in(
     }
     if resource_ids:
         from pcsx.agents.names import parse_agent
-        from pcsx.shell.agents import Agents
+        from pcsx.shell.agents.lookup import Agents
 
         template_users = (
             primitive

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 from pcsx.agents.metadata import AdvisedAction, AgentDescription, metadata_from_json, parse_metadata
 from pcsx.agents.names import AgentName, parse_agent
 from pcsx.errors import Failed, Finding, PcsxError, Refused, did_you_mean
-from pcsx.shell.addresses import address_findings
+from pcsx.shell.agents.addresses import address_findings
 from pcsx.shell.completion.metadata_cache import load_cached, store_cached
 from pcsx.shell.core.args import listed
 from pcsx.values import RoleName, count_of

@@ -159,7 +159,7 @@ def _ask_for_faults(
     from pcsx.readiness.impact import NodeFaults
     from pcsx.readiness.present_faults import reported_faults, unusable_standbys
     from pcsx.readiness.rehearsal import StartFault
-    from pcsx.shell.precheck import check_starts
+    from pcsx.shell.change.precheck import check_starts
 
     # A node that is to be fenced may be unable to answer, and the fencing must not wait for it.
     asked = () if operation.fenced else starting

@@ -17,7 +17,7 @@ from pcsx.pe.reprobes import history_name
 from pcsx.protocol import GetStatus, QuorumInfo, RunAgent
 from pcsx.readiness.decoding import NO_FAULTS, decode_facts
 from pcsx.readiness.model import MemberFaults
-from pcsx.shell.agent_runs import run_without_daemon
+from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.sources.live import LiveSource
 from pcsx.text.listing import listed
 

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib import members
 from pcsx.cib.secrets import starred_names, with_secrets
 from pcsx.errors import Finding, Severity
+from pcsx.shell.agents.secrets import learn_private_words, private_in
+from pcsx.shell.change.keep_maintenance import with_holds_inherited, with_maintenance_kept
+from pcsx.shell.change.likely_mistakes import new_mistakes
 from pcsx.shell.core.called import is_called
-from pcsx.shell.keep_maintenance import with_holds_inherited, with_maintenance_kept
-from pcsx.shell.likely_mistakes import new_mistakes
-from pcsx.shell.secrets import learn_private_words, private_in
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib

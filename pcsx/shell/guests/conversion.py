@@ -22,11 +22,11 @@ from pcsx.readiness.machine.virtual_machines import (
     REMOTE_URI,
     virtual_domain_remote_uri,
 )
-from pcsx.shell import guest_definitions
 from pcsx.shell.core.run import Run
 from pcsx.shell.crm.recipes.survey import NodeTooOld, facts_of
+from pcsx.shell.guests import definitions
+from pcsx.shell.nodes.readiness import check_start_readiness
 from pcsx.shell.output.running import nodes_of, read_now
-from pcsx.shell.readiness import check_start_readiness
 
 _Params = Mapping[str, str]
 
@@ -87,10 +87,10 @@ def _new_parameters(run: Run, id: str, nodes: Sequence[MachineFacts]) -> dict[st
     if not re.fullmatch(LOCAL_QEMU, uri):
         raise Failed(f"{id} uses {uri}, but ocf:pcsx:vm supports only the local QEMU driver")
     run.judge(_lost_parameters(id, old))
-    if not (xml := guest_definitions.read_on_nodes(id, nodes, config)):
+    if not (xml := definitions.read_on_nodes(id, nodes, config)):
         hint = f"On the guest's host, run: virsh dumpxml --inactive --security-info NAME >{config}"
         raise Failed(f"the definition file {config} for {id} was not found on any node", hint)
-    uuid = guest_definitions.identify(id, xml, nodes, uri)
+    uuid = definitions.identify(id, xml, nodes, uri)
     name = GuestDomain(xml).name
     for host in nodes_of(run.cib(), id):
         # If the new agent missed the running guest, the cluster would start a second one.

@@ -9,7 +9,7 @@ from pcsx.cib.edit.read import node_names
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.options import META
 from pcsx.errors import Finding, added_findings
-from pcsx.shell.hazards import hazards
+from pcsx.shell.change.hazards import hazards
 
 
 def new_mistakes(base: Cib | None, new: Cib) -> list[Finding]:

@@ -10,12 +10,12 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, Finding, PcsxError, Severity, TimedOut
+from pcsx.shell.change.shortfalls import Shortfalls
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.wanted import LOCAL, WAITS_ITSELF, WantedState, is_among
 from pcsx.shell.preview.explain import CibExplanation
-from pcsx.shell.shortfalls import Shortfalls
 
 PROMOTION_TIMEOUT_S: Final = 60.0
 """How long to wait, once the cluster is idle, for an agent to request promotion, in seconds."""

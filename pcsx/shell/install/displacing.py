@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from pcsx.errors import Failed
-from pcsx.shell import installing
+from pcsx.shell.install import installing
 from pcsx.system.processes import running_services
 
 SBIN: Final = Path("/usr/sbin")

@@ -16,9 +16,9 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import Cleanup
+from pcsx.shell.change.temporary import STANDBY, temporary_change
 from pcsx.shell.core.run import Run
-from pcsx.shell.temporary import STANDBY, temporary_change
-from pcsx.shell.transient import set_transient, transient_value
+from pcsx.shell.nodes.transient import set_transient, transient_value
 
 if TYPE_CHECKING:
     from pcsx.pe.model import WorkingSet

@@ -18,8 +18,8 @@ from pcsx.cib.edit import restarts
 from pcsx.errors import Conflict, Failed, NoCluster, NoQuorum, NotAuthorised, PcsxError, TimedOut
 from pcsx.pe.read.working_set import working_set
 from pcsx.protocol import GetStatus, RingStatus
-from pcsx.shell.attribute_handover import save_for_old_daemon
-from pcsx.shell.restart_blockers import (
+from pcsx.shell.install.attribute_handover import save_for_old_daemon
+from pcsx.shell.install.restart_blockers import (
     RETRY,
     RestartBlocker,
     maintenance_blocker,

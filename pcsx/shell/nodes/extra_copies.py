@@ -12,7 +12,7 @@ from pcsx.cib.document import Cib
 from pcsx.client import Client
 from pcsx.errors import Finding, NoCluster, PcsxError, Severity
 from pcsx.protocol import GetStatus, SearchCopies
-from pcsx.shell.readiness import TIMEOUT_S
+from pcsx.shell.nodes.readiness import TIMEOUT_S
 from pcsx.status.build import status_object
 from pcsx.status.extra_copies import extra_copy_problems
 

@@ -106,8 +106,8 @@ def _require_kept(run: Run, name: str) -> None:
 
 def option_names(run: Run) -> dict[str, str]:
     """Return the names of the options that are not private, by the id of their `nvpair`."""
+    from pcsx.shell.agents.secrets import private_in
     from pcsx.shell.preview import change
-    from pcsx.shell.secrets import private_in
 
     return change.option_names(run.cib(), private_in(run, run.cib()))
 
@@ -252,7 +252,7 @@ def _show_change(run: Run, history: ChangeHistory, record: Record) -> None:
 
 def _show_timeline(run: Run, history: ChangeHistory, since: str, about: str) -> None:
     """Print the events of the timeline, newest first."""
-    from pcsx.shell.timeline import parse_since, timeline
+    from pcsx.shell.history.timeline import parse_since, timeline
 
     start_time = parse_since(since, datetime.now().astimezone()) if since else None
     entries = timeline(run, history, start_time)[::-1]
@@ -283,7 +283,7 @@ def _difference_lines(run: Run, history: ChangeHistory, record: Record) -> Seque
     """Return what *record* changed, in crm syntax if the previous state can be rebuilt."""
     from pcsx.cib.patch import rebase
     from pcsx.errors import Conflict, Refused
-    from pcsx.shell.agents import private_names
+    from pcsx.shell.agents.lookup import private_names
     from pcsx.shell.preview import change
 
     try:
@@ -321,7 +321,7 @@ def compare(run: Run, words: list[str]) -> None:
     after it).
     """
     from pcsx.cib.patch import rebase
-    from pcsx.shell.agents import private_names
+    from pcsx.shell.agents.lookup import private_names
     from pcsx.shell.preview import change
 
     if len(words) > 2:

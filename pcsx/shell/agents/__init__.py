@@ -1,0 +1,1 @@
+"""Resource and fence agents as commands use them: lookup, parameters and single runs."""

@@ -1,0 +1,1 @@
+"""Virtual machines: their definitions, their conversion and their live migrations."""

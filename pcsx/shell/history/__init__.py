@@ -1,0 +1,1 @@
+"""What happened in a cluster: committed changes, recorded events and their timeline."""

@@ -1,0 +1,1 @@
+"""This machine's installation: its files, and the daemon's restart after an upgrade."""

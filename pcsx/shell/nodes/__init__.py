@@ -1,0 +1,1 @@
+"""Checks and actions that commands run on the nodes of a live cluster."""
