@@ -38,6 +38,7 @@ LAYERS = {
     "pcsx.text.split_brain": 1,
     "pcsx.text.typed_json": 1,
     "pcsx.common.health": 1,
+    "pcsx.common.problem_kinds": 1,
     "pcsx.common.problems": 1,
     "pcsx.common.fence_kinds": 1,
     "pcsx.common.history_model": 1,

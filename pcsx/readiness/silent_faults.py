@@ -9,23 +9,25 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Final, Literal
 
-from pcsx.common.problems import Problem, warning
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
 from pcsx.readiness.model import MemberFaults
 from pcsx.text.listing import listed
 
 _DISK_WARNINGS: Final = {
     "full": (
         "The state disk of {name} is full, so the node will lose its vote as soon as its log "
-        "needs to grow. Free up some space on that disk",
-        "df /var/lib/pcsx",
+        "needs to grow. Free up some space on that disk.",
+        kinds.STATE_DISK_FULL,
     ),
     "gone": (
         "The state directory of {name} was deleted. The node cannot store changes, and will no "
-        "longer be a member after it restarts. Remove the node, then join it to the cluster again",
-        "pcsx cluster node remove {name}",
+        "longer be a member after it restarts. Remove the node, then join it to the cluster again.",
+        kinds.STATE_DELETED,
     ),
 }
-"""The text, and the command to run next, for each `DiskFault`."""
+"""The text and the kind of problem for each `DiskFault`."""
+_DOWN: Final = "is down. Check its cable, switch and firewall"
 _LOSSY: Final = (
     "is losing packets, which can stall configuration changes and cause a node to be fenced. "
     "Check its cables, switch ports and bond members"
@@ -40,33 +42,30 @@ def silent_problems(faults: Mapping[str, MemberFaults]) -> Iterator[Problem]:
     """Yield the status warnings for the *faults* of each member, by its name."""
     for name, node_faults in faults.items():
         if templates := _DISK_WARNINGS.get(node_faults["disk"]):
-            text, command = templates
-            yield warning(text.format(name=name), command.format(name=name))
+            text, kind = templates
+            yield new_problem(kind, text.format(name=name), nodes=[name])
         if node_faults["slow"]:
             text = (
                 f"The daemon on {name} has not responded for more than 5 s. The node will be "
-                "fenced if the daemon is unresponsive for 30 s"
+                "fenced if the daemon is unresponsive for 30 s. Check that node's load and storage."
             )
-            yield warning(f"{text}. Check that node's load and storage", "pcsx ring status")
+            yield new_problem(kinds.DAEMON_SLOW, text, nodes=[name])
     if names := [name for name, node_faults in faults.items() if node_faults["witness"]]:
         text = (
             f"The witness is not responding to {listed(names)}. Start the witness, or check its "
-            "network connection"
+            "network connection."
         )
-        yield warning(text, "pcsx quorum witness status")
-    if outdated := {name for report in faults.values() for name in report["outdated"]}:
-        text = (
-            "The cluster is running both pcsx 0.3 and 0.4, which misread each other's reports and "
-            f"can start a second instance of a resource. Upgrade {listed(sorted(outdated))} first"
-        )
-        yield warning(text, "pcsx ring status")
-    yield from _link_warnings(faults, "links", "is down. Check its cable, switch and firewall")
-    yield from _link_warnings(faults, "lossy", _LOSSY)
-    yield from _link_warnings(faults, "narrow", _NARROW)
+        yield new_problem(kinds.WITNESS_SILENT, text, nodes=names)
+    yield from _link_warnings(faults, "links", kinds.LINK_DOWN, _DOWN)
+    yield from _link_warnings(faults, "lossy", kinds.LINK_LOSSY, _LOSSY)
+    yield from _link_warnings(faults, "narrow", kinds.LINK_MTU, _NARROW)
 
 
 def _link_warnings(
-    faults: Mapping[str, MemberFaults], key: Literal["links", "lossy", "narrow"], description: str
+    faults: Mapping[str, MemberFaults],
+    key: Literal["links", "lossy", "narrow"],
+    kind: kinds.ProblemKind,
+    description: str,
 ) -> Iterator[Problem]:
     """Yield a warning for each link that the members list under *key*, naming the likely culprit.
 
@@ -83,6 +82,5 @@ def _link_warnings(
             name = occurrences.most_common(1)[0][0]
             peers = sorted(peer for pair in pairs if name in pair for peer in pair - {name})
             pairs.difference_update([pair for pair in pairs if name in pair])
-            yield warning(
-                f"Link {number} from {name} to {listed(peers)} {description}", "pcsx ring links"
-            )
+            text = f"Link {number} from {name} to {listed(peers)} {description}."
+            yield new_problem(kind, text, nodes=[name, *peers])

@@ -22,7 +22,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from pcsx.common.problems import Problem, warning
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
 from pcsx.readiness.assessment import Assessment, Grade, weakest
 from pcsx.readiness.decoding import NO_FORECAST
 from pcsx.readiness.model import (
@@ -288,24 +289,31 @@ def _problems(
             nodes.setdefault(cause, []).append(name)
     for (why, command), names in nodes.items():
         if command:
-            yield warning(f"If {listed(names, 'or')} fails, {why}", command)
+            text = _sentence(f"If {listed(names, 'or')} fails, {why}")
+            yield new_problem(kinds.FAILOVER_AT_RISK, text, nodes=names, commands=command)
     if facts["needs_witness"]:
-        command = "pcsx quorum witness remove" if facts["is_single_node"] else "pcsx quorum status"
-        yield warning(
+        yield new_problem(
+            kinds.WITNESS_OF_ONE_NODE if facts["is_single_node"] else kinds.WITNESS_NEEDED,
             "The cluster depends on the witness's vote, so it will lose quorum if the witness "
-            "fails",
-            command,
+            "fails.",
         )
     # Without this, a monitoring system would see OK for as long as readiness is unknown.
     if facts["forecast"] is not None and (fault := facts["forecast"]["fault"]):
-        yield warning(f"Node failures cannot be simulated: {fault}", "pcsx cluster check")
+        text = _sentence(f"Node failures cannot be simulated: {fault}")
+        yield new_problem(kinds.READINESS_UNKNOWN, text)
     for name, report in facts["readiness"].items():
         if fault := report["fault"]:
-            yield warning(f"The readiness checks on {name} failed: {fault}", "pcsx cluster check")
-    yield from (
-        warning(remark.text, "pcsx cluster check") for remark in remarks if remark.is_problem
-    )
+            text = _sentence(f"The readiness checks on {name} failed: {fault}")
+            yield new_problem(kinds.READINESS_UNKNOWN, text, nodes=[name])
+    for remark in remarks:
+        if remark.is_problem:
+            text, ids = _sentence(remark.text), [remark.resource]
+            yield new_problem(kinds.START_CHECK_FAILED, text, nodes=remark.nodes, resources=ids)
     yield from _alert_problems(facts["readiness"])
+
+
+def _sentence(text: str) -> str:
+    return f"{text.removesuffix('.')}."
 
 
 def _carrier_problems(reports: Mapping[str, StartReport]) -> Iterator[Problem]:
@@ -316,8 +324,9 @@ def _carrier_problems(reports: Mapping[str, StartReport]) -> Iterator[Problem]:
                 f"Clients cannot reach {id}, because the interface {interface} on {node} has no "
                 "carrier. Check its cable and switch port. A link check moves it automatically."
             )
-            command = f"pcsx resource check add {id} link:{interface}"
-            yield {"severity": "critical", "text": text, "next": command}
+            yield new_problem(
+                kinds.NO_CARRIER, text, nodes=[node], resources=[id], interface=interface
+            )
 
 
 def _alert_problems(reports: Mapping[str, StartReport]) -> Iterator[Problem]:
@@ -328,4 +337,4 @@ def _alert_problems(reports: Mapping[str, StartReport]) -> Iterator[Problem]:
             nodes.setdefault((id, why), []).append(name)
     for (id, why), names in nodes.items():
         text = f"Alert {id} cannot be sent from {listed(names)}: {why}"
-        yield warning(text, f"pcsx alert test {id} node={names[0]}\npcsx cluster check")
+        yield new_problem(kinds.ALERT_UNSENDABLE, _sentence(text), nodes=names, alert=id)

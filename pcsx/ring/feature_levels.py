@@ -82,6 +82,9 @@ STOP_DETAILS: Final = 5
 UNPROVEN_CHECKS: Final = 5
 """From this level on, the log records the health checks that have never passed."""
 
+PROBLEM_KINDS: Final = 6
+"""From this level on, the event history identifies a problem by its code and subject."""
+
 ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
 """Levels that are activated only if the given quorum option is on, or to reach the next level.
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from pcsx.common.problems import ProblemSeverity
-from pcsx.status.model import Status, StatusProblem, new_problem
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
+from pcsx.status.model import Status
 
 
 def missing_address_advice(me: str, link: int, host: str, nodes: Sequence[str]) -> tuple[str, str]:
@@ -20,7 +21,7 @@ def missing_address_advice(me: str, link: int, host: str, nodes: Sequence[str]) 
     return text, f"pcsx cluster link update {link} {pairs}"
 
 
-def address_problems(status: Status) -> Iterator[StatusProblem]:
+def address_problems(status: Status) -> Iterator[Problem]:
     """Yield a problem for each missing address of the node that produced *status*."""
     cluster = status["cluster"]
     nodes = [node["name"] for node in status["nodes"] if node["type"] == "member"]
@@ -28,5 +29,5 @@ def address_problems(status: Status) -> Iterator[StatusProblem]:
         text, command = missing_address_advice(
             cluster["me"], missing["link"], missing["host"], nodes
         )
-        severity: ProblemSeverity = "warning" if cluster["quorate"] else "critical"
-        yield new_problem("missing-address", severity, text, command, nodes=[cluster["me"]])
+        kind = kinds.MISSING_ADDRESS if cluster["quorate"] else kinds.ISOLATED_BY_ADDRESS
+        yield new_problem(kind, text, nodes=[cluster["me"]], commands=command)

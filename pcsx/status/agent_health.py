@@ -12,8 +12,10 @@ from typing import Final
 
 from pcsx.cib.controls import HEALTH, HEALTH_FIELDS
 from pcsx.cib.transient import PRIVATE
+from pcsx.common import problem_kinds as kinds
 from pcsx.common.health import AgentHealth, HealthFields, checksum_of
-from pcsx.status.model import DaemonNode, StatusPrimitive, StatusProblem, new_problem
+from pcsx.common.problems import Problem, new_problem
+from pcsx.status.model import DaemonNode, StatusPrimitive
 from pcsx.text.json_input import json_value
 from pcsx.text.typed_json import decode
 
@@ -83,11 +85,11 @@ def add_health(
                 primitive["replica"] = health.replica
 
 
-def health_problems(primitives: Iterable[StatusPrimitive]) -> Iterator[StatusProblem]:
+def health_problems(primitives: Iterable[StatusPrimitive]) -> Iterator[Problem]:
     """Yield a problem for the status for each health message that has a severity."""
     for primitive in primitives:
         if severity := primitive.get("health_severity"):
             id, node = primitive["id"].partition(":")[0], primitive["nodes"][0]
             text = f"{id} on {node}: {primitive['health']}"
-            command = f"pcsx why {id}"
-            yield new_problem("health", severity, text, command, nodes=[node], resources=[id])
+            kind = kinds.SERVICE_CRITICAL if severity == "critical" else kinds.SERVICE_WARNING
+            yield new_problem(kind, text, nodes=[node], resources=[id])

@@ -170,7 +170,7 @@ def status_object(cib: Cib, live: DaemonFacts | None, wall: datetime) -> tuple[S
     }
     paused = {rsc.id for top in work.resources for rsc in top.primitives() if rsc.maintenance}
     add_health(leaves(status["resources"]), live["nodes"] if live else (), unmonitored, paused)
-    status["problems"] = list(problems(status))
+    status["problems"] = problems(status)
     return status, work
 
 

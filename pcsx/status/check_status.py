@@ -14,10 +14,11 @@ from pcsx.cib.checks import (
     ConfiguredCheck,
     is_network_kind,
 )
-from pcsx.common.problems import ProblemSeverity
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
 from pcsx.pe.checks import instances_on
 from pcsx.pe.model import WorkingSet
-from pcsx.status.model import ProblemCode, StatusCheck, StatusProblem, new_problem
+from pcsx.status.model import StatusCheck
 
 
 def check_objects(
@@ -62,7 +63,7 @@ def is_cut_off(check: StatusCheck) -> bool:
     return is_required and bool(check["nodes"]) and {*check["nodes"]} <= {*check["fails"]}
 
 
-def check_problems(checks: Sequence[StatusCheck]) -> Iterator[StatusProblem]:
+def check_problems(checks: Sequence[StatusCheck]) -> Iterator[Problem]:
     """Report the checks that are failing, and the nodes on which checks are not running."""
     failing: dict[tuple[str, str], list[StatusCheck]] = {}
     for entry in checks:
@@ -71,7 +72,9 @@ def check_problems(checks: Sequence[StatusCheck]) -> Iterator[StatusProblem]:
             yield _never_passed_problem(entry)
         elif entry["fails"] and not is_network_kind(entry["kind"]):
             text = f"The health check {entry['check']} of {id} is failing on {nodes}"
-            yield _failing_problem("warning", f"{text}, where {id} is still running.", [entry])
+            yield _failing_problem(
+                kinds.CHECK_FAILING, f"{text}, where {id} is still running.", [entry]
+            )
         elif entry["fails"]:
             failing.setdefault((entry["check"], nodes), []).append(entry)
     for (check, nodes), entries in failing.items():
@@ -85,34 +88,29 @@ def check_problems(checks: Sequence[StatusCheck]) -> Iterator[StatusProblem]:
                 f"The health check {check} is failing on {nodes}, so clients might not reach "
                 f"{resource_list}."
             )
-            yield _failing_problem("critical", text, cut_off)
+            yield _failing_problem(kinds.SERVICE_CUT_OFF, text, cut_off)
         else:
             text = f"The health check {check} of {resource_list} is failing on {nodes}."
-            yield _failing_problem("warning", text, entries)
+            yield _failing_problem(kinds.CHECK_FAILING, text, entries)
     if unchecked := sorted({node for entry in checks for node in entry["unchecked"]}):
         text = (
-            f"Health checks are not running on {', '.join(unchecked)}. They require pcsx 0.3 or "
-            f"later and a running instance of the clone {CHECKER_CLONE}."
+            f"Health checks are not running on {', '.join(unchecked)}. They require a "
+            f"running instance of the clone {CHECKER_CLONE}."
         )
-        command = f"pcsx why {CHECKER_CLONE}"
-        yield new_problem("checks-not-running", "warning", text, command, nodes=unchecked)
+        yield new_problem(kinds.CHECKS_NOT_RUNNING, text, nodes=unchecked, checker=CHECKER_CLONE)
 
 
-def _never_passed_problem(check: StatusCheck) -> StatusProblem:
+def _never_passed_problem(check: StatusCheck) -> Problem:
     id, nodes = check["resource"], check["never_passed"]
     text = (
         f"The health check {check['check']} of {id} has not passed since it was added or changed. "
         f"Until it passes once, it will not restart {id}."
     )
     # Within its grace period, the service may still be starting, which is no reason for an alert.
-    code: ProblemCode = "check-failing" if check["fails"] else "check-never-passed"
-    command = f"pcsx resource check run {id}"
-    return new_problem(code, "warning", text, command, nodes=nodes, resources=[id])
+    kind = kinds.CHECK_FAILING if check["fails"] else kinds.CHECK_NEVER_PASSED
+    return new_problem(kind, text, nodes=nodes, resources=[id])
 
 
-def _failing_problem(
-    severity: ProblemSeverity, text: str, checks: list[StatusCheck]
-) -> StatusProblem:
+def _failing_problem(kind: kinds.ProblemKind, text: str, checks: list[StatusCheck]) -> Problem:
     nodes, ids = checks[0]["fails"], [check["resource"] for check in checks]
-    command = f"pcsx resource check run {ids[0]}"
-    return new_problem("check-failing", severity, text, command, nodes=nodes, resources=ids)
+    return new_problem(kind, text, nodes=nodes, resources=ids)

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
 from pcsx.status.expected_resources import stopped_resources
-from pcsx.status.model import DcWait, Status, StatusProblem, new_problem
+from pcsx.status.model import DcWait, Status
 from pcsx.text.listing import listed
 from pcsx.text.released_texts import FENCING_WAIT, WAIT_SEPARATOR, operation_wait_times
 
@@ -45,7 +47,7 @@ def _released_wait(text: str) -> DcWait:
     return fencing_wait(text) if FENCING_WAIT.matches(text) else plain_wait(text)
 
 
-def wait_problems(status: Status) -> Iterator[StatusProblem]:
+def wait_problems(status: Status) -> Iterator[Problem]:
     """Report all waits as one problem, if any of them is late or a service is down meanwhile."""
     waits = status["waits"]
     text = describe_waits(waits).removesuffix(".")
@@ -53,10 +55,10 @@ def wait_problems(status: Status) -> Iterator[StatusProblem]:
     is_long = any(wait.get("seconds", 0) >= OUTAGE_S for wait in waits)
     if is_long and not status["drilling"] and (names := stopped_resources(status)):
         text += f" Not running: {listed(names)}."
-        yield new_problem("waiting", "critical", text, "pcsx status --watch", resources=names)
+        yield new_problem(kinds.DOWN_WHILE_WAITING, text, resources=names)
         return
     is_fencing = any(wait["kind"] == "fencing" for wait in waits)
     # A drill's moves can take long, and the drill itself reports one that is too slow.
     if any(wait["late"] for wait in waits) and (is_fencing or not status["drilling"]):
-        command = "pcsx stonith history" if is_fencing else "pcsx status --watch"
-        yield new_problem("waiting", "warning", text, command)
+        kind = kinds.FENCING_RETRY if is_fencing else kinds.WAITING
+        yield new_problem(kind, text)

@@ -11,7 +11,8 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.common.problems import ProblemSeverity
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
 from pcsx.pe.assign.initial_scores import prepare_scores
 from pcsx.pe.checks import is_checker
 from pcsx.pe.model import Role
@@ -20,7 +21,7 @@ from pcsx.pe.recursion import deep_recursion
 from pcsx.pe.reprobe_scopes import SEARCH
 from pcsx.pe.reprobes import ProbeTarget, probe_actions, probe_targets
 from pcsx.pe.transition import GraphAction
-from pcsx.status.model import ExtraCopy, Status, StatusPrimitive, StatusProblem, leaves, new_problem
+from pcsx.status.model import ExtraCopy, Status, StatusPrimitive, leaves
 
 SKIPPED: Final = "copies"
 """The word in `pcsx-skip-checks` that exempts a resource from the search."""
@@ -44,7 +45,7 @@ def _is_worth_probing(target: ProbeTarget) -> bool:
     return node not in rsc.active or (rsc.top.promotable and rsc.role != Role.PROMOTED)
 
 
-def extra_copy_problems(status: Status) -> Iterator[StatusProblem]:
+def extra_copy_problems(status: Status) -> Iterator[Problem]:
     """Yield a problem for each extra copy in *status*."""
     copies = status["cluster"].get("extra_copies", ())
     if not copies:
@@ -61,11 +62,10 @@ def extra_copy_problems(status: Status) -> Iterator[StatusProblem]:
             yield from _problem_of(copy, candidates)
 
 
-def _problem_of(copy: ExtraCopy, instances: Sequence[StatusPrimitive]) -> Iterator[StatusProblem]:
+def _problem_of(copy: ExtraCopy, instances: Sequence[StatusPrimitive]) -> Iterator[Problem]:
     name, node, role = copy["resource"], copy["node"], copy["role"]
     id = name.partition(":")[0]
-    severity: ProblemSeverity = "critical"
-    commands = f"pcsx resource refresh {id}"
+    kind = kinds.STARTED_BY_HAND
     elsewhere = sorted({other for rsc in instances for other in rsc["nodes"]} - {node})
     if any(rsc["pending"] == "migrate_to" for rsc in instances):
         return  # during a live migration, it appears on the target before that is recorded
@@ -81,20 +81,20 @@ def _problem_of(copy: ExtraCopy, instances: Sequence[StatusPrimitive]) -> Iterat
             f"{name} is promoted on {node}{beside}, although the cluster did not promote it. Back "
             f"up any data that was written on {node}, then demote or stop that instance."
         )
-        commands = f"pcsx cluster check\n{commands}"
+        kind = kinds.EXTRA_COPY
     elif name != instances[0]["id"]:  # an anonymous clone is designed to run on several nodes
         text = f"{name} is running on {node}, although the cluster did not start it there."
-        severity = "warning"
+        kind = kinds.EXTRA_INSTANCE
     elif elsewhere:
         text = (
             f"A second instance of {name} is running on {node}, in addition to the one on "
             f"{', '.join(elsewhere)}. Stop it on {node} and repeat the check, or refresh {id} so "
             "that the cluster recovers it."
         )
-        commands = f"pcsx cluster check\n{commands}"
+        kind = kinds.EXTRA_COPY
     else:
         text = (
             f"{name} is running on {node}, although the cluster did not start it, so it could be "
             "started a second time."
         )
-    yield new_problem("extra-copy", severity, text, commands, nodes=[node], resources=[id])
+    yield new_problem(kind, text, nodes=[node], resources=[id])

@@ -6,9 +6,11 @@ from collections.abc import Collection, Iterator
 
 from pcsx.cib.document import Cib
 from pcsx.cib.unsupported_agents import reader_reports, sbd_devices, unusable_devices
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
 from pcsx.pe.fence_limits import fencing_failures, kept_off_causes, kept_out_advice, reason_to_spare
 from pcsx.pe.model import Primitive, WorkingSet
-from pcsx.status.model import FenceLimits, Status, StatusProblem, leaves, new_problem
+from pcsx.status.model import FenceLimits, Status, leaves
 
 
 def limits_object(work: WorkingSet, cib: Cib) -> FenceLimits:
@@ -59,7 +61,7 @@ def _uses_template(cib: Cib, rsc: Primitive, templates: Collection[str]) -> bool
     )
 
 
-def limit_problems(status: Status) -> Iterator[StatusProblem]:
+def limit_problems(status: Status) -> Iterator[Problem]:
     """Report the `fence_limits`, except for a suspension that is the reason of another problem."""
     limits = status["fence_limits"]
     reported = {
@@ -73,31 +75,30 @@ def limit_problems(status: Status) -> Iterator[StatusProblem]:
                 f"{id} is suspended, because {suspended['cause']}. Until you clean it up, it will "
                 "not be started and will not cause any more fencing."
             )
-            cleanup = f"pcsx resource cleanup {id}"
-            yield new_problem("suspended", "warning", text, cleanup, resources=[id])
+            yield new_problem(kinds.SUSPENDED, text, resources=[id])
     for out in limits["kept_out"]:
-        yield new_problem("fencing-limit", "warning", out["text"], out["next"], nodes=[out["node"]])
+        yield new_problem(
+            kinds.NODE_KEPT_OFF, out["text"], nodes=[out["node"]], commands=out["next"]
+        )
     for stuck in limits["stuck"]:
         id, node = stuck["resource"], stuck["node"]
         text = (
             f"{id} cannot be probed or stopped on {node}, so it might be running there. It cannot "
             f"fail over until you have repaired {node} and cleaned it up."
         )
-        cleanup = f"pcsx resource cleanup {id}"
-        yield new_problem("blocked", "critical", text, cleanup, nodes=[node], resources=[id])
+        yield new_problem(kinds.STANDBY_STUCK, text, nodes=[node], resources=[id])
     for postponed in limits["postponed"]:
         id, node = postponed["resource"], postponed["node"]
         text = (
             f"Node {node} was not fenced after the failed {postponed['action']} of {id}, because "
             "the other nodes would lose quorum without it."
         )
-        command = "pcsx quorum status"
-        yield new_problem("fencing-limit", "critical", text, command, nodes=[node], resources=[id])
+        yield new_problem(kinds.FENCING_POSTPONED, text, nodes=[node], resources=[id])
     for device in limits["unusable"]:
         id, text = device["device"], f"Fence device {device['text']}. {device['advice']}"
-        command = "pcsx stonith test"
-        yield new_problem("fence-device", device["severity"], text, command, resources=[id])
+        kind = kinds.NO_USABLE_DEVICE if device["severity"] == "critical" else kinds.DEVICE_UNUSABLE
+        yield new_problem(kind, text, resources=[id])
     for fault in limits["disk_faults"]:
         node = fault["node"]
         text = f"Node {node} cannot read all of its SBD disks: {fault['fault']}."
-        yield new_problem("fence-device", "warning", text, "pcsx stonith sbd status", nodes=[node])
+        yield new_problem(kinds.SBD_DISK_UNREADABLE, text, nodes=[node])

@@ -5,18 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.status.model import Status, StatusNode, StatusProblem, leaves, new_problem
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
+from pcsx.status.model import Status, StatusNode, leaves
 
 NO_DEVICE: Final = "fencing is required, but no fence device exists"
-NO_DEVICE_HINT: Final = (
-    "pcsx stonith create NAME AGENT NAME=VALUE...   creates a device that fences lost "
-    "nodes\npcsx property set stonith-enabled=false        disables fencing: if a lost node is "
-    "still running, a service may run twice and damage its data"
-)
-"""Advice if there is no fence device, with the risk of disabling fencing."""
 
 
-def fencing_setup_problems(status: Status) -> Iterator[StatusProblem]:
+def fencing_setup_problems(status: Status) -> Iterator[Problem]:
     """Report that fencing is off, or lacks a working device or watchdog."""
     fencing = status["cluster"]["fencing"]
     armed = [node for node in status["nodes"] if node.get("watchdog_ms")]
@@ -29,34 +25,24 @@ def fencing_setup_problems(status: Status) -> Iterator[StatusProblem]:
     ]
     if disabled and not armed:
         text = "Fencing is required, but all fence devices are disabled."
-        yield new_problem(
-            "fencing-setup",
-            "warning",
-            text,
-            f"pcsx stonith enable {' '.join(disabled)}",
-            resources=disabled,
-        )
+        yield new_problem(kinds.DEVICES_DISABLED, text, resources=disabled)
     elif lacks_device and not armed:
         yield new_problem(
-            "fencing-setup",
-            "warning",
+            kinds.NO_FENCE_DEVICE,
             f"{NO_DEVICE[0].upper()}{NO_DEVICE[1:]}: no resource will be started.",
-            NO_DEVICE_HINT,
         )
     elif not fencing["required"]:
         text = "Fencing is off, so a node failure can corrupt data."
         if status["cluster"].get("freezes_alone"):
             text = "Fencing is off, so services will not fail over between the two nodes."
-        yield new_problem(
-            "fencing-setup", "warning", text, "pcsx property set stonith-enabled=true"
-        )
+        # Enabling fencing without a device would end all starts and recovery.
+        can_fence = fencing["devices"] or (armed and watchdog_timeout_ms)
+        yield new_problem(kinds.FENCING_OFF if can_fence else kinds.NO_FENCING, text)
     elif lacks_device and not watchdog_timeout_ms:
         yield new_problem(
-            "fencing-setup",
-            "warning",
+            kinds.WATCHDOGS_UNUSED,
             "Watchdogs are the only fencing method, but stonith-watchdog-timeout is 0, so the "
             "resources of a lost node will not be recovered.",
-            "pcsx property set stonith-watchdog-timeout=-1",
         )
     for fault in fencing.get("device_faults", ()):
         device, name = fault["device"], fault["node"]
@@ -66,21 +52,12 @@ def fencing_setup_problems(status: Status) -> Iterator[StatusProblem]:
                 f"Fence device {device} reports that {name} is off, but the node is running. "
                 "Check which plug is configured for it."
             )
-        yield new_problem(
-            "fence-device",
-            "warning",
-            text,
-            f"pcsx stonith test {device}",
-            nodes=[name],
-            resources=[device],
-        )
+        yield new_problem(kinds.WRONG_POWER_STATE, text, nodes=[name], resources=[device])
     for node in status["nodes"] if watchdog_timeout_ms and fencing["required"] else ():
         if node["online"] and node["type"] == "member" and not node.get("watchdog_bites"):
             yield new_problem(
-                "fencing-setup",
-                "warning",
+                kinds.WATCHDOG_UNUSABLE,
                 _describe_unusable_watchdog(node, watchdog_timeout_ms),
-                "pcsx cluster check",
                 nodes=[node["name"]],
             )
 
@@ -98,7 +75,7 @@ def _describe_unusable_watchdog(node: StatusNode, assumed_ms: int) -> str:
     return f"{opening}, because a link failure would reset both nodes of a two-node cluster."
 
 
-def blocked_lock_problems(status: Status) -> Iterator[StatusProblem]:
+def blocked_lock_problems(status: Status) -> Iterator[Problem]:
     """Report that cluster file systems are blocked because a lost node is not fenced yet."""
     lost = [
         node["name"]
@@ -112,25 +89,21 @@ def blocked_lock_problems(status: Status) -> Iterator[StatusProblem]:
     text = f"GFS2, OCFS2 and shared volumes are blocked until {names} is fenced."
     failed = any(case["target"] == lost[0] for case in fencing.get("failed", ()))
     if not failed and fencing["devices"] and fencing["required"]:
-        yield new_problem("locks-blocked", "warning", text, "pcsx status --watch", nodes=lost)
+        yield new_problem(kinds.LOCKS_WAITING, text, nodes=lost)
         return
     why = "is not working" if fencing["required"] else "is off"
     text += f" Fencing {why}, so power the machine off and then confirm that it is off."
-    yield new_problem(
-        "locks-blocked", "critical", text, f"pcsx stonith confirm {lost[0]}", nodes=lost
-    )
+    yield new_problem(kinds.LOCKS_BLOCKED, text, nodes=lost)
 
 
-def uncovered_node_problems(status: Status) -> Iterator[StatusProblem]:
+def uncovered_node_problems(status: Status) -> Iterator[Problem]:
     """Report nodes that no fence device covers, if there are devices."""
     names = [node["name"] for node in status["nodes"] if node.get("uncovered")]
     if names:
         which = f"node {names[0]}" if len(names) == 1 else f"nodes {', '.join(names)}"
         yield new_problem(
-            "fencing-setup",
-            "warning",
+            kinds.NODE_UNCOVERED,
             f"No fence device covers {which}, so resources running there cannot fail over. Check "
             "the node names in pcmk_host_list and pcmk_host_map.",
-            "pcsx stonith config",
             nodes=names,
         )

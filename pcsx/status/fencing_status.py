@@ -6,16 +6,15 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, Literal
 
-from pcsx.common.problems import ProblemSeverity
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
 from pcsx.status.model import (
     FailedFencing,
     FencingSummary,
     SoloNode,
     Status,
     StatusNode,
-    StatusProblem,
     StatusResource,
-    new_problem,
 )
 
 RESTART_S: Final = 20
@@ -103,7 +102,7 @@ def fencing_hold_reason(*, is_maintenance: bool, is_managing: bool) -> FencingHo
     return "maintenance" if is_maintenance else None if is_managing else "unmanaged"
 
 
-def unclean_problem(node: StatusNode, status: Status) -> StatusProblem:
+def unclean_problem(node: StatusNode, status: Status) -> Problem:
     """Report that *node* must be fenced, and why it has not been."""
     name, cluster = node["name"], status["cluster"]
     is_managing = not status["resources"] or _has_managed(status["resources"])
@@ -114,8 +113,8 @@ def unclean_problem(node: StatusNode, status: Status) -> StatusProblem:
         f"elsewhere. {explanation}"
     )
     is_held = hold == "maintenance" and _is_delayed_by_hold(cluster["fencing"], name)
-    command = "pcsx maintenance off" if is_held else f"pcsx stonith history {name}"
-    return new_problem("node-unclean", "critical", text.rstrip(), command, nodes=[name])
+    kind = kinds.FENCING_IN_MAINTENANCE if is_held else kinds.NODE_UNCLEAN
+    return new_problem(kind, text.rstrip(), nodes=[name])
 
 
 def _has_managed(resources: Sequence[StatusResource]) -> bool:
@@ -124,7 +123,7 @@ def _has_managed(resources: Sequence[StatusResource]) -> bool:
     )
 
 
-def lone_node_problems(status: Status) -> Iterator[StatusProblem]:
+def lone_node_problems(status: Status) -> Iterator[Problem]:
     """Yield advice for a node that started without its partner, unless `unclean_problem` has it."""
     fencing = status["cluster"]["fencing"]
     solo = fencing.get("solo")
@@ -133,17 +132,17 @@ def lone_node_problems(status: Status) -> Iterator[StatusProblem]:
     partner = solo["partner"]
     if not any(node["name"] == partner and node["unclean"] for node in status["nodes"]):
         text = fencing_explanation(fencing, partner)
-        yield new_problem("started-alone", "critical", text, "pcsx quorum explain", nodes=[partner])
+        yield new_problem(kinds.STARTED_ALONE, text, nodes=[partner])
 
 
-def left_running_problem(node: StatusNode, status: Status) -> StatusProblem:
+def left_running_problem(node: StatusNode, status: Status) -> Problem:
     """Describe what is known about the services that the stopped daemon of *node* left running."""
     name, power, cluster = node["name"], node.get("power"), status["cluster"]
-    ids, confirm = node["left_running"], f"pcsx stonith confirm {name}"
+    ids = node["left_running"]
     opening = f"The daemon on {name} was stopped and left {', '.join(ids)} running"
 
-    def problem(severity: ProblemSeverity, text: str, command: str) -> StatusProblem:
-        return new_problem("left-running", severity, text, command, nodes=[name], resources=ids)
+    def problem(kind: kinds.ProblemKind, text: str) -> Problem:
+        return new_problem(kind, text, nodes=[name], resources=ids)
 
     if power == "off":
         text = (
@@ -152,9 +151,9 @@ def left_running_problem(node: StatusNode, status: Status) -> StatusProblem:
         )
         if cluster["maintenance"]:
             text += " Maintenance mode is delaying the recovery of these services."
-            return problem("critical", text, "pcsx maintenance off")
+            return problem(kinds.RECOVERY_IN_MAINTENANCE, text)
         text = f"{text} {fencing_explanation(cluster['fencing'], name)}".rstrip()
-        return problem("critical", text, confirm)
+        return problem(kinds.LEFT_RUNNING, text)
     absent_s = datetime.fromisoformat(status["at"]).timestamp() - node.get("since_s", 0)
     is_restarting = absent_s < (POWERED_RESTART_S if power == "on" else RESTART_S)
     evidence = (
@@ -167,4 +166,4 @@ def left_running_problem(node: StatusNode, status: Status) -> StatusProblem:
         "confirm that the machine is off."
     )
     text = f"{text} {describe_fencing(cluster['fencing'], name)}".rstrip()
-    return problem("warning" if is_restarting else "critical", text, confirm)
+    return problem(kinds.DAEMON_RESTARTING if is_restarting else kinds.LEFT_RUNNING, text)

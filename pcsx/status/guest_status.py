@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-
-from pcsx.common.problems import ProblemSeverity
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
 from pcsx.pe.model import MigrationOutcome, Node, Primitive, WorkingSet
 from pcsx.pe.read.failed_migrations import is_stuck
-from pcsx.status.model import StatusMigration, StatusProblem, new_problem
+from pcsx.status.model import StatusMigration
 
 
 def migration_objects(work: WorkingSet) -> list[StatusMigration]:
@@ -61,20 +60,14 @@ def describe_migration(migration: StatusMigration) -> str:
 
 def next_commands(migration: StatusMigration) -> str:
     """Return the commands to suggest for an entry of `migration_objects`, one per line."""
-    id = migration["resource"]
+    return migration_problem(migration)["next"]
+
+
+def migration_problem(migration: StatusMigration) -> Problem:
+    """Return the status problem for an entry of `migration_objects`."""
+    kind, text = kinds.GUEST_HOST_UNKNOWN, f"{describe_migration(migration)}."
     if migration["state"] == "no-memory":
-        return f"pcsx why {id}\npcsx node unstandby {migration['source']}"
-    if migration["state"] == "stuck":
-        return f"pcsx why --failed {id}\npcsx resource cleanup {id}"
-    return f"pcsx why {id}\npcsx resource disable {id}"
-
-
-def migration_problems(migrations: Iterable[StatusMigration]) -> Iterator[StatusProblem]:
-    """Yield a status problem for each entry of `migration_objects`."""
-    for migration in migrations:
-        severity: ProblemSeverity = "critical" if migration["state"] == "unknown" else "warning"
-        text = f"{describe_migration(migration)}."
-        if migration["state"] == "stuck":
-            text += " Clean up the resource to try again."
-        id, source, commands = migration["resource"], migration["source"], next_commands(migration)
-        yield new_problem("migration", severity, text, commands, nodes=[source], resources=[id])
+        kind = kinds.NO_GUEST_MEMORY
+    elif migration["state"] == "stuck":
+        kind, text = kinds.MIGRATION_FAILED, f"{text} Clean up the resource to try again."
+    return new_problem(kind, text, nodes=[migration["source"]], resources=[migration["resource"]])

@@ -9,51 +9,12 @@ from collections.abc import Iterable, Iterator
 from typing import Literal, NotRequired, TypedDict, final
 
 from pcsx.common.health import HealthFields, ReplicaState
-from pcsx.common.problems import Problem, ProblemSeverity, StopCode
+from pcsx.common.problem_kinds import ProblemSeverity
+from pcsx.common.problems import Problem, StopCode
 from pcsx.readiness.model import Readiness
 
-ProblemCode = Literal[
-    "other-manager", "missing-address", "no-quorum", "excluded", "started-alone", "scheduler-fault",
-    "extra-copy", "fencing-setup", "fence-device", "suspended", "fencing-limit", "maintenance",
-    "waiting", "cipher-change", "rolling-update", "node-fault", "node-lost", "node-unclean",
-    "node-joining", "node-offline", "node-standby", "left-running", "locks-blocked", "migration",
-    "orphan", "blocked", "multiple-active", "not-running", "unpromoted", "health",
-    "failed-operation", "check-failing", "check-never-passed", "checks-not-running",
-    "alert-failing", "readiness",
-]  # fmt: skip
 SoloState = Literal["fencing", "waiting", "started-alone", "partner-stopped", "no-device"]
 Power = Literal["on", "off", ""]
-
-
-class StatusProblem(Problem):
-    """A problem in the status. Programs use `code`, `nodes` and `resources`, and never `text`."""
-
-    code: ProblemCode
-    nodes: list[str]
-    """The nodes that it is about. `readiness` problems list neither nodes nor resources."""
-    resources: list[str]
-    brief: NotRequired[str]
-    """A shorter text, if there is one."""
-
-
-def new_problem(
-    code: ProblemCode,
-    severity: ProblemSeverity,
-    text: str,
-    command: str,
-    *,
-    nodes: Iterable[str] = (),
-    resources: Iterable[str] = (),
-) -> StatusProblem:
-    """Return a problem about *nodes* and *resources*, with the *command* to run next."""
-    return StatusProblem(
-        severity=severity,
-        text=text,
-        next=command,
-        code=code,
-        nodes=[*nodes],
-        resources=[*resources],
-    )
 
 
 class DcWait(TypedDict):
@@ -505,7 +466,7 @@ class Status(TypedDict):
     failed_drill: FailedDrill | None
     rolling: list[StatusTurn]
     waits: list[DcWait]
-    problems: list[StatusProblem]
+    problems: list[Problem]
 
 
 def leaves(resources: Iterable[StatusResource]) -> Iterator[StatusPrimitive]:

@@ -5,28 +5,29 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import datetime
 
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
 from pcsx.status.fencing_status import left_running_problem, unclean_problem
-from pcsx.status.model import ProblemCode, Status, StatusNode, StatusProblem, new_problem
+from pcsx.status.model import Status, StatusNode
 
 
-def node_problems(node: StatusNode, status: Status) -> Iterator[StatusProblem]:
+def node_problems(node: StatusNode, status: Status) -> Iterator[Problem]:
     """Report what is wrong with *node*, or why it is not available."""
     name = node["name"]
 
-    def warning(code: ProblemCode, text: str, command: str) -> StatusProblem:
-        return new_problem(code, "warning", text, command, nodes=[name])
+    def problem(kind: kinds.ProblemKind, text: str) -> Problem:
+        return new_problem(kind, text, nodes=[name])
 
     if node.get("log"):
-        yield warning("node-fault", f"Node {name} {node['log']}.", "pcsx ring status")
+        yield problem(kinds.LOG_FAULT, f"Node {name} {node['log']}.")
     if node.get("tools"):
-        yield warning(
-            "node-fault",
+        yield problem(
+            kinds.TOOLS_UNUSABLE,
             f"Agents on node {name} cannot call crm_attribute and other tools, so resources "
             f"cannot be promoted there: {node['tools']}.",
-            "findmnt -l | grep noexec",
         )
     if node.get("why") == "died" and node.get("held_out"):
-        yield warning("node-offline", f"Node {name} is {node['held_out']}.", "pcsx ring status")
+        yield problem(kinds.DAEMON_FAILED, f"Node {name} is {node['held_out']}.")
         if not node["unclean"]:
             return
     if node.get("broken_paths"):
@@ -34,7 +35,7 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[StatusProblem]:
             f"Node {name} is running, but is excluded from the cluster: {node['broken_paths']}. "
             "Repair that network path."
         )
-        yield warning("excluded", text, "pcsx ring links")
+        yield problem(kinds.NODE_EXCLUDED, text)
         if not node["unclean"] and not node["lost"]:
             return
     has_left_running = node.get("left_running") and (node["lost"] or not node["unclean"])
@@ -47,28 +48,28 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[StatusProblem]:
     elif node["unclean"]:
         yield unclean_problem(node, status)
     elif node["pending"]:
-        yield warning("node-joining", f"Node {name} is joining.", "pcsx status --watch")
+        yield problem(kinds.NODE_JOINING, f"Node {name} is joining.")
     elif not node["online"] and node.get("must_rejoin"):
         text = (
             f"Node {name} is offline, and force-new was used to restart the cluster without it. "
             f"The node will not rejoin automatically. Start pcsx on {name}, and run the following "
             "command there."
         )
-        yield warning("node-offline", text, "pcsx cluster rejoin")
+        yield problem(kinds.NODE_MUST_REJOIN, text)
     elif not node["online"] and node.get("held_out"):
-        yield warning("node-offline", f"Node {name} is {node['held_out']}.", "pcsx ring links")
+        yield problem(kinds.NODE_HELD_OUT, f"Node {name} is {node['held_out']}.")
     elif not node["online"] and node.get("reach") == "up":
         text = (
             f"Node {name} is sending heartbeats, but is not a member. To see why, log in to that "
             "node and run pcsx status."
         )
-        yield warning("node-offline", text, "pcsx ring status")
+        yield problem(kinds.NODE_NOT_MEMBER, text)
     elif not node["online"] and node["type"] != "guest" and node.get("why", "left") != "left":
         text = (
             f"Node {name} is offline. Power it on, and it will rejoin automatically. If it is "
             "already up, check pcsx status and journalctl -u pcsx on that node."
         )
-        yield warning("node-offline", text, "pcsx status --watch")
+        yield problem(kinds.NODE_OFFLINE, text)
     elif not node["online"] and node["type"] == "remote":
         if node.get("unseen"):
             text = (
@@ -76,26 +77,20 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[StatusProblem]:
                 "running services that are shown as stopped. They will not start until its "
                 "connection does, or until you confirm that it is off."
             )
-            yield warning("node-lost", text, f"pcsx why {name}\npcsx stonith confirm {name}")
+            yield problem(kinds.REMOTE_UNSEEN, text)
         else:
-            yield warning("node-offline", f"Node {name} is offline.", f"pcsx why {name}")
+            yield problem(kinds.REMOTE_OFFLINE, f"Node {name} is offline.")
     elif not node["online"] and node["type"] != "guest":
-        yield warning("node-offline", f"Node {name} is offline.", f"pcsx cluster start {name}")
+        yield problem(kinds.NODE_STOPPED, f"Node {name} is offline.")
     elif node["standby"]:
-        yield warning("node-standby", f"Node {name} is in standby.", f"pcsx node unstandby {name}")
+        yield problem(kinds.NODE_STANDBY, f"Node {name} is in standby.")
     elif node["maintenance"]:
-        yield warning(
-            "maintenance", f"Node {name} is in maintenance.", f"pcsx node unmaintenance {name}"
-        )
+        yield problem(kinds.NODE_MAINTENANCE, f"Node {name} is in maintenance.")
     if node["health"]:
-        yield warning(
-            "node-fault",
-            f"The health of node {name} is {node['health']}.",
-            f"pcsx node attribute {name}",
-        )
+        yield problem(kinds.NODE_UNHEALTHY, f"The health of node {name} is {node['health']}.")
 
 
-def _unconfirmed_problems(node: StatusNode, status: Status) -> Iterator[StatusProblem]:
+def _unconfirmed_problems(node: StatusNode, status: Status) -> Iterator[Problem]:
     """Report a node that cannot be fenced and is not known to be off, although it shows as offline.
 
     Either it has not come online since the cluster started, or it is the lost one of two nodes.
@@ -111,27 +106,25 @@ def _unconfirmed_problems(node: StatusNode, status: Status) -> Iterator[StatusPr
     text = f"Node {name} {state}, and might still be running services that are shown as stopped."
     if wait_s is not None:
         text += f" Services will start after a wait of {wait_s} s."
-        yield new_problem("node-lost", "warning", text, "pcsx status --watch", nodes=[name])
+        yield new_problem(kinds.FAILOVER_PENDING, text, nodes=[name])
         return
     text += f" They will not start until it is back, or until you confirm that it is off ({why})."
-    yield new_problem("node-lost", "critical", text, f"pcsx stonith confirm {name}", nodes=[name])
+    yield new_problem(kinds.NODE_LOST, text, nodes=[name])
 
 
-def _lost_problem(node: StatusNode, at: str) -> StatusProblem:
+def _lost_problem(node: StatusNode, at: str) -> Problem:
     """Report when the services of a lost node start elsewhere, or what they wait for."""
     name, wait_s = node["name"], node.get("takeover_s")
     if wait_s is None:
         why = node.get("takeover_why")
         reason = f" ({why})" if why else ""
         return new_problem(
-            "node-lost",
-            "critical",
+            kinds.NODE_LOST,
             f"Node {name} is lost, and its services will not start elsewhere until you confirm "
             f"that it is off{reason}.",
-            f"pcsx stonith confirm {name}",
             nodes=[name],
         )
     left_s = node.get("since_s", 0) + wait_s - int(datetime.fromisoformat(at).timestamp())
     when = f"in {left_s} s" if left_s > 0 else "shortly"
     text = f"Node {name} is lost; its services will start elsewhere {when}."
-    return new_problem("node-lost", "warning", text, "pcsx status --watch", nodes=[name])
+    return new_problem(kinds.FAILOVER_PENDING, text, nodes=[name])

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from pcsx.common.beside_pacemaker import ADVICE, describe_conflict
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.beside_pacemaker import describe_conflict
+from pcsx.common.problems import Problem, new_problem, order_by_cause
 from pcsx.status.address_problems import address_problems
 from pcsx.status.agent_health import health_problems
 from pcsx.status.check_status import check_problems
@@ -20,8 +22,8 @@ from pcsx.status.fencing_problems import (
     uncovered_node_problems,
 )
 from pcsx.status.fencing_status import lone_node_problems
-from pcsx.status.guest_status import migration_problems
-from pcsx.status.model import AlertFault, Status, StatusProblem, leaves, new_problem
+from pcsx.status.guest_status import migration_problem
+from pcsx.status.model import AlertFault, Status, leaves
 from pcsx.status.node_problems import node_problems
 from pcsx.status.replica_problems import replica_problems
 from pcsx.status.resource_problems import (
@@ -33,26 +35,29 @@ from pcsx.status.resource_problems import (
 from pcsx.status.rolling_updates import turn_problems
 
 
-def problems(status: Status) -> Iterator[StatusProblem]:
-    """Yield the problems in *status*, in the order in which they are shown."""
+def problems(status: Status) -> list[Problem]:
+    """Return the problems in *status*, in the order in which they are shown."""
+    return order_by_cause(_find_problems(status))
+
+
+def _find_problems(status: Status) -> Iterator[Problem]:
     cluster = status["cluster"]
     if nodes := cluster.get("beside_pacemaker"):
         # The advice for all other problems, such as to end maintenance or to confirm that a node is
         # down, assumes that pcsx is the only manager.
         text = f"{describe_conflict(nodes)}."
-        yield new_problem("other-manager", "critical", text, ADVICE, nodes=nodes)
+        yield new_problem(kinds.OTHER_MANAGER, text, nodes=nodes)
         return
     yield from address_problems(status)
     if status["source"] == "cluster" and not cluster["quorate"]:
         reason = cluster.get("quorum_reason") or "too few nodes are online"
-        yield new_problem("no-quorum", "critical", f"No quorum: {reason}.", "pcsx quorum status")
+        yield new_problem(kinds.NO_QUORUM, f"No quorum: {reason}.")
         if left_out := cluster.get("left_out"):
             text = f"This node is excluded from the cluster: {left_out}."
-            yield new_problem("excluded", "critical", text, "pcsx ring links")
+            yield new_problem(kinds.EXCLUDED, text)
     yield from lone_node_problems(status)
     if fault := cluster.get("scheduler_fault"):
-        commands = "pcsx cluster verify\npcsx undo"
-        yield new_problem("scheduler-fault", "critical", f"{fault}.", commands)
+        yield new_problem(kinds.SCHEDULER_FAULT, f"{fault}.")
     yield from extra_copy_problems(status)
     yield from fencing_setup_problems(status)
     yield from limit_problems(status)
@@ -61,11 +66,11 @@ def problems(status: Status) -> Iterator[StatusProblem]:
             "The cluster is in maintenance mode, so resources are not started, stopped or "
             "monitored."
         )
-        yield new_problem("maintenance", "warning", text, "pcsx maintenance off")
+        yield new_problem(kinds.MAINTENANCE, text)
     yield from wait_problems(status)
     if cluster.get("cipher_stage", "settled") != "settled":
         text = "A cipher suite change is in progress, and both suites are accepted."
-        yield new_problem("cipher-change", "warning", text, "pcsx cluster cipher status")
+        yield new_problem(kinds.CIPHER_CHANGE, text)
     yield from turn_problems(status)
     updated = {turn["node"] for turn in status["rolling"]}
     for node in status["nodes"] if status["observed"] else ():
@@ -73,7 +78,7 @@ def problems(status: Status) -> Iterator[StatusProblem]:
         yield from node_problems({**node, "standby": is_standby}, status)
     yield from blocked_lock_problems(status)
     yield from uncovered_node_problems(status)
-    yield from migration_problems(status["migrations"])
+    yield from map(migration_problem, status["migrations"])
     yield from active_resource_problems(status)
     if cluster["quorate"]:  # without quorum nothing starts, which is reported once, above
         yield from stopped_resource_problems(status)
@@ -83,11 +88,10 @@ def problems(status: Status) -> Iterator[StatusProblem]:
     yield from failure_problems(status)
     yield from check_problems(status["checks"])
     yield from _alert_problems(cluster.get("alert_faults", ()))
-    for problem in status["reserve"]["problems"]:
-        yield new_problem("readiness", problem["severity"], problem["text"], problem["next"])
+    yield from status["reserve"]["problems"]
 
 
-def _alert_problems(faults: Sequence[AlertFault]) -> Iterator[StatusProblem]:
+def _alert_problems(faults: Sequence[AlertFault]) -> Iterator[Problem]:
     """Report each failing alert. A successful call on a node clears its fault there."""
     for id in dict.fromkeys(fault["alert"] for fault in faults):
         alert_faults = [fault for fault in faults if fault["alert"] == id]
@@ -97,4 +101,4 @@ def _alert_problems(faults: Sequence[AlertFault]) -> Iterator[StatusProblem]:
             f"Alert {id} is failing on {', '.join(nodes)}: {reason}. Fix the cause, then test it."
         )
         tests = "\n".join(f"pcsx alert test {id} node={node}" for node in nodes)
-        yield new_problem("alert-failing", "warning", text, tests, nodes=nodes)
+        yield new_problem(kinds.ALERT_FAILING, text, nodes=nodes, commands=tests)

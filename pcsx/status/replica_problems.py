@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from pcsx.common.problems import ProblemSeverity
-from pcsx.status.model import StatusPrimitive, StatusProblem, new_problem
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
+from pcsx.status.model import StatusPrimitive
 from pcsx.text.listing import listed
 
 
-def replica_problems(primitives: Iterable[StatusPrimitive]) -> Iterator[StatusProblem]:
+def replica_problems(primitives: Iterable[StatusPrimitive]) -> Iterator[Problem]:
     """Report the instances that do not serve or are behind, and data that has only one copy."""
     instances: dict[str, dict[str, StatusPrimitive]] = {}
     for primitive in primitives:
@@ -20,9 +21,9 @@ def replica_problems(primitives: Iterable[StatusPrimitive]) -> Iterator[StatusPr
             yield from _find_problems(id, by_node)
 
 
-def _find_problems(id: str, instances: Mapping[str, StatusPrimitive]) -> Iterator[StatusProblem]:
-    def problem(severity: ProblemSeverity, text: str, nodes: list[str]) -> StatusProblem:
-        return new_problem("health", severity, text, f"pcsx why {id}", nodes=nodes, resources=[id])
+def _find_problems(id: str, instances: Mapping[str, StatusPrimitive]) -> Iterator[Problem]:
+    def problem(kind: kinds.ProblemKind, text: str, nodes: list[str]) -> Problem:
+        return new_problem(kind, text, nodes=nodes, resources=[id])
 
     def nodes_where(key: str, value: bool) -> list[str]:
         return [node for node, rsc in instances.items() if rsc.get("replica", {}).get(key) is value]
@@ -34,19 +35,25 @@ def _find_problems(id: str, instances: Mapping[str, StatusPrimitive]) -> Iterato
     sizes = [size for rsc in instances.values() if (size := rsc.get("replica", {}).get("members"))]
     if len(sizes) > max(sizes, default=0):
         text = f"{id} is split: not all of its servers receive each other's commits."
-        yield problem("critical", text, primaries)
+        yield problem(kinds.REPLICAS_SPLIT, text, primaries)
     idle = nodes_where("serves", False)
     # A primary that sends its data to a joining instance usually still accepts writes.
     is_changing = any(instance["pending"] for instance in instances.values())
     if primaries and {*primaries} <= {*idle} and not is_changing:
         if all(severities[node] != "critical" for node in primaries):
-            yield problem("critical", f"{id} is not serving on {listed(primaries)}.", primaries)
+            yield problem(
+                kinds.NOT_SERVING, f"{id} is not serving on {listed(primaries)}.", primaries
+            )
     elif unlisted := [node for node in idle if not severities[node]]:
-        yield problem("warning", f"{id} is not serving on {listed(unlisted)}.", unlisted)
+        yield problem(
+            kinds.REPLICA_DEGRADED, f"{id} is not serving on {listed(unlisted)}.", unlisted
+        )
     current, excluded = nodes_where("is_current", True), nodes_where("is_excluded", True)
     stale = [node for node in nodes_where("is_current", False) if node not in excluded]
     if stale and len(current) == 1:
         text = f"{id} has only one up-to-date copy of its data, on {current[0]}."
-        yield problem("warning", text, stale)
+        yield problem(kinds.REPLICA_DEGRADED, text, stale)
     elif unlisted := [node for node in stale if not severities[node] and node not in idle]:
-        yield problem("warning", f"{id} is not up to date on {listed(unlisted)}.", unlisted)
+        yield problem(
+            kinds.REPLICA_DEGRADED, f"{id} is not up to date on {listed(unlisted)}.", unlisted
+        )

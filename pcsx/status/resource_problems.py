@@ -5,16 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from pcsx.common.problems import ProblemSeverity
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
 from pcsx.pe.transition import MOVES, REPORTED
-from pcsx.status.model import (
-    Status,
-    StatusFailure,
-    StatusPrimitive,
-    StatusProblem,
-    leaves,
-    new_problem,
-)
+from pcsx.status.model import Status, StatusFailure, StatusPrimitive, leaves
 from pcsx.status.pgsql_health import with_safe_advice
 from pcsx.text.listing import listed
 
@@ -24,7 +18,7 @@ _NOT_RUNNING: Final = 7
 _CHECK_TASKS: Final = ("monitor", REPORTED)
 
 
-def active_resource_problems(status: Status) -> Iterator[StatusProblem]:
+def active_resource_problems(status: Status) -> Iterator[Problem]:
     """Report resources that are blocked, no longer configured, or active on several nodes."""
     guests = _guests_with_migration_problems(status)
     for resource in leaves(status["resources"]):
@@ -32,7 +26,7 @@ def active_resource_problems(status: Status) -> Iterator[StatusProblem]:
             yield from _resource_problems(resource, status)
 
 
-def _resource_problems(resource: StatusPrimitive, status: Status) -> Iterator[StatusProblem]:
+def _resource_problems(resource: StatusPrimitive, status: Status) -> Iterator[Problem]:
     id, nodes = resource["name"], resource["nodes"]
     if resource["orphan"] and resource["active"] and not resource["blocked"]:
         # Never advise a refresh. The cluster would forget the service, and start it a second time
@@ -40,13 +34,11 @@ def _resource_problems(resource: StatusPrimitive, status: Status) -> Iterator[St
         text = (
             f"{id} is running, but is no longer configured. {_describe_removal(resource, status)}"
         )
-        yield new_problem("orphan", "warning", text, f"pcsx why {id}", nodes=nodes, resources=[id])
+        yield new_problem(kinds.ORPHAN, text, nodes=nodes, resources=[id])
     elif resource["blocked"]:
         yield new_problem(
-            "blocked",
-            "critical",
+            kinds.BLOCKED,
             f"{id} is blocked. The cluster will not act on it until you clean it up.",
-            f"pcsx resource cleanup {id}",
             nodes=nodes,
             resources=[id],
         )
@@ -54,10 +46,8 @@ def _resource_problems(resource: StatusPrimitive, status: Status) -> Iterator[St
         # After an interrupted migration, for example, it is on either a lost node or the other one.
         is_known = not any(node["lost"] and node["name"] in nodes for node in status["nodes"])
         yield new_problem(
-            "multiple-active",
-            "critical",
+            kinds.MULTIPLE_ACTIVE,
             f"{id} {'is' if is_known else 'might be'} active on {', '.join(nodes)}.",
-            f"pcsx why {id}",
             nodes=nodes,
             resources=[id],
         )
@@ -76,37 +66,37 @@ def _describe_removal(resource: StatusPrimitive, status: Status) -> str:
     return "It will be stopped once the resources that need it have stopped."
 
 
-def stopped_resource_problems(status: Status) -> Iterator[StatusProblem]:
+def stopped_resource_problems(status: Status) -> Iterator[Problem]:
     """Report resources that should run and do not, grouped by cause."""
-    by_cause: dict[tuple[ProblemSeverity, str], list[StatusPrimitive]] = {}
+    by_cause: dict[tuple[kinds.ProblemKind, str], list[StatusPrimitive]] = {}
     for resource in leaves(status["resources"]):
         if why := resource.get("why"):
-            by_cause.setdefault((_severity(resource, status), why), []).append(resource)
-    for (severity, why), resources in by_cause.items():
+            kind = kinds.NOT_RUNNING if _should_serve(resource, status) else kinds.KEPT_STOPPED
+            by_cause.setdefault((kind, why), []).append(resource)
+    for (kind, why), resources in by_cause.items():
         names = [*dict.fromkeys(resource["name"] for resource in resources)]
         more = f" and {len(names) - 3} more" if len(names) > 3 else ""
         verb = "is" if len(names) == 1 else "are"
         opening = f"{', '.join(names[:3])}{more} {verb} not running"
-        problem = new_problem(
-            "not-running", severity, f"{opening}: {why}.", f"pcsx why {names[0]}", resources=names
-        )
+        problem = new_problem(kind, f"{opening}: {why}.", resources=names)
         if brief := resources[0].get("why_brief"):
             problem["brief"] = f"{opening}: {brief}."
         yield problem
 
 
-def unpromoted_problems(status: Status) -> Iterator[StatusProblem]:
+def unpromoted_problems(status: Status) -> Iterator[Problem]:
     """Report promotable resources that have no primary."""
     for id in status["unpromoted"]:
-        severity: ProblemSeverity = "warning" if id in status["not_meant_to_run"] else "critical"
+        kind = kinds.UNPROMOTED
         text = f"{id} is running, but no instance is promoted."
-        command = f"pcsx why {id}"
         wait = status["promotion_waits"].get(id)
         drained = [node["name"] for node in status["nodes"] if node["online"] and node["standby"]]
-        if wait and (drained := [node for node in wait["nodes"] if node in drained]):
+        if id in status["not_meant_to_run"]:
+            kind = kinds.KEPT_UNPROMOTED
+        elif wait and (drained := [node for node in wait["nodes"] if node in drained]):
             # Ending the standby loses nothing, so no risky command is offered.
             text += f" It is waiting for {listed(wait['nodes'])}. End the standby to lose no data."
-            command = f"pcsx node unstandby {' '.join(drained)}"
+            kind = kinds.PRIMARY_IN_STANDBY
         elif wait:
             # The commands that force it are not put in `next`, because alerts recommend running
             # that.
@@ -114,18 +104,18 @@ def unpromoted_problems(status: Status) -> Iterator[StatusProblem]:
                 f" It is waiting for {listed(wait['nodes'])}, {wait['reason']}. To accept that "
                 f"risk, run: {'; '.join(wait['force'])}"
             )
-        yield new_problem("unpromoted", severity, text, command, resources=[id])
+        yield new_problem(kind, text, resources=[id], standbys=" ".join(drained))
 
 
-def _severity(resource: StatusPrimitive, status: Status) -> ProblemSeverity:
-    """Return the severity of a stopped *resource*: critical for a service that should run."""
+def _should_serve(resource: StatusPrimitive, status: Status) -> bool:
+    """Return whether *resource* is a service that should run, so that its outage is critical."""
     is_wanted = resource["managed"] and not (resource["disabled"] or resource["orphan"])
     is_meant = resource["id"].partition(":")[0] not in status["not_meant_to_run"]
     is_service = not resource["agent"].startswith("stonith:")
-    return "critical" if is_wanted and is_meant and is_service else "warning"
+    return is_wanted and is_meant and is_service
 
 
-def failure_problems(status: Status) -> Iterator[StatusProblem]:
+def failure_problems(status: Status) -> Iterator[Problem]:
     """Report the failed operations of each resource once, with their consequence."""
     failures: dict[str, list[StatusFailure]] = {}
     guests = _guests_with_migration_problems(status)
@@ -134,24 +124,22 @@ def failure_problems(status: Status) -> Iterator[StatusProblem]:
             failures.setdefault(failure["resource"], []).append(failure)
     for id, failed in failures.items():
         instances = _instances(status, id)
-        healthy_nodes = sorted(
-            {node for instance in instances if not instance["failed"] for node in instance["nodes"]}
-        )
-        description, cleanup = _describe_failure(id, failed), f"pcsx resource cleanup {id}"
+        healthy = [rsc for rsc in instances if not rsc["failed"] and rsc["pending"] != "start"]
+        healthy_nodes = sorted({node for instance in healthy for node in instance["nodes"]})
+        description = _describe_failure(id, failed)
         conjunction = " and" if _was_found_stopped(_newest(failed)) else "; it"
         nodes = dict.fromkeys(failure["node"] for failure in failed)
-        command = f"pcsx why --failed {id}\n{cleanup}"
-        severity: ProblemSeverity = "warning"
+        kind = kinds.FAILED_OPERATION
         if healthy_nodes:
             text = f"{description}{conjunction} {_describe_recovery(failed, healthy_nodes)}"
         elif any(instance["nodes"] for instance in instances):
             text = f"{description}{conjunction} has not been recovered yet."
-            severity = _severity(instances[0], status)
+            kind = kinds.NOT_RECOVERED if _should_serve(instances[0], status) else kind
         elif any(instance.get("why_code") in ("failed", "suspended") for instance in instances):
             continue  # `stopped_resource_problems` reports this failure as the reason
         else:
-            text, command = f"{description}.", f"pcsx why {id}\n{cleanup}"
-        yield new_problem("failed-operation", severity, text, command, nodes=nodes, resources=[id])
+            kind, text = kinds.FAILED_AND_STOPPED, f"{description}."
+        yield new_problem(kind, text, nodes=nodes, resources=[id])
 
 
 def _guests_with_migration_problems(status: Status) -> list[str]:

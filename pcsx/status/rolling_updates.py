@@ -10,7 +10,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from pcsx.cib.edit.procedures import DRAINING, FAILED, REBOOTING, RETURNING, RUNNING
-from pcsx.status.model import Status, StatusProblem, new_problem
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
+from pcsx.status.model import Status
 
 _ACTIVITIES: Final = {
     DRAINING: "draining",
@@ -20,7 +22,7 @@ _ACTIVITIES: Final = {
 }
 
 
-def turn_problems(status: Status) -> Iterator[StatusProblem]:
+def turn_problems(status: Status) -> Iterator[Problem]:
     """Yield a warning for each turn in *status*, with the command that releases it."""
     online = {node["name"] for node in status["nodes"] if node["online"]}
     for turn in status["rolling"]:
@@ -39,5 +41,5 @@ def turn_problems(status: Status) -> Iterator[StatusProblem]:
             f"{text.removesuffix('.')}. No other node will be updated until this node's turn is "
             "released."
         )
-        command = f"pcsx node rolling-release {node}"
-        yield new_problem("rolling-update", "warning", text, command, nodes=[node])
+        kind = kinds.UPDATE_FAILED if turn["phase"] == FAILED else kinds.ROLLING_UPDATE
+        yield new_problem(kind, text, nodes=[node])

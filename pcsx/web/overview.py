@@ -18,13 +18,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from pcsx.common.problems import Problem
 from pcsx.status.model import (
     FencingSummary,
     Status,
     StatusCluster,
     StatusNode,
     StatusPrimitive,
-    StatusProblem,
     StatusResource,
     leaves,
 )
@@ -70,7 +70,7 @@ def _rank(row: ResourceRow) -> tuple[int, bool]:
     return rank, row["power"]
 
 
-def _problems(state: Status) -> list[StatusProblem]:
+def _problems(state: Status) -> list[Problem]:
     """Return the problems in their brief wording, the critical ones first."""
     problems = (entry | {"text": entry.get("brief", entry["text"])} for entry in state["problems"])
     return sorted(problems, key=lambda problem: problem["severity"] != "critical")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Literal, NotRequired, TypedDict
 
+from pcsx.common.problems import Problem
 from pcsx.readiness.model import Readiness
-from pcsx.status.model import StatusProblem
 
 RowLevel = Literal["good", "warning", "critical", "idle"]
 
@@ -69,7 +69,7 @@ class Overview(TypedDict):
     nodes: list[NodeRow]
     order: list[str]
     rows: dict[str, ResourceRow]
-    problems: list[StatusProblem]
+    problems: list[Problem]
     reserve: Readiness
 
 
@@ -81,5 +81,5 @@ class OverviewDelta(TypedDict, total=False):
     nodes: list[NodeRow]
     order: list[str]
     rows: dict[str, ResourceRow | None]
-    problems: list[StatusProblem]
+    problems: list[Problem]
     reserve: Readiness

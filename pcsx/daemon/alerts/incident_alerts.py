@@ -13,7 +13,8 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from pcsx.common.history_model import EventTask
-from pcsx.common.problems import Problem
+from pcsx.common.problem_kinds import STATUS_UNKNOWN
+from pcsx.common.problems import Problem, new_problem
 from pcsx.daemon.alerts.alert_delivery import AlertDelivery
 from pcsx.daemon.alerts.alert_events import AlertEvents
 from pcsx.daemon.alerts.incident_downtime import with_downtime
@@ -41,11 +42,9 @@ NEW_FAILURE_MS: Final = 15_000
 """Minimum delay before a new failure is reported, if repeated failures kept the incident open."""
 NO_QUORUM_MS: Final = 15_000
 """A partition reports the loss of quorum after this time. An isolated node is fenced earlier."""
-_STATUS_UNAVAILABLE: Final[Problem] = {
-    "severity": "warning",
-    "text": "The cluster status could not be determined.",
-    "next": "pcsx status",
-}
+_STATUS_UNAVAILABLE: Final = new_problem(
+    STATUS_UNKNOWN, "The cluster status could not be determined."
+)
 
 
 class IncidentAlerts(MemberPart):

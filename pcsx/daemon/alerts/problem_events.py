@@ -6,7 +6,7 @@ is configured.
 
 An *alarm* is a problem that deserves an alert. Alarms with the same *subject* count as one problem,
 whose id is the checksum of that subject. An open problem gets another event only if one of its
-alarms has a new *identity*, which is the text without changing times and counts.
+alarms has a new *identity*, which is its kind with all of its nodes and resources.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.event_history import HistoryEvent
 from pcsx.errors import PcsxError
 from pcsx.ring import port
-from pcsx.ring.feature_levels import ALERTS_FROM_STATUS
+from pcsx.ring.feature_levels import PROBLEM_KINDS
 from pcsx.status.alarms import Alarm, alarms_of, undecided_subjects
 from pcsx.status.model import DaemonFacts, Status
 from pcsx.values import Now
@@ -87,11 +87,7 @@ class ProblemEvents(MemberPart):
     @property
     def _is_active(self) -> bool:
         state = self._cluster_state
-        if not (self._alert_events.alerts.wanted and state.leading and state.quorum.quorate):
-            return False
-        # An older node would not count these events as an incident, so its replicated state would
-        # differ.
-        return state.config.level >= ALERTS_FROM_STATUS
+        return bool(self._alert_events.alerts.wanted) and state.leading and state.quorum.quorate
 
     @property
     def is_settled(self) -> bool:
@@ -170,14 +166,14 @@ class ProblemEvents(MemberPart):
         if not self._is_active:
             return []
         alarms: dict[int, list[Alarm]] = {}
+        open_events, at_ms = self.open_problems(), wall_ms(now)
         try:
             with reading_input():
                 for alarm in alarms_of(status):
-                    alarms.setdefault(_checksum(alarm.subject), []).append(alarm)
+                    alarms.setdefault(self._problem_id(alarm, open_events), []).append(alarm)
                 undecided = [*map(_checksum, undecided_subjects(status))]
         except PcsxError:
             return []
-        open_events, at_ms = self.open_problems(), wall_ms(now)
         # A resolved problem's `away_ms` is how long it lasted. `_record` fills in the empty keys.
         events = [
             HistoryEvent(
@@ -199,6 +195,13 @@ class ProblemEvents(MemberPart):
             elif event is not None:
                 self._first_seen_ms[id] = seen_ms.get(id, at_ms)
         return [effect for event in events for effect in self._record(event, now)]
+
+    def _problem_id(self, alarm: Alarm, open_events: Mapping[int, HistoryEvent]) -> int:
+        # If its id changed during an upgrade, an open problem would be reported as resolved.
+        released_id = _checksum(alarm.released_subject or alarm.subject)
+        if released_id in open_events or self._cluster_state.config.level < PROBLEM_KINDS:
+            return released_id
+        return _checksum(alarm.subject)
 
     def _record(self, event: HistoryEvent, now: Now) -> list[Effect]:
         key = f"{self._cluster_state.me}.{event.at_ms}.{event.id}"

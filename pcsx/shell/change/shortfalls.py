@@ -17,13 +17,14 @@ from pcsx.cib.document import Cib, canonical
 from pcsx.cib.edit import read
 from pcsx.cib.edit.tree import Element
 from pcsx.cib.elements import RESOURCES
+from pcsx.common.problem_kinds import NO_DEVICE_HINT
 from pcsx.errors import Finding, Severity
 from pcsx.pe.model import Primitive, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.shell.core.wanted import Expectation, WantedState
 from pcsx.shell.output.running import active_nodes, primitives_of, running_on
 from pcsx.shell.preview.placement import settled
-from pcsx.status.fencing_problems import NO_DEVICE, NO_DEVICE_HINT
+from pcsx.status.fencing_problems import NO_DEVICE
 from pcsx.status.guest_status import describe_migration, migration_objects, next_commands
 from pcsx.status.model import StatusMigration
 from pcsx.values import parse_bool

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.errors import Finding, Refused
-from pcsx.shell.core.codes import MEANINGS
+from pcsx.shell.core.codes import MEANINGS, all_meanings
 from pcsx.shell.core.run import Run
 from pcsx.shell.history.changes import changes_command
 
@@ -53,22 +53,20 @@ TERMS: Final = {
 
 def explain(run: Run, words: list[str]) -> None:
     """Print the meaning of each code or term in *words*, or of all codes if there are none."""
-    terms = [word for word in words if word.lower() in TERMS and word not in MEANINGS]
-    if terms:
-        run.give({word: TERMS[word.lower()] for word in terms})
-        for word in terms:
-            run.print(f"{word}: {TERMS[word.lower()]}")
-        return
-    unknown = [word for word in words if word not in MEANINGS]
+    meanings = all_meanings()
+    for word in words:
+        if word.lower() in TERMS and word not in MEANINGS:
+            meanings[word] = "\n  ".join(filter(None, (TERMS[word.lower()], meanings.get(word))))
+    unknown = [word for word in words if word not in meanings]
     if unknown:
         hint = "To list all codes, run: pcsx explain"
         raise Refused(
-            [Finding.no_such("unknown", "code", word, MEANINGS, hint) for word in unknown]
+            [Finding.no_such("unknown", "code", word, meanings, hint) for word in unknown]
         )
-    codes = words or list(MEANINGS)
-    run.give({word: MEANINGS[word] for word in codes})
+    codes = words or list(meanings)
+    run.give({word: meanings[word] for word in codes})
     for word in codes:
-        run.print(f"{word}: {MEANINGS[word]}")
+        run.print(f"{word}: {meanings[word]}")
 
 
 command = changes_command(

@@ -39,9 +39,10 @@ def offers(
                     star = "* " if value.default is None else ""
                     yield Suggestion(f"{value.name}=", f"{star}{value.text}", ends_word=False)
         case ["explain", *_]:
-            from pcsx.shell.core.codes import MEANINGS
+            from pcsx.shell.core.codes import all_meanings
 
-            yield from (Suggestion(code, text) for code, text in MEANINGS.items())
+            for code, text in all_meanings().items():
+                yield Suggestion(code, text.partition("\n")[0])
         case ["demo"]:
             yield from (Suggestion(word) for word in ("kill", "start", "status", "stop"))
         case ["demo", "kill" | "start"]:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from pcsx.common.problem_kinds import KINDS
+
 _TABLE: Final = """
 # Command results
 failed: The command failed; the message gives the reason. Exit status 1.
@@ -544,3 +546,13 @@ def _parse_table(table: str) -> Mapping[str, str]:
 
 MEANINGS: Final = _parse_table(_TABLE)
 """The meaning of every code, in full sentences."""
+
+
+def all_meanings() -> dict[str, str]:
+    """Return `MEANINGS`, and the meaning of every code and kind of problem in the status."""
+    lines = {code: [meaning] for code, meaning in MEANINGS.items()}
+    for kind in KINDS.values():
+        line = f"In the status ({kind.name}, {kind.severity}): {kind.meaning}"
+        for name in dict.fromkeys((kind.code, kind.name)):
+            lines.setdefault(name, []).append(line)
+    return {code: "\n  ".join(texts) for code, texts in lines.items()}

@@ -21,11 +21,11 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Final
 
+    from pcsx.common.problems import Problem
     from pcsx.status.model import (
         FencingSummary,
         Status,
         StatusPrimitive,
-        StatusProblem,
         StatusResource,
         StatusTicket,
     )
@@ -185,11 +185,12 @@ def _stopped_members(leaves: Sequence[StatusPrimitive]) -> Iterator[str]:
 
 
 def _problem_lines(
-    problems: Sequence[StatusProblem], signs: Mapping[str, str], width: int
+    problems: Sequence[Problem], signs: Mapping[str, str], width: int
 ) -> Iterator[str]:
-    """Yield the problems, worst first, each with the first command that helps."""
+    """Yield the problems, causes first, each with the first command that helps."""
     ordered = sorted(problems, key=lambda entry: entry["severity"] != "critical")
-    for problem in ordered[:PROBLEMS_MAX]:
+    worst = ordered[:PROBLEMS_MAX]
+    for problem in (problem for problem in problems if problem in worst):
         text, commands = problem["text"], problem["next"].splitlines()
         command = commands[0] if commands else ""
         if "  " in command:  # alternatives, each with its explanation

@@ -86,4 +86,4 @@ def test_a_code_is_explained_and_an_unknown_one_refused(shell: Shell) -> None:
     assert "loop" in shell.bare("explain", "order-loop").out
     ran = shell.bare("--json", "explain", "order-lop")
     assert (ran.status, ran.json["error"]["hint"]) == (1, "Did you mean: order-loop?")
-    assert len(shell.bare("explain").out.splitlines()) == len(MEANINGS)
+    assert {*MEANINGS} < {line.partition(":")[0] for line in shell.bare("explain").out.splitlines()}

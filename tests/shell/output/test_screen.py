@@ -102,7 +102,8 @@ def test_a_failed_service_is_not_called_running():
 
 def test_what_followed_a_failure_is_said_of_the_resource():
     failure = {"node": "n1", "at": "", "reason": "full", "exit_code": 1, "resource": "db"}
-    value = {"resources": [{"id": "db", "nodes": ["n1"], "failed": False}], "migrations": []}
+    db = {"id": "db", "nodes": ["n1"], "failed": False, "pending": ""}
+    value = {"resources": [db], "migrations": []}
     for task, followed in (
         ("monitor", "check failed on n1 (full); it was restarted there."),
         ("start", "start failed on n1 (full); it is now running there."),
