@@ -128,8 +128,9 @@ class RedisNode:
         aged = {k: v - seconds if k.endswith("_s") else v for k, v in self.history().items()}
         (self.run / "agents/redis-db.history").write_text(json.dumps(aged))
 
-    def start_by_hand(self) -> None:
-        self._by_hand.append(subprocess.Popen([PROGRAM, self.config], stdout=subprocess.DEVNULL))
+    def start_by_hand(self, *options: str) -> None:
+        command = [PROGRAM, self.config, *options]
+        self._by_hand.append(subprocess.Popen(command, stdout=subprocess.DEVNULL))
         eventually(lambda: self.info("loading") == "0")
 
     def pids(self) -> list[int]:

@@ -474,3 +474,50 @@ def test_the_report_rests_on_the_settings_of_the_running_server(nodes):
     replica.ask("ACL", "SETUSER", "default", "-@admin")
     assert "REPLICAOF" in replica.health().text
     assert not replica.health().replica["serves"]
+
+
+NO_CONFIG = 'rename-command CONFIG ""'
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("rule", [NO_CONFIG, "user default on nopass ~* &* +@all -config"])
+def test_server_without_config_command_gets_an_aof_from_its_snapshot(nodes: Nodes, rule: str):
+    node = nodes[0]
+    node.configure(rule)
+    node.start_by_hand("--appendonly", "no")
+    node.add(1, 100)
+    node.ask("SAVE")
+    node.crash()
+    node.must("start", "promote")
+    node.add(101, 200)
+    node.lose_power()
+    node.must("start")
+    assert (node.info("aof_enabled"), node.count()) == ("1", 200)
+
+
+@slow
+@pytest.mark.parametrize("is_power_cut", [False, True])
+def test_servers_left_without_aof_warn_and_keep_data_and_position(nodes: Nodes, is_power_cut: bool):
+    primary, replica = nodes = nodes[:2]
+    configure(nodes, NO_CONFIG, 'save ""')
+    for node in nodes:  # as pcsx 0.5.0 started them
+        node.start_by_hand("--appendonly", "no", "--replicaof", "127.0.0.1", "0")
+    bring_up(nodes)
+    assert all("without its AOF" in node.health().text for node in nodes)
+    replica.must("stop")
+    primary.add(101, 600)
+    offset = int(primary.info("master_repl_offset"))
+    if is_power_cut:
+        eventually(lambda: primary.health() and primary.info("rdb_changes_since_last_save") == "0")
+    else:
+        primary.must("demote", "stop")
+    for node in nodes:
+        node.lose_power()
+        node.must("start")
+    assert promotable(nodes) == [primary]
+    assert (primary.info("aof_enabled"), primary.count(), primary.health().severity) == (
+        "1",
+        600,
+        "",
+    )
+    assert (primary.history()["copy"]["term"], primary.history()["copy"]["offset"]) == (1, offset)

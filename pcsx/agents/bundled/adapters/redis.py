@@ -13,10 +13,8 @@ from .redis_client import Info, LocalClient, NoAnswer, Rejected, read_settings
 
 _MEMORY_MARGIN: Final = 1.25
 """A replica ignores `maxmemory`, so even with the primary's limit it is slightly above that."""
-_STORAGE: Final = {"appendonly": "no", "dbfilename": "dump.rdb"}
-"""The settings that decide which files the next start loads, with their defaults."""
 _CHANGEABLE: Final = (
-    *_STORAGE, "save", "stop-writes-on-bgsave-error", "min-replicas-to-write", "masteruser",
+    "dbfilename", "save", "stop-writes-on-bgsave-error", "min-replicas-to-write", "masteruser",
     "masterauth", "requirepass",
 )  # fmt: skip
 """The settings that the health depends on, and that `CONFIG SET` changes without the file."""
@@ -51,16 +49,30 @@ def observe(instance: ObservedInstance) -> AgentHealth:
 def describe_server(info: Info, client: LocalClient) -> AgentHealth:
     """Return the health of the server that has answered *info* to *client*."""
     running = client.settings | client.running_settings(*_CHANGEABLE)
-    health = _describe_present(info, running)
-    for name, default in _STORAGE.items():
-        if len({value_of(each, name, default).lower() for each in (running, client.settings)}) > 1:
-            health = health.plus(warning(f"runs with another {name} than its file has"))
+    health = _describe_present(info, running).plus(_compare_storage(info, running, client.settings))
     if not _can_log_in_as_replica(client, running):
         health = health.plus(warning("has a masterauth that does not match its password"))
     if info["role"] != "master" and not client.is_allowed("REPLICAOF", "nobody", "nowhere"):
         text = "cannot be promoted, because its ACL forbids REPLICAOF"
         health = health.plus(warning(text)).with_replica({"serves": False})
     return health
+
+
+def _compare_storage(info: Info, running: Settings, file: Settings) -> AgentHealth:
+    """Warn if the server writes other files than its next start would load."""
+    if value_of(running, "dbfilename", "dump.rdb") != value_of(file, "dbfilename", "dump.rdb"):
+        return warning("runs with another dbfilename than its file has")
+    if "1" in (info["loading"], info.get("master_sync_in_progress")):
+        return AgentHealth()  # the AOF is off meanwhile
+    has_aof, wants_aof = info["aof_enabled"] == "1", value_of(file, "appendonly").lower() == "yes"
+    if wants_aof and not has_aof:
+        return warning(
+            "is running without its AOF despite `appendonly yes`, so a power failure would lose "
+            "writes. Run CONFIG SET appendonly yes, or restart the servers one at a time"
+        )
+    if has_aof and not wants_aof:
+        return warning("runs with another appendonly than its file has")
+    return AgentHealth()
 
 
 def _can_log_in_as_replica(client: LocalClient, running: Settings) -> bool:

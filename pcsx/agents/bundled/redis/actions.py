@@ -16,8 +16,9 @@ from ..postgresql import parameters as ocf
 from ..postgresql.parameters import ActionFailed, get_parameter
 from .cluster import SharedState
 from .election import PEER_WAIT_S, DataCopy, ElectionResult, PrimaryRecord, elect
-from .history import CopyHistory, forget_note, must_load_aof
+from .history import CopyHistory, convert_snapshot, forget_note, must_load_aof
 from .process import NOBODY, YES_NO, ServerProcess, wait
+from .snapshot import save_snapshot
 
 _ACTIONS: Final = ("validate-all", "start", "stop", "monitor", "promote", "demote", "notify")
 _HANG_S: Final = 30
@@ -81,6 +82,8 @@ class RedisAgent:
         self.validate()
         if not self.is_running:
             is_aof = must_load_aof(self.server)
+            if self.server.uses_aof and not is_aof:
+                is_aof = convert_snapshot(self.server, self.timeout_s / 3)
             self.server.start(self._is_responding, self.timeout_s / 2, is_aof=is_aof)
             with contextlib.suppress(NoAnswer, Rejected):
                 wait(lambda: self._observe()["loading"] == "0", 1)
@@ -89,10 +92,14 @@ class RedisAgent:
 
     def stop(self) -> int:
         """Stop the server. This succeeds as soon as its process is gone."""
+        deadline_s = time.monotonic() + self.timeout_s * 0.8
         with contextlib.suppress(NoAnswer, Rejected):
             if self.is_running and not self._is_hung():
                 self.history.write_note(self.server, self._observe())
-        self.server.stop(0 if self._is_hung() else self.timeout_s * 0.8)
+                if self._lacks_aof():  # with `save ""`, its data is only in memory
+                    save_snapshot(self.client, self.timeout_s * 0.6)
+                    self.history.progress_s = time.monotonic()
+        self.server.stop(0 if self._is_hung() else deadline_s - time.monotonic())
         if self.info:
             self.history.write_note(self.server, self.info, has_exited=True)
         self.is_running = False
@@ -113,9 +120,8 @@ class RedisAgent:
                 if self.node in self._find_primaries():  # it was demoted by hand
                     self.cluster.withdraw()
                 return ocf.OK  # it may be a stray server, for which an election must not wait
-            if self.history.must_convert and self.info["loading"] == "0":
-                self.history.must_convert = False
-                self.client.call("CONFIG", "SET", "appendonly", YES_NO[self.server.uses_aof])
+            if not is_probe:
+                self._keep_data_on_disk()
             score, health = self._check_primary(is_probe) if is_primary else self._check_replica()
             if not is_probe and not self.server.guard_other_starts():
                 text = f"{self.server.config} lacks `replicaof {' '.join(NOBODY)}`"
@@ -128,6 +134,26 @@ class RedisAgent:
             if error.code == ocf.FAILED_PROMOTED:  # otherwise only the daemon does not answer
                 raise
         return ocf.PROMOTED if self.history.copy.phase == "primary" else ocf.OK
+
+    def _lacks_aof(self) -> bool:
+        return self.server.uses_aof and self.info["aof_enabled"] == self.info["loading"] == "0"
+
+    def _keep_data_on_disk(self) -> None:
+        """Apply the file's `appendonly`. If only a restart can, save snapshots until then."""
+        history = self.history
+        with contextlib.suppress(Rejected):  # the health reports what INFO shows
+            if history.must_convert and self.info["loading"] == "0":
+                self.client.call("CONFIG", "SET", "appendonly", YES_NO[self.server.uses_aof])
+                history.must_convert = False
+                self._observe()
+        # Where CONFIG works, an administrator has turned the AOF off, perhaps to spare the disk.
+        if self._lacks_aof() and not self.client.running_settings("appendonly"):
+            pause_s = 10 * max(0.5, int(self.info["rdb_last_bgsave_time_sec"]))
+            is_due = time.monotonic() - history.saved_s > pause_s
+            if is_due and self.info["rdb_changes_since_last_save"] != "0":
+                history.saved_s = time.monotonic()
+                with contextlib.suppress(Rejected):
+                    self.client.call("BGSAVE")
 
     def _check_unavailable(self, error: NoAnswer | Rejected) -> None:
         """Keep the role of a server that is busy or rejects the login. Fail if it hangs."""

@@ -13,16 +13,17 @@ import os
 import re
 from typing import Final, NamedTuple
 
-from pcsx.text.redis_config import value_of
-
 from ..adapters.redis_client import Info
 from ..postgresql.parameters import read
 from .election import DataCopy
 from .process import ServerProcess
+from .snapshot import copy_to_aof, read_position
 
 LAG_MAX_S: Final = 10
 """A replica that lacks writes of this age is stale, and is not promoted automatically."""
 _UNWATCHED_S: Final = 60
+_UNMEASURED: Final = -1
+"""The size of an AOF that was copied from a snapshot, and that the server has yet to lay out."""
 
 
 class _Note(NamedTuple):
@@ -46,7 +47,7 @@ class CopyHistory:
     source_term, cpu_ticks = 0, -1
     must_convert = False
     """Whether it was started with another `appendonly` than its file has, to load its data."""
-    seen_s = progress_s = detached_s = owed_s = float("-inf")
+    seen_s = progress_s = detached_s = saved_s = owed_s = float("-inf")
     owed = (0, 0)
     """The position that the primary had at *owed_s*, and that the replica must reach next."""
 
@@ -121,12 +122,7 @@ class CopyHistory:
             return
         if copy.is_live and note != old and info["loading"] == "0":
             with contextlib.suppress(OSError):  # an older note only understates the position
-                # It is overwritten in place, which also works on a full disk.
-                file = os.open(_note_path(server), os.O_WRONLY | os.O_CREAT, 0o640)
-                os.write(file, json.dumps(note).ljust(256).encode())
-                if (note.term, note.is_complete) != (old.term, old.is_complete):
-                    os.fsync(file)
-                os.close(file)
+                _store_note(server, note, old)
 
 
 def parse_copy(fields: dict[str, object]) -> DataCopy:
@@ -148,6 +144,23 @@ def must_load_aof(server: ServerProcess) -> bool:
     return server.uses_aof and not _measure_files(server, False)[0]
 
 
+def convert_snapshot(server: ServerProcess, seconds: float) -> bool:
+    """Give the stopped server an AOF with its snapshot's data and position; return success."""
+    try:
+        old, (replid, offset) = _read_note(server), read_position(server)
+        copy = _locate_files(server, replid, offset, is_aof=False, has_keys=True)
+        if old.is_aof:  # after a crash, the position of a deleted AOF would pass for the new one's
+            forget_note(server)
+        copy_to_aof(server, seconds)
+        position = copy.term, copy.offset, copy.replid
+        _store_note(
+            server, _Note("converted", *position, True, 1, _UNMEASURED, copy.is_intact), old
+        )
+    except OSError:
+        return False
+    return True
+
+
 def forget_note(server: ServerProcess) -> None:
     """Forget the position, because the data no longer belongs to the cluster's history."""
     with contextlib.suppress(OSError):
@@ -159,38 +172,54 @@ def _recall(info: Info, offset: int, keys: int, server: ServerProcess) -> DataCo
     note, is_aof = _read_note(server), info["aof_enabled"] == "1"
     if note.run_id == info["run_id"]:  # only the agent's memory was lost
         return DataCopy(term=note.term, is_live=True)
-    generation, size = _measure_files(server, is_aof)
+    return _locate_files(server, info["master_replid"], offset, is_aof=is_aof, has_keys=keys > 0)
+
+
+def _locate_files(
+    server: ServerProcess, replid: str, offset: int, *, is_aof: bool, has_keys: bool
+) -> DataCopy:
+    """Return the position of the data on disk. *replid* and *offset* are what it says itself."""
+    note, (generation, size) = _read_note(server), _measure_files(server, is_aof)
     # The AOF and the replication stream consist of the same commands, so they grow alike.
     growth = size - note.size if generation == note.generation else size
+    if note.size == _UNMEASURED:
+        growth = 0
     is_intact = note.is_complete and growth >= 0 and (is_aof or generation == note.generation)
-    if is_aof != note.is_aof or generation < max(note.generation, 1) or not (keys or is_intact):
-        return DataCopy(offset=offset, replid=info["master_replid"])  # its files are gone or older
+    if is_aof != note.is_aof or generation < max(note.generation, 1) or not (has_keys or is_intact):
+        return DataCopy(offset=offset, replid=replid)  # its files are gone or older
     if is_aof or not offset:
         return DataCopy(
             "loading", note.term, note.offset + growth, note.replid, is_intact=is_intact
         )
     # A snapshot contains its offset, which also reveals an older one that was copied back.
     is_intact = is_intact and offset >= note.offset
-    return DataCopy("loading", note.term, offset, info["master_replid"], is_intact=is_intact)
+    return DataCopy("loading", note.term, offset, replid, is_intact=is_intact)
 
 
 def _measure_files(server: ServerProcess, is_aof: bool) -> tuple[int, int]:
     """Return the generation and the size of the files that the server would load, or zeros."""
-    settings = server.settings
-    name = value_of(settings, "appendfilename", "appendonly.aof")
     with contextlib.suppress(OSError, ValueError):
         if not is_aof:
-            dump = value_of(settings, "dbfilename", "dump.rdb")
-            return os.stat(f"{server.data}/{dump}").st_mtime_ns, 0
-        prefix = f"{server.data}/{value_of(settings, 'appenddirname', 'appendonlydir')}/{name}"
+            return os.stat(server.snapshot).st_mtime_ns, 0
+        prefix = f"{server.aof_directory}/{os.path.basename(server.aof)}"
         parts = glob.glob(f"{glob.escape(prefix)}.*.incr.aof")
         sizes = ((int(part.split(".")[-3]), os.path.getsize(part)) for part in parts)
-        return max(sizes) if parts else (1, os.path.getsize(f"{server.data}/{name}"))
+        return max(sizes) if parts else (1, os.path.getsize(server.aof))
     return 0, 0
 
 
 def _note_path(server: ServerProcess) -> str:
     return f"{server.data}/pcsx-position-{server.port}"
+
+
+def _store_note(server: ServerProcess, note: _Note, old: _Note) -> None:
+    # It is overwritten in place, which also works on a full disk.
+    file = os.open(_note_path(server), os.O_WRONLY | os.O_CREAT, 0o640)
+    os.write(file, json.dumps(note).ljust(256).encode())
+    # If a power cut brought back another `is_aof`, the next start would load outdated files.
+    if (note.term, note.is_complete, note.is_aof) != (old.term, old.is_complete, old.is_aof):
+        os.fsync(file)
+    os.close(file)
 
 
 def _read_note(server: ServerProcess) -> _Note:

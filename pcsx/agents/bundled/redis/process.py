@@ -65,6 +65,13 @@ class ServerProcess:
         self.settings = read_settings(self.config)
         self.uses_aof = value_of(self.settings, "appendonly").lower() == "yes"
         self.data = os.path.realpath(os.path.join("/var/lib/redis", value_of(self.settings, "dir")))
+        self.snapshot = self._data_file("dbfilename", "dump.rdb")
+        self.aof = self._data_file("appendfilename", "appendonly.aof")
+        """The AOF up to Redis 6. Later releases keep parts with this name in *aof_directory*."""
+        self.aof_directory = self._data_file("appenddirname", "appendonlydir")
+
+    def _data_file(self, setting: str, default: str) -> str:
+        return f"{self.data}/{value_of(self.settings, setting, default)}"
 
     def check_installed(self) -> None:
         """Raise `ActionFailed` if the server cannot be started on this node."""
