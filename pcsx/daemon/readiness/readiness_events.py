@@ -79,7 +79,9 @@ class ReadinessEvents(MemberPart):
         state = self._cluster_state
         if task == _TASKS["whole"] and Reach.SUSPECT in map(state.reaches, state.members):
             return None, ""
-        reasons = dict.fromkeys(node["why"] for node in readiness["nodes"] if node["why"])
+        reasons = dict.fromkeys(
+            cause for node in readiness["nodes"] for cause in node["why"].split("; ") if cause
+        )
         return task, f"{readiness['text']} ({'; '.join(reasons)})" if reasons else ""
 
     def tick(self, now: Now) -> list[Effect]:

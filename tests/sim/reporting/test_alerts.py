@@ -42,6 +42,19 @@ def test_critical_status_is_reported_once_and_again_with_its_downtime(outside: O
     assert sum("web is not running" in text for text in texts(cluster, home)) == 2
 
 
+def test_problem_that_is_open_during_an_upgrade_is_not_resolved(outside: Outside, monkeypatch):
+    cluster, home = started()
+    bans = [f'<rsc_location id="b{n}" rsc="web" node="n{n}" score="-INFINITY"/>' for n in (1, 2, 3)]
+    path = "configuration/constraints"
+    with monkeypatch.context() as before_upgrade:
+        before_upgrade.setattr("pcsx.daemon.alerts.problem_events.PROBLEM_KINDS", 99)
+        cluster.commit(home, lambda root: root.find(path).extend(map(etree.fromstring, bans)))
+        cluster.until(lambda: bool(outside.messages), 30_000)
+    cluster.commit(home, lambda root: root.find(path)[0].set("id", "renamed"), seq=2)
+    cluster.run(15_000)
+    assert len(outside.messages) == 1
+
+
 @pytest.mark.slow
 def test_message_after_a_loss_of_quorum_has_the_downtime(outside: Outside):
     cluster, home = started()
