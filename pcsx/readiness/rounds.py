@@ -70,7 +70,7 @@ class ResourceChecker(Protocol):
         """Check the interface and the ports, which is cheap enough for every round."""
 
     def describe_paths(self, examined: Examination, paths: UsedPaths) -> Iterator[CheckRemark]:
-        """Add the resource's disks and files to *paths*, and yield a remark if a disk hangs."""
+        """Add the resource's disks and files to *paths*, and report a hung or wrong disk."""
 
 
 def run_round(

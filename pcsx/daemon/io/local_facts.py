@@ -26,6 +26,7 @@ _UNIT_PROPERTIES: Final = (
 )
 _QUERIES: Final = QUERIES | {
     "unit-start": ("systemctl", "show", f"--property={_UNIT_PROPERTIES}", "--", "{}"),
+    "mount-unit": ("systemctl", "show", "--property=LoadState,ActiveState,Where", "--", "{}"),
     "tagged-device": ("findfs", "{}"),
     "read-only": ("blockdev", "--getro", "{}"),
     "module": ("modprobe", "--dry-run", "--quiet", "{}"),

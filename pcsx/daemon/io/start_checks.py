@@ -153,7 +153,8 @@ class _Checker:
                     paths.setdefault("missing", []).append(path)
             for name, device in examined.used_disks:
                 paths["disks"][name] = describe_disk(self._check, self._node, device)
-            return ()
+            # Not cached with the examination, because mounting a disk changes none of its files.
+            return self._classify_unmet(agents.check_mounted_device(self._check, self._node))
 
         return self._collect(describe)
 
@@ -278,7 +279,8 @@ class _Checker:
             yield CheckRemark(FAULTS, text, FAILED)
             return
         unit = UnitNeeds(self._node, name)
-        self._excuses = ExcuseFinder(self._check, self._node, unit.own_directories)
+        with_mounts = replace(self._check, mounts=(*self._check.mounts, *unit.pending_mounts))
+        self._excuses = ExcuseFinder(with_mounts, self._node, unit.own_directories)
         self._files += unit.files
         self._used_files |= dict.fromkeys(unit.inputs, False) | dict.fromkeys(unit.programs, True)
         results = [*self._classify_unmet(unit.unmet(is_clone=self._check.is_clone))]

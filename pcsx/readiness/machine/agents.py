@@ -127,6 +127,23 @@ def _check_file_system(check: StartCheck, params: _Params, node: MachineFacts) -
         yield from needs.as_risks(needs.not_in_fstab(node, directory))
 
 
+def check_mounted_device(check: StartCheck, node: MachineFacts) -> Iterator[Unmet]:
+    """Require that nothing else is mounted where a file system resource mounts its device.
+
+    The agent takes any mount there for its own, so the service would start with the wrong data.
+    """
+    if check.agent[2] != "Filesystem" or "machine" in check.skipped:
+        return
+    params = dict(check.params)
+    device, directory = params.get("device", ""), params.get("directory", "")
+    if {"bind", "loop"} & {*params.get("options", "").split(",")}:
+        return
+    if tag := device_tag(device):
+        device = node.query("tagged-device", tag).out.strip()
+    if directory.startswith("/") and (device.startswith("/dev/") or node.kind(device) == "device"):
+        yield from needs.no_other_mount(node, directory, device)
+
+
 def apache(node: MachineFacts, config: str, program: str = "") -> Iterator[Unmet]:
     """Require Apache, its file *config*, and an HTTP client for the agent's monitor."""
     if not any(map(node.program, filter(None, (program, *_APACHE_PROGRAMS)))):

@@ -275,6 +275,26 @@ def not_mounted(node: MachineFacts, directory: str) -> Iterator[Unmet]:
     yield from not_in_fstab(node, directory)
 
 
+def no_other_mount(node: MachineFacts, directory: str, device: str) -> Iterator[Unmet]:
+    """Require that whatever is mounted at *directory* is the file system on *device*."""
+    real = node.real_path(directory)
+    if node.mount_of(directory) != real:
+        return
+    mounts = map(str.split, node.lines("/proc/self/mounts"))
+    sources = [source for source, point, *_ in mounts if point.replace("\\040", " ") == real]
+    if not sources or node.real_path(sources[-1]) == node.real_path(device):
+        return
+    # With multipath or Btrfs, several devices lead to the same file system.
+    is_device = node.kind(sources[-1]) == "device"
+    if is_device and _file_system_uuids(node, sources[-1]) & _file_system_uuids(node, device):
+        return
+    yield Unmet(f"{sources[-1]} is mounted at {directory} instead of {device}", f"umount {real}")
+
+
+def _file_system_uuids(node: MachineFacts, device: str) -> set[str]:
+    return {*re.findall(r"^UUID=(.+)", node.query("file-system", device).out, re.MULTILINE)}
+
+
 def not_in_fstab(node: MachineFacts, directory: str) -> Iterator[Unmet]:
     """Require that nothing is mounted at *directory* at boot."""
     real = node.real_path(directory)

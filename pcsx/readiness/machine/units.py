@@ -51,6 +51,18 @@ class UnitNeeds:
         return [f"{base}/{name}" for key, base in names for name in self._get(key).split()]
 
     @property
+    def pending_mounts(self) -> list[str]:
+        """Return the mount points that systemd would mount first, as for `RequiresMountsFor`."""
+        required = f"{self._get('Requires')} {self._get('BindsTo')}"
+        units = (unit for unit in _split(required) if unit.endswith(".mount") and unit != "-.mount")
+        mounts = (self._node.unit_properties("mount-unit", unit) for unit in units)
+        return [
+            mount["Where"]
+            for mount in mounts
+            if (mount.get("LoadState"), mount.get("ActiveState")) == ("loaded", "inactive")
+        ]
+
+    @property
     def files(self) -> list[str]:
         """Return the files that define the unit, and its programs."""
         paths = [self._get("FragmentPath"), *self._get("DropInPaths").split()]

@@ -174,6 +174,24 @@ def test_empty_assignment_in_a_drop_in_clears_the_conditions(
     assert machine.results(("systemd", "", "web")) == (fault if is_required else {})
 
 
+@pytest.mark.parametrize(
+    ("state", "kind"), [("inactive", "unchecked"), ("active", "faults"), ("failed", "faults")]
+)
+def test_program_on_a_mount_that_the_unit_requires(machine: Machine, state: str, kind: str):
+    unit = "Requires=-.mount apps.mount\nExecStart={ argv[]=/apps/shop ; ignore_errors=no }"
+    mount = f"ActiveState={state}\nWhere=/apps"
+    script = f"case $* in *.mount) echo '{mount}';; *) echo '{unit}';; esac"
+    machine.program("systemctl", f"#!/bin/sh\necho LoadState=loaded\n{script}")
+    assert [*machine.results(("systemd", "", "web"))] == [kind]
+
+
+def test_other_mount_is_a_fault_although_the_device_starts_with_the_service(machine: Machine):
+    machine.program("resource.d/heartbeat/Filesystem", AGENT % (VALIDATES, "exit 0"))
+    params = (("device", "/dev/vg/data"), ("directory", "/proc"))
+    results = machine.results(("ocf", "heartbeat", "Filesystem"), params=params, storage=("lvm",))
+    assert "is mounted at /proc instead of /dev/vg/data" in results["faults"]
+
+
 def test_files_are_compared_but_not_those_that_the_service_makes(machine: Machine):
     machine.agent("exit 0")
     config, state = machine.place / "web.conf", machine.place / "web.pid"
