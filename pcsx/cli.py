@@ -2,7 +2,8 @@
 
 Each subcommand is a module in `pcsx/shell/commands` with a click command named `command`, and is
 imported only when it is called. A module `NAME_live` adds subcommands to the command `NAME`. The
-click context object is a `Run`, which holds the global options and the output.
+click context object is a `Run`, which holds the global options and the output. A command that uses
+click's own parser declares its intent as `INTENT` in its module.
 """
 
 from __future__ import annotations
@@ -11,10 +12,12 @@ import sys
 from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
+from types import ModuleType
 from typing import Final
 
 import click
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Finding, PcsxError, Refused, Severity
 from pcsx.shell.core.invocation import BUG, run_words
 from pcsx.shell.core.overview import SUMMARY, all_commands, first_screen
@@ -43,8 +46,7 @@ class RootCommand(click.Group):
         """Import and return the command *cmd_name*, or return None if it does not exist."""
         if cmd_name not in self.list_commands(ctx):
             return None
-        module = import_module(f"{PACKAGE}.{cmd_name.replace('-', '_')}")
-        command: click.Command = module.command
+        command: click.Command = _module_of(cmd_name).command
         return command
 
     def summary_of(self, word: str) -> str:
@@ -89,6 +91,7 @@ class RootCommand(click.Group):
         # A `WordsCommand` parses its own arguments, including the global options.
         if not isinstance(command, WordsCommand):
             run.native()
+            run.path, run.intent = (word,), getattr(_module_of(word), "INTENT", Intent.NONE)
             if not isinstance(command, click.Group) and not command.context_settings.get(
                 "allow_extra_args"
             ):
@@ -96,7 +99,7 @@ class RootCommand(click.Group):
                 run.take(global_options)
         sub_context = command.make_context(word, rest, parent=ctx)
         if not isinstance(command, WordsCommand) and not {"--help", "-h"} & {*rest}:
-            run.admit(run, (word,))
+            run.admit(run)
         with sub_context:
             return command.invoke(sub_context)
 
@@ -122,6 +125,10 @@ root = RootCommand(
     """,
     context_settings={"help_option_names": []},
 )
+
+
+def _module_of(command: str) -> ModuleType:
+    return import_module(f"{PACKAGE}.{command.replace('-', '_')}")
 
 
 def _is_terminal() -> bool:

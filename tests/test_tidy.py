@@ -51,6 +51,7 @@ LAYERS = {
     "pcsx.pe": 3,
     "pcsx.readiness": 3,
     "pcsx.status": 3,
+    "pcsx.change": 3,
     "pcsx.client": 4,
     "pcsx.system.acting_user": 4,
     "pcsx.tools": 4,

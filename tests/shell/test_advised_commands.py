@@ -80,8 +80,8 @@ def wrong_with(words: list[str]) -> str:
         return f"no command {rest[:1]} in {' '.join(found.path)}"
     if not isinstance(command, Command):
         return "" if found.path else "no such command"
-    given, arguments = split(rest)
-    unknown = {*given} - EVERYWHERE - {*command.accepts}
+    given, arguments = split(rest, command)
+    unknown = {*given} - EVERYWHERE - {*command.options}
     if unknown:
         return f"no option {unknown}"
     return argument_error(command.usage_text, arguments) if arguments else ""

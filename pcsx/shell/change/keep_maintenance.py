@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.attributes import with_property
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.edit import nodes
@@ -13,7 +14,6 @@ if TYPE_CHECKING:
     from pcsx.cib.document import Cib
     from pcsx.shell.core.context import CommandContext
 
-_REPLACING_COMMANDS: Final = (("apply",), ("config", "load"), ("config", "restore"))
 _HOLDS: Final = {"target-role": "stopped", "is-managed": "false", "maintenance": "true"}
 _MAINTENANCE_MODE_PATH: Final = "configuration/crm_config//nvpair[@name='maintenance-mode']"
 
@@ -24,7 +24,7 @@ def with_maintenance_kept(run: CommandContext, base: Cib, new: Cib) -> Cib:
     Otherwise, loading a file from before the maintenance would end it, and start services that
     someone is working on.
     """
-    if not run.is_live or run.path not in _REPLACING_COMMANDS:
+    if not run.is_live or Intent.REPLACES not in run.intent:
         return new
     if cluster_options(base).maintenance_mode and new.tree.find(_MAINTENANCE_MODE_PATH) is None:
         new = with_property(new, "maintenance-mode", "true")
@@ -49,7 +49,7 @@ def with_holds_inherited(run: CommandContext, base: Cib, new: Cib) -> Cib:
     Otherwise, ungrouping would start an application that someone is working on, possibly on a node
     without its file system. A file that replaces the configuration says what it wants.
     """
-    if not run.is_live or run.path in (*_REPLACING_COMMANDS, ("cluster", "cib-push")):
+    if not run.is_live or Intent.REPLACES in run.intent:
         return new
     if base.sections.get("resources") == new.sections.get("resources"):
         return new

@@ -11,12 +11,12 @@ from datetime import UTC, datetime
 from functools import reduce
 from typing import TYPE_CHECKING, Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.access import HIDDEN_DIGEST
 from pcsx.cib.change_reach import may_affect_services, pending_after_maintenance
 from pcsx.errors import Finding, PcsxError, Severity
 from pcsx.protocol import GetStatus
 from pcsx.shell.core.called import is_called
-from pcsx.shell.core.wanted import is_among
 from pcsx.shell.sources.memory import MemorySource
 
 if TYPE_CHECKING:
@@ -26,13 +26,6 @@ if TYPE_CHECKING:
     from pcsx.readiness.rehearsal import Place
     from pcsx.shell.core.context import CommandContext
 
-_PLACEMENT_COMMANDS: Final = (
-    "constraint", "node", "resource ban", "resource clear", "resource move",
-    "resource move-with-constraint", "resource relocate",
-)  # fmt: skip
-"""The commands that are meant to move services, so that a move needs no warning."""
-_STOPPING_COMMANDS: Final = ("node standby", "resource ban", "resource disable")
-"""The commands that ask for a stop, whatever follows from it. Released scripts rely on that."""
 _IS_PARTIAL: Final = f"not(status/node_state) or status//@op-digest='{HIDDEN_DIGEST}'"
 """Whether ACLs hide the state of the resources, or some of their settings."""
 
@@ -114,7 +107,7 @@ def _check_operation(
         return [Finding.warning("not-checked", "", text)]
     if operation.stopping or operation.fenced:
         rules = rules._replace(moves=Severity.INFO)
-    elif is_among(run.path, _PLACEMENT_COMMANDS):
+    elif Intent.MOVES in run.intent:
         rules = rules._replace(moves=None)
     findings += impact_findings(impact, faults, rules)
     if is_partial := bool(base.tree.xpath(_IS_PARTIAL)):
@@ -124,7 +117,7 @@ def _check_operation(
     # for pcs and crm expect no refusal.
     only_warns = is_partial or run.source.doubt or operation.fenced or is_called("pcs", "crm")
     # Asking for a stop accepts an outage, but not the loss of data.
-    asks_for_stop = is_among(run.path, _STOPPING_COMMANDS)
+    asks_for_stop = Intent.STOPS in run.intent
 
     def is_accepted(finding: Finding) -> bool:
         is_intended = asks_for_stop and finding.code not in RISKS_TO_DATA

@@ -8,13 +8,14 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, Finding, PcsxError, Severity, TimedOut
 from pcsx.shell.change.shortfalls import Shortfalls
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.wanted import LOCAL, WAITS_ITSELF, WantedState, is_among
+from pcsx.shell.core.wanted import WantedState
 from pcsx.shell.preview.explain import CibExplanation
 
 PROMOTION_TIMEOUT_S: Final = 60.0
@@ -36,17 +37,16 @@ def wait_for_wanted(run: Run, spent_s: float = 0.0) -> None:
 
 
 def _require_wanted(run: Run, spent_s: float) -> None:
-    path = run.path or tuple(run.words[:1])
-    # `changed` is None after a read-only command. The listed commands wait for themselves or do not
-    # involve the cluster.
-    if run.changed is None or is_among(path, (*WAITS_ITSELF, *LOCAL)):
+    # `changed` is None after a read-only command.
+    if run.changed is None or run.intent & (Intent.WAITS_ITSELF | Intent.LOCAL):
         return
     if run.flag("dry-run") or not run.is_live:
         return
     run.require_newest()
     run.has_acted |= run.changed
     wanted, run.wanted = run.wanted, WantedState()
-    wanted.name_arguments(path, run.words[len(path) :])
+    if Intent.ANNOTATES not in run.intent:
+        wanted.name_arguments(run.words[len(run.path) :])
     wanted.only_warns = is_called("pcs", "crm")
     now, findings = _wait_until_idle(run, wanted, run.wait_s or WAIT_S, spent_s)
     errors = _errors(findings)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from pcsx.change.intent import Intent
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.edit import acls, properties
 from pcsx.cib.edit.acls import KINDS, SCOPES, TARGETS, Permission
@@ -26,6 +27,7 @@ command = CommandGroup(
         pcsx acl enable
     """,
     default="config",
+    intent=Intent.CONFIG | Intent.ANNOTATES,
 )
 
 
@@ -108,7 +110,7 @@ def parse_permissions(words: Sequence[str]) -> list[Permission]:
     return parsed
 
 
-@role.verb("delete", "remove", usage="ROLE", options={"autodelete": IGNORED})
+@role.verb("delete", "remove", usage="ROLE", intent=Intent.DELETES, options={"autodelete": IGNORED})
 def delete_role(run: Run, words: list[str]) -> None:
     """Delete a role, and unassign it from all users and groups.
 
@@ -132,7 +134,12 @@ def assign(run: Run, words: list[str]) -> None:
     run.change(lambda base: acls.assign(base, id, kind, name))
 
 
-@role.verb("unassign", usage="ROLE [from] [user|group] NAME", options={"autodelete": IGNORED})
+@role.verb(
+    "unassign",
+    usage="ROLE [from] [user|group] NAME",
+    intent=Intent.DELETES,
+    options={"autodelete": IGNORED},
+)
 def unassign(run: Run, words: list[str]) -> None:
     """Unassign a role from a user or a group.
 
@@ -178,7 +185,7 @@ def _register_targets(kind: str) -> None:
         "delete alice"
     )
     level.verb("create", usage="NAME [ROLE]...")(create)
-    level.verb("delete", "remove", usage="NAME")(delete)
+    level.verb("delete", "remove", usage="NAME", intent=Intent.DELETES)(delete)
     command.add_command(level)
 
 
@@ -206,7 +213,7 @@ def add_permission(run: Run, words: list[str]) -> None:
     run.change(lambda base: acls.add_permissions(base, words[0], requested))
 
 
-@permission.verb("delete", "remove", usage="PERMISSION-ID")
+@permission.verb("delete", "remove", usage="PERMISSION-ID", intent=Intent.DELETES)
 def delete_permission(run: Run, words: list[str]) -> None:
     """Delete a permission by its id, which `pcsx acl config` shows.
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.shell.commands.resource import agents, debug
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -14,6 +15,7 @@ command = CommandGroup(
     Example: validate the parameters of a virtual IP
         pcsx agent validate ocf:heartbeat:IPaddr2 ip=192.0.2.9
     """,
+    intent=Intent.READS,
 )
 
 

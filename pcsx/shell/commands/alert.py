@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import alerts
 from pcsx.cib.edit.alerts import AlertSettings
 from pcsx.shell.core import args
@@ -21,6 +22,7 @@ command = CommandGroup(
         pcsx alert create path=/usr/local/bin/alert id=mail
     """,
     default="config",
+    intent=Intent.ANNOTATES,
 )
 
 
@@ -28,6 +30,7 @@ command = CommandGroup(
     "config",
     "show",
     usage="",
+    intent=Intent.CONFIG,
     options={
         "output-format": "The output format: text, cmd or json.",
         "show-secrets": "Show passwords in clear text.",
@@ -79,6 +82,7 @@ def _parse_settings(
 @command.verb(
     "create",
     usage="path=PATH [id=ID] [description=TEXT] [options NAME=VALUE...] [meta NAME=VALUE...]",
+    intent=Intent.CONFIG,
 )
 def create(run: Run, words: list[str]) -> None:
     """Create an alert, which runs a program when something happens in the cluster.
@@ -102,6 +106,7 @@ def create(run: Run, words: list[str]) -> None:
 @command.verb(
     "update",
     usage="ID [path=PATH] [description=TEXT] [options NAME=VALUE...] [meta NAME=VALUE...]",
+    intent=Intent.CONFIG,
 )
 def update(run: Run, words: list[str]) -> None:
     """Update an alert. Options that you omit are kept, and an empty value removes an option.
@@ -114,7 +119,7 @@ def update(run: Run, words: list[str]) -> None:
     run.change(lambda base: alerts.update(base, words[0], settings, path=main.get("path")))
 
 
-@command.verb("delete", "remove", usage="ID...")
+@command.verb("delete", "remove", usage="ID...", intent=Intent.CONFIG | Intent.DELETES)
 def delete(run: Run, words: list[str]) -> None:
     """Delete alerts.
 
@@ -162,7 +167,9 @@ def test(run: Run, words: list[str]) -> None:
             run.exit_status = 1
 
 
-recipient = CommandGroup("recipient", "Add, change and remove recipients of alerts.")
+recipient = CommandGroup(
+    "recipient", "Add, change and remove recipients of alerts.", intent=Intent.CONFIG
+)
 command.add_command(recipient)
 
 
@@ -211,7 +218,7 @@ def update_recipient(run: Run, words: list[str]) -> None:
     )
 
 
-@recipient.verb("delete", "remove", usage="ID...")
+@recipient.verb("delete", "remove", usage="ID...", intent=Intent.DELETES)
 def delete_recipient(run: Run, words: list[str]) -> None:
     """Remove a recipient from an alert.
 

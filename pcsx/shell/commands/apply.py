@@ -6,6 +6,7 @@ import sys
 from collections.abc import Collection
 from typing import TYPE_CHECKING, Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.editable import Element, unseal
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed
@@ -142,6 +143,7 @@ command = changes_command(
         pcsx apply web.crm --prune --owner web --yes
     """,
     usage="FILE",
+    intent=Intent.CONFIG | Intent.REPLACES,
     body=apply,
     options={
         "plan": "Show what would be done, without changing anything.",

@@ -9,6 +9,7 @@ import os
 from pathlib import Path
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.cib.edit.delete import delete
@@ -87,7 +88,12 @@ def _write(run: Run, path: Path, data: bytes, *, mode: int) -> None:
         raise Failed(f"cannot write {path}: {error.strerror}") from error
 
 
-@command.verb("setup", usage="sites ADDRESS ADDRESS... [arbitrators ADDRESS...]", options=FILES)
+@command.verb(
+    "setup",
+    usage="sites ADDRESS ADDRESS... [arbitrators ADDRESS...]",
+    intent=Intent.LOCAL,
+    options=FILES,
+)
 def setup(run: Run, words: list[str]) -> None:
     """Create a booth configuration and key. The total number of sites and arbitrators must be odd.
 
@@ -119,7 +125,7 @@ def setup(run: Run, words: list[str]) -> None:
         run.note(f"Wrote {conf} and {key}. Copy both to every site and arbitrator.", code="note")
 
 
-@command.verb("config", usage="[NODE]", options=FILES)
+@command.verb("config", usage="[NODE]", intent=Intent.READS, options=FILES)
 def config(run: Run, words: list[str]) -> None:
     """Show booth's configuration on this node.
 
@@ -142,7 +148,7 @@ def config(run: Run, words: list[str]) -> None:
     run.print(booth_conf.text().rstrip("\n"))
 
 
-@command.verb("destroy", usage="", options=FILES)
+@command.verb("destroy", usage="", intent=Intent.LOCAL, options=FILES)
 def destroy(run: Run, words: list[str]) -> None:
     """Remove booth's files from this node. You must delete its resources first.
 
@@ -184,7 +190,7 @@ def add_ticket(run: Run, words: list[str]) -> None:
     _write(run, _paths(run)[0], booth_conf.text().encode(), mode=0o644)
 
 
-@TICKET.verb("delete", "remove", usage="TICKET", options=FILES)
+@TICKET.verb("delete", "remove", usage="TICKET", intent=Intent.DELETES, options=FILES)
 def delete_ticket(run: Run, words: list[str]) -> None:
     """Remove a ticket from booth's configuration.
 
@@ -250,7 +256,13 @@ def create(run: Run, words: list[str]) -> None:
     run.change(lambda _: edited)
 
 
-@command.verb("delete", "remove", usage="", options={"name": "Name of the booth configuration."})
+@command.verb(
+    "delete",
+    "remove",
+    usage="",
+    intent=Intent.DELETES,
+    options={"name": "Name of the booth configuration."},
+)
 def delete_resources(run: Run, words: list[str]) -> None:
     """Delete the resources that run booth.
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from pathlib import Path
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed, Severity
 from pcsx.shell.commands.resource.describing import description
 from pcsx.shell.core import args
@@ -36,7 +37,7 @@ def _shadow_name(run: Run, words: list[str]) -> str:
     return name
 
 
-@command.verb("new", usage="NAME")
+@command.verb("new", usage="NAME", intent=Intent.READS | Intent.LOCAL)
 def new(run: Run, words: list[str]) -> None:
     """Create a shadow configuration. --force replaces an existing one with the same name.
 
@@ -63,7 +64,7 @@ def _refuse_existing(run: Run, name: str) -> None:
         )
 
 
-@command.verb("use", usage="NAME | live")
+@command.verb("use", usage="NAME | live", intent=Intent.READS)
 def use(run: Run, words: list[str]) -> None:
     """Switch this terminal to a shadow configuration, or back to the live cluster.
 
@@ -86,7 +87,7 @@ def use(run: Run, words: list[str]) -> None:
         )
 
 
-@command.verb("list", usage="")
+@command.verb("list", usage="", intent=Intent.READS)
 def list_(run: Run, words: list[str]) -> None:
     """List shadow configurations, and mark the one in use.
 
@@ -107,7 +108,7 @@ def list_(run: Run, words: list[str]) -> None:
     run.give(rows)
 
 
-@command.verb("diff", usage="[NAME]")
+@command.verb("diff", usage="[NAME]", intent=Intent.READS)
 def diff(run: Run, words: list[str]) -> None:
     """Show the changes made in a shadow configuration.
 
@@ -150,7 +151,7 @@ def commit(run: Run, words: list[str]) -> None:
         run.note(f"Committed {name}.")
 
 
-@command.verb("reset", usage="[NAME]")
+@command.verb("reset", usage="[NAME]", intent=Intent.READS | Intent.LOCAL)
 def reset(run: Run, words: list[str]) -> None:
     """Reset a shadow configuration to the current configuration.
 
@@ -164,7 +165,9 @@ def reset(run: Run, words: list[str]) -> None:
         shadows.write(name, run.cib())
 
 
-@command.verb("delete", "remove", usage="NAME...")
+@command.verb(
+    "delete", "remove", usage="NAME...", intent=Intent.READS | Intent.DELETES | Intent.LOCAL
+)
 def delete(run: Run, words: list[str]) -> None:
     """Delete shadow configurations.
 
@@ -180,7 +183,7 @@ def delete(run: Run, words: list[str]) -> None:
             shadows.delete(name)
 
 
-@command.verb("import", usage="FILE [NAME]")
+@command.verb("import", usage="FILE [NAME]", intent=Intent.READS | Intent.LOCAL)
 def import_(run: Run, words: list[str]) -> None:
     """Create a shadow configuration from a file. By default, it is named after the file.
 
@@ -201,6 +204,6 @@ def import_(run: Run, words: list[str]) -> None:
         shadows.write(name, base, imported)
 
 
-ELEMENT = CommandGroup("element", "Describe elements of the configuration.")
+ELEMENT = CommandGroup("element", "Describe elements of the configuration.", intent=Intent.CONFIG)
 ELEMENT.verb("description", usage="ID [TEXT]")(description)
 command.add_command(ELEMENT)

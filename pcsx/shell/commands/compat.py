@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -31,6 +32,7 @@ command = CommandGroup(
     Example:
         pcsx compat install
     """,
+    intent=Intent.LOCAL,
 )
 
 
@@ -78,7 +80,7 @@ def install(run: Run, words: list[str]) -> None:
                 _install_in_sbin(run, program[0])
 
 
-@command.verb("remove", usage="[DIRECTORY]")
+@command.verb("remove", usage="[DIRECTORY]", intent=Intent.DELETES)
 def remove(run: Run, words: list[str]) -> None:
     """Remove the links that `pcsx compat install` created, and restore the original programs.
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from pcsx.change.intent import Intent
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.words import Command
 
@@ -57,4 +58,6 @@ class _Completion(Command):
             super().check_arguments(run, words)
 
 
-command: click.Command = _Completion("completion", completion, usage="bash|zsh|fish", options={})
+command: click.Command = _Completion(
+    "completion", completion, usage="bash|zsh|fish", intent=Intent.READS, options={}
+)

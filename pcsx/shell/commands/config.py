@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -36,6 +37,7 @@ command = CommandGroup(
         "output-format": "The output format: text, cmd or json.",
         "show-secrets": "Show passwords in clear text.",
     },
+    intent=Intent.CONFIG,
 )
 def show(run: Run, words: list[str]) -> None:
     """Show nodes, resources, fence devices, constraints, alerts, defaults, properties and tags.
@@ -105,7 +107,10 @@ def _indent_defaults(lines: list[Any]) -> list[str]:
 
 
 @command.verb(
-    "save", usage="FILE [ID]...", options={"format": "The file format: crm, xml, cmd or json."}
+    "save",
+    usage="FILE [ID]...",
+    intent=Intent.CONFIG,
+    options={"format": "The file format: crm, xml, cmd or json."},
 )
 def save(run: Run, words: list[str]) -> None:
     """Save the configuration, or the specified objects, to a file (use - for standard output).
@@ -161,6 +166,7 @@ def _write_output(run: Run, path: str, text: str) -> None:
 @command.verb(
     "load",
     usage="FILE",
+    intent=Intent.CONFIG | Intent.REPLACES,
     options={
         "replace": "Replace the whole configuration.",
         "push": "Same as --replace.",
@@ -188,7 +194,7 @@ def load(run: Run, words: list[str]) -> None:
     run.changed = bool(run.changed)
 
 
-@command.verb("diff", usage="[A [B]]")
+@command.verb("diff", usage="[A [B]]", intent=Intent.READS)
 def diff(run: Run, words: list[str]) -> None:
     """Compare two versions of the configuration, like pcsx diff.
 
@@ -202,7 +208,10 @@ def diff(run: Run, words: list[str]) -> None:
 
 
 @command.verb(
-    "convert", usage="FILE", options={"format": "The file format: crm, xml, cmd or json."}
+    "convert",
+    usage="FILE",
+    intent=Intent.READS,
+    options={"format": "The file format: crm, xml, cmd or json."},
 )
 def convert(run: Run, words: list[str]) -> None:
     """Convert a configuration file to another format: crm, xml, json or cmd.
@@ -226,7 +235,7 @@ def convert(run: Run, words: list[str]) -> None:
     run.print(formats.write(cib, wanted).rstrip("\n"))
 
 
-@command.verb("graph", usage="[FILE.svg | FILE.dot]")
+@command.verb("graph", usage="[FILE.svg | FILE.dot]", intent=Intent.CONFIG)
 def graph(run: Run, words: list[str]) -> None:
     """Draw resources with their order and colocation constraints, as SVG or Graphviz dot.
 
@@ -256,7 +265,7 @@ def draw(run: Run, configuration: Element, words: list[str]) -> None:
     _write_output(run, path, svg(picture) if extension == "svg" else dot(picture))
 
 
-@command.verb("backup", usage="[FILE]")
+@command.verb("backup", usage="[FILE]", intent=Intent.READS)
 def backup(run: Run, words: list[str]) -> None:
     """Write the configuration to an archive. It includes passwords, but not the cluster's keys.
 
@@ -285,7 +294,9 @@ def backup(run: Run, words: list[str]) -> None:
         run.note(f"Wrote {path}")
 
 
-@command.verb("restore", usage="[FILE]", options={"local": IGNORED})
+@command.verb(
+    "restore", usage="[FILE]", intent=Intent.CONFIG | Intent.REPLACES, options={"local": IGNORED}
+)
 def restore(run: Run, words: list[str]) -> None:
     """Restore the configuration from an archive, as one change that you can undo.
 
@@ -316,7 +327,7 @@ def _restore(run: Run, past: Cib) -> None:
     run.change(lambda base: validated(run, base, with_configuration(base, past)), shape=True)
 
 
-command.verb("keep", usage="[CHANGE]")(changes.keep)
+command.verb("keep", usage="[CHANGE]", intent=Intent.READS)(changes.keep)
 
 checkpoint = CommandGroup(
     "checkpoint",
@@ -331,7 +342,9 @@ checkpoint = CommandGroup(
 command.add_command(checkpoint)
 
 
-@checkpoint.verb("list", usage="", options={"limit": "Show at most N entries."})
+@checkpoint.verb(
+    "list", usage="", intent=Intent.READS, options={"limit": "Show at most N entries."}
+)
 def list_checkpoints(run: Run, words: list[str]) -> None:
     """List the checkpoints. A checkpoint is created for every change.
 
@@ -347,6 +360,7 @@ def list_checkpoints(run: Run, words: list[str]) -> None:
 @checkpoint.verb(
     "view",
     usage="ID",
+    intent=Intent.READS,
     options={
         "format": "The file format: crm, xml, cmd or json.",
         "show-secrets": "Show passwords in clear text.",
@@ -366,7 +380,7 @@ def view_checkpoint(run: Run, words: list[str]) -> None:
     run.print(write(shown_cib(run, cib) if form == "crm" else cib, form).rstrip("\n"))
 
 
-@checkpoint.verb("diff", usage="ID [ID | live]")
+@checkpoint.verb("diff", usage="ID [ID | live]", intent=Intent.READS)
 def diff_checkpoints(run: Run, words: list[str]) -> None:
     """Compare two checkpoints, or one checkpoint with the current configuration.
 
@@ -379,7 +393,7 @@ def diff_checkpoints(run: Run, words: list[str]) -> None:
     compare(run, words)
 
 
-@checkpoint.verb("restore", usage="ID")
+@checkpoint.verb("restore", usage="ID", intent=Intent.CONFIG | Intent.REPLACES)
 def restore_checkpoint(run: Run, words: list[str]) -> None:
     """Restore the configuration as it was after a change. All later changes are undone.
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Conflict, Finding, NotSupported, PcsxError, Refused, did_you_mean
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.wanted import WantedState
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
     from pcsx.cib.editable import Element
     from pcsx.shell.core.context import Given
     from pcsx.shell.core.run import Run
+
+INTENT = Intent.CONFIG
 
 _HELP: Final = """Edit the configuration in crm syntax. Without arguments, this opens the
     interactive shell, or reads commands from standard input and commits them together.

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.shell.history.changes import changes_command, keep
 
-command = changes_command("confirm", keep.__doc__ or "", usage="[CHANGE]", body=keep)
+command = changes_command(
+    "confirm", keep.__doc__ or "", usage="[CHANGE]", intent=Intent.READS, body=keep
+)

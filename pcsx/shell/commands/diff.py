@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.shell.history.changes import changes_command, compare
 
 command = changes_command(
@@ -19,5 +20,6 @@ command = changes_command(
         pcsx diff work.xml live
     """,
     usage="[A [B]]",
+    intent=Intent.READS,
     body=compare,
 )

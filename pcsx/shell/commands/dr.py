@@ -10,6 +10,7 @@ import os
 from pathlib import Path
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -24,6 +25,7 @@ command = CommandGroup(
         pcsx dr config
     """,
     default="config",
+    intent=Intent.LOCAL,
 )
 PATH: Final = "/etc/pcsx/disaster-recovery.json"
 SCHEMA: Final = "pcsx-dr/1"
@@ -53,6 +55,7 @@ def _read(run: Run) -> tuple[str, str, list[str]]:
     "config",
     "show",
     usage="",
+    intent=Intent.READS,
     options={"dr-conf": "The path to the file that records the recovery site."},
 )
 def config(run: Run, words: list[str]) -> None:
@@ -109,6 +112,7 @@ def set_recovery_site(run: Run, words: list[str]) -> None:
 @command.verb(
     "status",
     usage="",
+    intent=Intent.READS,
     options={
         "full": "Also show ids and other details.",
         "hide-inactive": "Hide resources that are not running.",

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed, PcsxError, Severity, unknown
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.asking import yes
@@ -177,6 +178,7 @@ command = Command(
     "drill",
     drill,
     usage="[ID]...",
+    intent=Intent.WAITS_ITSELF,
     options={
         "yes": "Do not ask for confirmation.",
         "fence": "Also fence each of the other nodes, one at a time.",

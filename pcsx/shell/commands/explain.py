@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Finding, Refused
 from pcsx.shell.core.codes import MEANINGS, all_meanings
 from pcsx.shell.core.run import Run
@@ -81,5 +82,6 @@ command = changes_command(
         pcsx explain order-loop
     """,
     usage="[CODE]...",
+    intent=Intent.READS,
     body=explain,
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from base64 import b64encode
 
+from pcsx.change.intent import Intent
 from pcsx.replies import ClientProcess
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -18,6 +19,7 @@ command = CommandGroup(
         pcsx group watch builders
     """,
     default="list",
+    intent=Intent.WAITS_ITSELF,
 )
 
 
@@ -26,7 +28,7 @@ def format_members(members: list[ClientProcess]) -> str:
     return " ".join(f"{member['node']}:{member['pid']}" for member in members) or "no members"
 
 
-@command.verb("list")
+@command.verb("list", intent=Intent.READS)
 def show(run: Run, words: list[str]) -> None:
     """List the groups and the processes in them.
 
@@ -73,7 +75,7 @@ def send(run: Run, words: list[str]) -> None:
     run.print(f"Sent to {words[0]}.")
 
 
-@command.verb("watch", usage="GROUP")
+@command.verb("watch", usage="GROUP", intent=Intent.READS)
 def watch(run: Run, words: list[str]) -> None:
     """Join a group, and show its messages and membership changes until you press Ctrl-C.
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.shell.history.changes import changes_command, list_changes
 
 command = changes_command(
@@ -27,6 +28,7 @@ command = changes_command(
         pcsx history 17
     """,
     usage="[ID]",
+    intent=Intent.READS,
     body=list_changes,
     options={
         "all": "Show all event types, even with --json or when the output is piped.",

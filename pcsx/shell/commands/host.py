@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.errors import NotSupported
 from pcsx.protocol import GetStatus
 from pcsx.shell.core.run import Run
@@ -17,6 +18,7 @@ command = CommandGroup(
     Example:
         pcsx host auth n2
     """,
+    intent=Intent.LOCAL,
 )
 JOIN_HINT: Final = (
     "To create a cluster, run: pcsx cluster setup NAME NODE...\n"

@@ -10,12 +10,15 @@ from pathlib import Path
 
 import click
 
+from pcsx.change.intent import Intent
 from pcsx.corosync.lockspaces import holds_locks
 from pcsx.errors import Failed
 from pcsx.shell.commands import compat
 from pcsx.shell.core.run import Run
 from pcsx.shell.install import installing, restarting
 from pcsx.shell.sources.live import LiveSource
+
+INTENT = Intent.LOCAL
 
 UNITS = (
     "pcsx.service", "pcsx-corosync.service", "pcsx-witness.service", "pcsx-exporter.service",

@@ -7,6 +7,7 @@ import signal
 import sys
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
@@ -23,12 +24,13 @@ command = CommandGroup(
         pcsx lock run backup -- /usr/local/bin/backup
     """,
     default="list",
+    intent=Intent.WAITS_ITSELF,
 )
 LOST: Final = 75
 """The exit status of `pcsx lock run` if the lock was lost and the command was killed."""
 
 
-@command.verb("list")
+@command.verb("list", intent=Intent.READS)
 def show(run: Run, words: list[str]) -> None:
     """List the locks with their holders, their tokens and the number of waiting processes.
 

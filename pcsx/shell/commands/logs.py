@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, TypedDict
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed, NoCluster, PcsxError
 from pcsx.shell.history.changes import changes_command
 
@@ -122,5 +123,6 @@ command = changes_command(
         pcsx logs nginx n2
     """,
     usage="ID [NODE]",
+    intent=Intent.READS,
     body=show_logs,
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, properties, resources
 from pcsx.cib.editable import unseal
@@ -109,7 +110,7 @@ def _apply_edits(cib: Cib, edits: Sequence[Callable[[Cib], Cib]]) -> Cib:
     return cib
 
 
-@command.verb("status", "show")
+@command.verb("status", "show", intent=Intent.READS)
 def status(run: Run, words: list[str]) -> None:
     """Show whether the cluster, nodes or resources are in maintenance.
 

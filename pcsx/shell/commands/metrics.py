@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from pcsx.change.intent import Intent
 from pcsx.shell.core.words import Command
 
 if TYPE_CHECKING:
@@ -103,6 +104,7 @@ command: click.Command = Command(
     "metrics",
     metrics,
     usage="",
+    intent=Intent.READS,
     options={
         "listen": "Serve the metrics over HTTP at this address.",
         "output": "Write the metrics to this file atomically, instead of printing them.",

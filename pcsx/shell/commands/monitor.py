@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from pcsx.change.intent import Intent
 from pcsx.shell.core.words import Command
 
 if TYPE_CHECKING:
@@ -56,4 +57,4 @@ def _recent_events(run: Run) -> list[str]:
     return []
 
 
-command: click.Command = Command("monitor", monitor, usage="", options={})
+command: click.Command = Command("monitor", monitor, usage="", intent=Intent.READS, options={})

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, read, resources
 from pcsx.cib.objects.document import Document
@@ -35,6 +36,7 @@ command = CommandGroup(
     Example: add a node
         pcsx cluster node add n4
     """,
+    intent=Intent.MOVES,
 )
 
 
@@ -47,6 +49,7 @@ class AttributeMissing(Failed):
 @command.verb(
     "attribute",
     usage="[NODE [NAME=[VALUE]...]]",
+    intent=Intent.CONFIG,
     options={
         "name": "Show only this attribute.",
         "output-format": "The output format: text, cmd or json.",
@@ -80,6 +83,7 @@ def attribute(run: Run, words: list[str]) -> None:
 @command.verb(
     "utilization",
     usage="[NODE [NAME=[NUMBER]...]]",
+    intent=Intent.CONFIG,
     options={
         "name": "Show only this attribute.",
         "output-format": "The output format: text, cmd or json.",
@@ -192,7 +196,11 @@ for _verb, _text in _TEXTS.items():
         f"every node.\n\n\nExample:\n    pcsx node {_verb} n1 --wait"
     )
     command.verb(
-        _verb, *_ALIASES.get(_verb, ()), usage="[NODE]...", options={"all": "Apply to all nodes."}
+        _verb,
+        *_ALIASES.get(_verb, ()),
+        usage="[NODE]...",
+        intent=Intent.STOPS if _verb == "standby" else Intent.NONE,
+        options={"all": "Apply to all nodes."},
     )(_body)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed, NoCluster
 from pcsx.protocol import GetStatus
 from pcsx.shell.core.run import Run
@@ -18,6 +19,7 @@ command = CommandGroup(
     Example:
         pcsx pcsd status
     """,
+    intent=Intent.LOCAL,
 )
 unsupported.register_no_ops(
     command,
@@ -36,7 +38,7 @@ NOT_ALL_ONLINE: Final = 2
 """Exit status if any node is offline or unknown."""
 
 
-@command.verb("status", usage="[NODE]...")
+@command.verb("status", usage="[NODE]...", intent=Intent.READS)
 def status(run: Run, words: list[str]) -> None:
     """Show which nodes are online. The exit status is 2 if any node is not online.
 

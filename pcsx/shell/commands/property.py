@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib import options
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import properties
@@ -25,6 +26,7 @@ command = CommandGroup(
         pcsx property set no-quorum-policy=freeze
     """,
     default="config",
+    intent=Intent.CONFIG,
 )
 
 SET_ELSEWHERE: Final = ("cluster-name",)

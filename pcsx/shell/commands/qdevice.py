@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.foreign import unsupported
@@ -18,6 +19,7 @@ command = CommandGroup(
     Example: on a cluster node
         pcsx quorum witness add TOKEN
     """,
+    intent=Intent.LOCAL,
 )
 CLIENT = CommandGroup("net-client", "Quorum device certificates, which pcsx does not use.")
 CLIENT.hidden = True

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sys
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed, NoQuorum
 from pcsx.replies import QuorumReply, TakeoverDelay, VoterSummary, WitnessSummary
 from pcsx.shell.core import args
@@ -37,7 +38,7 @@ def _quorum_info(run: Run, *lost: str) -> QuorumReply:
     return run.source.call(QuorumInfo(lost))
 
 
-@command.verb("status", usage="")
+@command.verb("status", usage="", intent=Intent.READS)
 def status(run: Run, words: list[str]) -> None:
     """Show whether this node has quorum and why, along with the votes and any pending takeovers.
 
@@ -117,7 +118,7 @@ def _format_voter(node: VoterSummary) -> str:
     return f"  {node['name']}: {'online' if node['present'] else 'offline'}, {votes}{more}"
 
 
-@command.verb("explain", usage="")
+@command.verb("explain", usage="", intent=Intent.READS)
 def explain(run: Run, words: list[str]) -> None:
     """Explain the current quorum state, and the effect of losing each node.
 
@@ -133,7 +134,7 @@ def explain(run: Run, words: list[str]) -> None:
         run.print(_format_takeover_wait(wait) + ".")
 
 
-@command.verb("simulate", usage="NODE...")
+@command.verb("simulate", usage="NODE...", intent=Intent.READS)
 def simulate(run: Run, words: list[str]) -> None:
     """Show what would happen if these nodes failed at the same time, without changing anything.
 
@@ -269,7 +270,7 @@ def witness_add(run: Run, words: list[str]) -> None:
     run.print(f"The witness at {answer['witness']} now has a vote in this cluster.")
 
 
-@WITNESS.verb("remove", "delete", usage="")
+@WITNESS.verb("remove", "delete", usage="", intent=Intent.DELETES)
 def witness_remove(run: Run, words: list[str]) -> None:
     """Remove the witness. A two-node cluster then relies on fencing alone.
 
@@ -289,7 +290,7 @@ def witness_remove(run: Run, words: list[str]) -> None:
     run.print("This cluster has no witness.")
 
 
-@WITNESS.verb("status", usage="")
+@WITNESS.verb("status", usage="", intent=Intent.READS)
 def witness_status(run: Run, words: list[str]) -> None:
     """Show the witness, and whether it is responding to this node.
 
@@ -308,7 +309,7 @@ def _format_witness(info: WitnessSummary) -> str:
     return f"Witness: {' '.join(info['addresses'])}, {votes}, {state}"
 
 
-@command.verb("config", usage="")
+@command.verb("config", usage="", intent=Intent.READS)
 def config(run: Run, words: list[str]) -> None:
     """Show the quorum options, the votes of each node, and the witness.
 
@@ -354,7 +355,7 @@ def device_add(run: Run, words: list[str]) -> None:
     return witness_add(run, words)
 
 
-@DEVICE.verb("remove", "delete", usage="", options=_COROSYNC_CONF_OPTION)
+@DEVICE.verb("remove", "delete", usage="", intent=Intent.DELETES, options=_COROSYNC_CONF_OPTION)
 def device_remove(run: Run, words: list[str]) -> None:
     """Remove the witness from this cluster, or a quorum device from a corosync.conf.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pcsx.agents.names import AgentName
+from pcsx.change.intent import Intent
 from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.commands.resource import agents, debug
 from pcsx.shell.core.called import is_called
@@ -17,6 +18,7 @@ command = CommandGroup(
     Example: show the parameters of a virtual IP
         pcsx ra info ocf:heartbeat:IPaddr2
     """,
+    intent=Intent.READS,
 )
 
 

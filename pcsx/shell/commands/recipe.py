@@ -10,6 +10,7 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
 from pcsx.cib.equivalence import completed, is_like, replaced
@@ -37,7 +38,7 @@ command = CommandGroup(
 )
 
 
-@command.verb("list", usage="")
+@command.verb("list", usage="", intent=Intent.READS)
 def list_recipes(run: Run, words: list[str]) -> None:
     """List the recipes.
 
@@ -55,7 +56,7 @@ def list_recipes(run: Run, words: list[str]) -> None:
         run.print(f"{name:<{width}}  {summary}.")
 
 
-@command.verb("show", usage="NAME [VALUE=...]...")
+@command.verb("show", usage="NAME [VALUE=...]...", intent=Intent.READS)
 def show(run: Run, words: list[str]) -> None:
     """Show a recipe's parameters, or the configuration that it would create from your values.
 
@@ -97,6 +98,7 @@ def show(run: Run, words: list[str]) -> None:
 @command.verb(
     "run",
     usage="NAME [VALUE=TEXT]...",
+    intent=Intent.CONFIG,
     options={"plan": "Show what would be done, without changing anything."},
 )
 def run_recipe(run: Run, words: list[str]) -> None:

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.secrets import secrets_of, with_stars
 from pcsx.errors import Failed, PcsxError
@@ -205,6 +206,7 @@ command = Command(
     "report",
     write,
     usage="[FILE]",
+    intent=Intent.READS | Intent.LOCAL,
     options={
         "from": "Include events since TIME.",
         "to": "Include events until TIME.",

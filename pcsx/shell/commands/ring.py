@@ -6,6 +6,7 @@ else. A *view* is a numbered membership, and *doubt* is how far a node distrusts
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.replies import LinkStats, TransportStats
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -31,7 +32,7 @@ def _read_stats(run: Run) -> tuple[TransportStats, dict[str, str]]:
     return run.source.call(RingStats())["stats"], names
 
 
-@command.verb("status")
+@command.verb("status", intent=Intent.READS)
 def status(run: Run, words: list[str]) -> None:
     """Show the membership, the replicated log, this node's state, and the traffic to each peer.
 
@@ -117,7 +118,7 @@ def _format_size(count: int) -> str:
     return f"{count} B"
 
 
-@command.verb("links")
+@command.verb("links", intent=Intent.READS)
 def links(run: Run, words: list[str]) -> None:
     """Show the state, round-trip time, packet loss and maximum packet size of every link.
 
@@ -147,7 +148,7 @@ def links(run: Run, words: list[str]) -> None:
         )
 
 
-@command.verb("stats")
+@command.verb("stats", intent=Intent.READS)
 def stats(run: Run, words: list[str]) -> None:
     """Show packet counters, drops by reason, and missed scheduling deadlines.
 

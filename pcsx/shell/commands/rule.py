@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from pcsx.change.intent import Intent
 from pcsx.cib.attributes import permanent_attributes, transient_attributes
 from pcsx.cib.edit import read, rules
 from pcsx.cib.evaluate import RuleContext, depends_on_node, moment_of, passes
@@ -25,6 +26,7 @@ command = CommandGroup(
     Example:
         pcsx rule check "date-spec hours=9-16 weekdays=1-5"
     """,
+    intent=Intent.READS,
 )
 
 

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import click
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.evaluate import integer_of, moment_of
 from pcsx.errors import Usage
@@ -24,6 +25,8 @@ from pcsx.pe.transcript import ReplayPlan, ReplayResult, play
 from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.core.run import Run
 from pcsx.shell.output.actions import action_json
+
+INTENT = Intent.READS
 
 _NO_SCHEMA = (
     'Schema validation of configuration is disabled (support for validate-with set to "none" is '

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.errors import NoCluster, did_you_mean
 from pcsx.shell.core import args
@@ -36,6 +37,7 @@ command = CommandGroup(
     """,
     default="cluster-wide",
     default_takes_words=True,
+    intent=Intent.READS,
 )
 
 OPTIONS = {

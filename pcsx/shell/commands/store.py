@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 
+from pcsx.change.intent import Intent
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
@@ -20,10 +21,11 @@ command = CommandGroup(
     Example:
         pcsx store set view.shared.release u32 12
     """,
+    intent=Intent.WAITS_ITSELF,
 )
 
 
-@command.verb("get", usage="KEY")
+@command.verb("get", usage="KEY", intent=Intent.READS)
 def get(run: Run, words: list[str]) -> None:
     """Show the value of one key.
 
@@ -43,7 +45,7 @@ def get(run: Run, words: list[str]) -> None:
     run.print(match[2])
 
 
-@command.verb("list", usage="[PREFIX]")
+@command.verb("list", usage="[PREFIX]", intent=Intent.READS)
 def show(run: Run, words: list[str]) -> None:
     """List keys with their types and values, optionally only those that begin with PREFIX.
 
@@ -81,7 +83,7 @@ def put(run: Run, words: list[str]) -> None:
     run.changed = True
 
 
-@command.verb("delete", usage="KEY")
+@command.verb("delete", usage="KEY", intent=Intent.DELETES)
 def delete(run: Run, words: list[str]) -> None:
     """Remove a key.
 
@@ -96,7 +98,12 @@ def delete(run: Run, words: list[str]) -> None:
     run.changed = True
 
 
-@command.verb("watch", usage="[PREFIX]", options={"revision": "Show changes after revision R."})
+@command.verb(
+    "watch",
+    usage="[PREFIX]",
+    intent=Intent.READS,
+    options={"revision": "Show changes after revision R."},
+)
 def watch(run: Run, words: list[str]) -> None:
     """Show the keys that begin with PREFIX, and then follow changes until you press Ctrl-C.
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import read, tags
 from pcsx.errors import Finding, Refused
 from pcsx.shell.core import args
@@ -18,6 +19,7 @@ command = CommandGroup(
         pcsx tag create shop web db vip
     """,
     default="config",
+    intent=Intent.CONFIG | Intent.ANNOTATES,
 )
 
 
@@ -63,7 +65,7 @@ def create(run: Run, words: list[str]) -> None:
     run.change(lambda base: tags.create(base, words[0], words[1:]))
 
 
-@command.verb("delete", "remove", usage="TAG...")
+@command.verb("delete", "remove", usage="TAG...", intent=Intent.DELETES)
 def delete(run: Run, words: list[str]) -> None:
     """Delete tags, but keep their resources.
 

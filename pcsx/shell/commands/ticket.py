@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 
+from pcsx.change.intent import Intent
 from pcsx.cib import tickets
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding
@@ -125,7 +126,7 @@ def activate(run: Run, words: list[str]) -> None:
     _change(run, words, "activate")
 
 
-@command.verb("cleanup", "delete", "remove", usage="TICKET")
+@command.verb("cleanup", "delete", "remove", usage="TICKET", intent=Intent.DELETES)
 def cleanup(run: Run, words: list[str]) -> None:
     """Delete the state of a ticket. The ticket is then treated as not granted.
 
@@ -136,7 +137,7 @@ def cleanup(run: Run, words: list[str]) -> None:
     _change(run, words, "cleanup")
 
 
-@command.verb("show", "status", "list", "config", usage="[TICKET]")
+@command.verb("show", "status", "list", "config", usage="[TICKET]", intent=Intent.READS)
 def show(run: Run, words: list[str]) -> None:
     """Show the tickets, when they were granted to this site, and the constraints that use them.
 
@@ -156,7 +157,7 @@ def show(run: Run, words: list[str]) -> None:
     run.print("\n".join(map(ticket_line, rows)) if rows else "There are no tickets.")
 
 
-@command.verb("time", usage="TICKET")
+@command.verb("time", usage="TICKET", intent=Intent.READS)
 def last_time(run: Run, words: list[str]) -> None:
     """Show when a ticket was last granted to this site.
 

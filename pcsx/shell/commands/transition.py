@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed
 from pcsx.pe.emit import dot_name, graph_xml
 from pcsx.pe.read.working_set import working_set
@@ -31,6 +32,7 @@ command = CommandGroup(
     Example: what did transition 12 do, and why?
         pcsx transition show 12
     """,
+    intent=Intent.READS,
 )
 
 

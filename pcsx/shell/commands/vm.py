@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.cib.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
@@ -35,7 +36,12 @@ def _parameters(cib: Cib, id: str) -> dict[str, str]:
     return read.every_parameter(cib, id)
 
 
-@command.verb("show", usage="ID", options={"show-secrets": "Show passwords in clear text."})
+@command.verb(
+    "show",
+    usage="ID",
+    intent=Intent.READS,
+    options={"show-secrets": "Show passwords in clear text."},
+)
 def show(run: Run, words: list[str]) -> None:
     """Print the domain XML that is used to start a guest.
 

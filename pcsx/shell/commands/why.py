@@ -12,12 +12,15 @@ from typing import Final
 
 import click
 
+from pcsx.change.intent import Intent
 from pcsx.cib import Cib
 from pcsx.cib.edit.properties import set_properties
 from pcsx.errors import Usage
 from pcsx.shell.core.run import Run
 from pcsx.shell.preview.explain import CibExplanation
 from pcsx.shell.preview.past_decision import moment_of_file, past
+
+INTENT = Intent.READS
 
 LONE_NODE: Final = (
     "Without quorum, a node of a two-node cluster keeps its own resources running but does not "

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Protocol
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed, Finding, Refused, Severity, clipped
 from pcsx.text.plain_text import command_line, printable
 from pcsx.text.redact import redacted, redacted_words
@@ -33,8 +34,8 @@ REQUEST_S: Final = 60.0
 Given = dict[str, str | bool]
 """The options on the command line by name: the value, or True for a flag."""
 
-Admit = Callable[["CommandContext", tuple[str, ...]], None]
-"""A hook that is called with a command's path before it runs, and raises to reject it."""
+Admit = Callable[["CommandContext"], None]
+"""A hook that is called before a command runs, and raises to reject it."""
 
 
 class Source(Protocol):
@@ -95,7 +96,9 @@ class CommandContext:
         self.begin(argv)
         self.usage = ""
         self.path: tuple[str, ...] = ()
-        """The words that name the command, without its arguments."""
+        """The words that name the command, for messages. Decisions read `intent` instead."""
+        self.arguments: list[str] = []
+        """The words after those, without the options."""
         self.findings: list[Finding] = []
         self.ignores_copies = False
         """Whether the command manages shadow configurations, and therefore bypasses the active one.
@@ -104,8 +107,8 @@ class CommandContext:
         """Codes of errors that this command accepts with a warning, even without `--force`."""
         self.is_import = False
         """The change comes from a backup or another cluster, so its errors are only warnings."""
-        self.admit: Admit = lambda _run, _path: None
-        """A hook called with the command's path before it runs; it raises to reject the command."""
+        self.admit: Admit = lambda _run: None
+        """A hook called before the command runs; it raises to reject the command."""
         self.remark = ""
         """A note stored with the change for undo, such as the resource's previous node."""
         self.private: set[str] = set()
@@ -123,6 +126,7 @@ class CommandContext:
         self.argv = list(argv)
         self.words: list[str] = []
         """The arguments from the name of the command on."""
+        self.intent = Intent.NONE
         self.given: Given = {"idempotent": True} if _is_idempotent() else {}
         self.is_split = False
         """Whether the options have already been separated from the positional arguments."""

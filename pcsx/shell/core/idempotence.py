@@ -12,13 +12,13 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit.placing import placed_like
 from pcsx.cib.edit.tree import by_id
 from pcsx.cib.equivalence import added, completed, is_like, replaced, unwrapped, without
 from pcsx.errors import Different, Failed, FailureCause, Finding, PcsxError, Refused, Severity
 from pcsx.shell.agents.lookup import private_names
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import split
 from pcsx.shell.preview import change
 from pcsx.shell.sources.memory import MemorySource
 
@@ -31,9 +31,6 @@ CLONED: Final = "already-cloned"
 RECIPIENT: Final = "recipient-exists"
 EXISTS_CODES: Final = frozenset(("id-exists", "constraint-duplicate", CLONED, RECIPIENT))
 UNCHANGED_CODES: Final = frozenset(("level-exists", "role-assigned"))
-DELETE_VERBS: Final = frozenset(
-    ("delete", "remove", "clear", "unassign", "unclone", "ungroup", "del", "rm")
-)
 
 
 class IdempotentSource(MemorySource):
@@ -66,20 +63,15 @@ def resolve_idempotent(
     codes = {finding.code for finding in errors}
     if not codes:
         return error
-    if _is_deleting(run) and all(_is_not_found(code) for code in codes):
+    if Intent.DELETES in run.intent and all(_is_not_found(code) for code in codes):
         return _delete_existing(run, errors, rerun)
-    names_only_a_clone = run.path[-1:] == ("clone",) and len(_arguments(run)) == 1
-    if codes <= UNCHANGED_CODES or (codes == {"already-a-clone"} and names_only_a_clone):
+    if codes <= UNCHANGED_CODES:
         _report_unchanged(run, errors)
         return None
     # The existing object may have caused the other errors, so ignore them.
     if existing := [finding for finding in errors if finding.code in EXISTS_CODES]:
         return _compare_existing(run, existing, rerun)
     return error
-
-
-def _is_deleting(run: Run) -> bool:
-    return bool(DELETE_VERBS & set(run.path or run.words[:2]))
 
 
 def _is_not_found(code: str) -> bool:
@@ -99,7 +91,7 @@ def _delete_existing(
     """Delete those of the named objects that exist, when some of them do not."""
     # Find the repeated argument in the usage line, such as "ID..." in "TAG ID...".
     repeated = re.fullmatch(r"([A-Z ]*?) ?\[?[A-Z]+\]?\.\.\.", _usage_of_arguments(run))
-    remaining = _arguments(run)[len(repeated[1].split()) :] if repeated else []
+    remaining = run.arguments[len(repeated[1].split()) :] if repeated else []
     while (absent := {finding.subject for finding in errors}) & set(remaining):
         if not (remaining := [word for word in remaining if word not in absent]):
             break
@@ -115,10 +107,6 @@ def _delete_existing(
             run.change(lambda _: trial_source.cib())  # noqa: B023
     _report_unchanged(run, errors)
     return None
-
-
-def _arguments(run: Run) -> list[str]:
-    return split(run.words)[1][len(run.path) :]
 
 
 def _usage_of_arguments(run: Run) -> str:
@@ -169,7 +157,7 @@ def _compare_existing(
 
 def _id_of(run: Run, finding: Finding) -> str:
     """Return the id of the existing object; a recipient is named by its alert and its value."""
-    alert = by_id(run.cib().tree, _arguments(run)[0]) if finding.code == RECIPIENT else None
+    alert = by_id(run.cib().tree, run.arguments[0]) if finding.code == RECIPIENT else None
     recipients = () if alert is None else alert.iterfind("recipient")
     ids = (
         str(recipient.get("id"))

@@ -15,11 +15,11 @@ from typing import Final
 
 import click
 
+from pcsx.change.intent import Intent
 from pcsx.errors import PcsxError, Refused, Usage
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.context import Admit
 from pcsx.shell.core.run import Run, Verifier
-from pcsx.shell.core.wanted import WAITS_ITSELF, is_among
 from pcsx.shell.core.words import split_leading
 
 _SYNTAX_ERROR_CODES: Final = frozenset(
@@ -109,7 +109,7 @@ def begin_verification(run: Run) -> Verifier | None:
     """Return what verifies the changes of a command that has the option `--rollback`."""
     from pcsx.shell.procedures.rollback import Verification
 
-    if is_among(run.path, WAITS_ITSELF):  # half of a node's removal must not be undone
+    if Intent.WAITS_ITSELF in run.intent:  # half of a node's removal must not be undone
         run.warn("--rollback has no effect on this command.")
         return None
     return Verification(run)

@@ -15,23 +15,6 @@ from pcsx.common.lean import dataclass
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
 
-WAITS_ITSELF: Final = (
-    "cluster accept", "cluster authkey", "cluster destroy", "cluster force-new", "cluster import",
-    "cluster join", "cluster node remove", "cluster node delete", "cluster rejoin",
-    "cluster restart", "cluster setup", "cluster start", "cluster stop", "cluster takeover",
-    "drill", "group", "lock", "node rolling", "node rolling-resume", "stonith fence", "store",
-)  # fmt: skip
-"""Commands that do not wait for resources, and implement `--wait` themselves."""
-
-LOCAL: Final = (
-    "booth destroy", "booth setup", "cib delete", "cib import", "cib new", "cib reset",
-    "cluster check", "cluster disable", "cluster enable", "compat", "dr", "host", "install-unit",
-    "pcsd", "qdevice", "report",
-)  # fmt: skip
-"""Commands that change only local files, so there is nothing to wait for."""
-
-_STATELESS_COMMANDS: Final = ("acl", "alert", "tag", "resource description", "stonith description")
-"""Commands whose arguments may name resources without asking that they run."""
 _SECTIONS: Final = ("op", "meta", "params")
 """Keywords that end the resource names. An operation after them could be mistaken for one."""
 
@@ -71,12 +54,6 @@ class WantedState:
         """Require that *id* is running or stopped; with None, as its `target-role` says."""
         self.expectations.append(Expectation(id, running))
 
-    def name_arguments(self, path: tuple[str, ...], words: list[str]) -> None:
-        """Add the arguments *words* of the command *path* to the names."""
-        if not is_among(path, _STATELESS_COMMANDS):
-            self.names.update(takewhile(lambda word: word not in _SECTIONS, words))
-
-
-def is_among(path: tuple[str, ...], commands: tuple[str, ...]) -> bool:
-    """Return whether the command *path* is one of *commands*, or belongs to one of these levels."""
-    return any(" ".join(path[:count]) in commands for count in range(1, len(path) + 1))
+    def name_arguments(self, words: list[str]) -> None:
+        """Add a command's arguments *words* to the names."""
+        self.names.update(takewhile(lambda word: word not in _SECTIONS, words))

@@ -1,22 +1,24 @@
 """The command tree and its argument parser, which follows the conventions of `pcs`.
 
 `CommandGroup` (a "level", such as `pcsx resource`) and `Command` (a "verb") extend click's classes,
-so help, completion and man pages can walk the tree. But they do not use click's parser. All options
-are in one table; an option may appear before, between or after the arguments, `--` ends the
-options, a unique prefix of a long option is enough, and a negative number is an argument. Each
-command interprets its own positional arguments ("words").
+so help, completion and man pages can walk the tree. But they do not use click's parser. An option
+may appear before, between or after the arguments, `--` ends the options, and a negative number is
+an argument. Each command interprets its own positional arguments ("words").
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, MutableMapping, Sequence
+from functools import cached_property
 from importlib import import_module
 from threading import RLock
+from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from pcsx.change.intent import Intent
 from pcsx.common.lean import dataclass
 from pcsx.errors import PcsxError, did_you_mean
 from pcsx.shell.core.args import wrong_words
@@ -105,8 +107,9 @@ VALUES: Final = {
 }  # fmt: skip
 """Command-specific options with a value, and their metavars.
 
-Options may precede their command, so the parser needs `FLAGS` and `VALUES` before it knows the
-command: to tell whether a value follows, and which abbreviations are unique.
+Released scripts abbreviate these options and put them before their command, so the parser needs
+`FLAGS` and `VALUES` before it knows the command. Add nothing to them: a new option is declared only
+by its command, and thus cannot make an abbreviation ambiguous.
 """
 
 IGNORED: Final = "Accepted for compatibility; has no effect."
@@ -162,8 +165,11 @@ def is_option(word: str) -> bool:
     return word.startswith("-") and word != "-" and not _NUMBER.fullmatch(word)
 
 
-def split(args: Sequence[str]) -> tuple[Given, list[str]]:
-    """Return the options anywhere in *args*, and the other words in their order."""
+def split(args: Sequence[str], command: click.Command | None = None) -> tuple[Given, list[str]]:
+    """Return the options anywhere in *args*, and the other words in their order.
+
+    *args* follow the name of *command*, whose subcommands may declare options of their own.
+    """
     options: Given = {}
     words: list[str] = []
     rest = list(args)
@@ -172,10 +178,20 @@ def split(args: Sequence[str]) -> tuple[Given, list[str]]:
             words += rest[1:]
             break
         if is_option(rest[0]):
-            _pop_option(rest, options)
+            _pop_option(rest, options, _declared_options(command, words))
         else:
             words.append(rest.pop(0))
     return options, words
+
+
+def _declared_options(
+    command: click.Command | None, words: Sequence[str]
+) -> Mapping[str, CommandOption]:
+    """Return the options of *command*, or of the subcommand that *words* select in it."""
+    if isinstance(command, CommandGroup):
+        name = words[0] if words and words[0] in command.commands else command.default
+        return _declared_options(command.commands[name], words[1:]) if name else {}
+    return command.options if isinstance(command, Command) else {}
 
 
 def take_common(command: click.Command, args: Sequence[str]) -> tuple[Given, list[str]]:
@@ -209,12 +225,14 @@ def take_common(command: click.Command, args: Sequence[str]) -> tuple[Given, lis
     return options, [*kept, *rest]
 
 
-def _pop_option(rest: list[str], options: Given) -> None:
+def _pop_option(
+    rest: list[str], options: Given, declared: Mapping[str, CommandOption] = {}
+) -> None:
     """Remove the first option and its value from *rest*, and add it to *options*."""
     word = rest.pop(0)
     if word.startswith("--"):
         name, equals, value = word[2:].partition("=")
-        option = _find_long_option(name, word)
+        option = _find_long_option(name, word, {**TABLE, **declared})
         if option.value == "no" and equals:
             raise wrong_words(f"option --{option.name} must not have an argument")
         if option.value == "yes" and not equals:
@@ -237,9 +255,9 @@ def _pop_option(rest: list[str], options: Given) -> None:
     options[short.name] = word[2:] if len(word) > 2 else rest.pop(0)
 
 
-def _find_long_option(name: str, word: str) -> CommandOption:
-    if len(name) > 1 and name in TABLE:
-        return TABLE[name]
+def _find_long_option(name: str, word: str, options: Mapping[str, CommandOption]) -> CommandOption:
+    if len(name) > 1 and name in options:
+        return options[name]
     matches = (
         [known for known in TABLE if len(known) > 1 and known.startswith(name)] if name else []
     )
@@ -252,7 +270,7 @@ def _find_long_option(name: str, word: str) -> CommandOption:
         raise wrong_words(f"option --{name} not recognized", hint=hint)
     if name == "follow":
         raise wrong_words("option --follow not recognized", hint=_FOLLOW_HINT)
-    similar = did_you_mean([name], [known for known in TABLE if len(known) > 1])
+    similar = did_you_mean([name], [known for known in options if len(known) > 1])
     raise wrong_words(
         f"option {word.partition('=')[0]} not recognized",
         hint=re.sub(r"(?<=[:,] )", "--", similar)
@@ -267,7 +285,7 @@ class WordsCommand(click.Command):
         """Parse options and words, unless the level above has done so."""
         run: Run = ctx.obj
         if not run.is_split:
-            options, args = split(args)
+            options, args = split(args, self)
             run.take(options)
             run.is_split = True
         ctx.args = list(args)
@@ -291,14 +309,17 @@ class Command(WordsCommand):
         *,
         usage: str,
         options: Mapping[str, str] | tuple[str, ...] = (),
+        intent: Intent = Intent.NONE,
     ) -> None:
         """Create the command *name*, which runs *body*; the docstring of *body* is its help.
 
-        *options* are those that only this command takes, each with its help.
+        *options* are those that only this command takes, each with its help: `"soft"` declares a
+        flag, and `"depth=N"` an option with a value. Those in `VALUES` always take a value.
         """
         self.body = body
         self.usage_text = usage
-        self.accepts = options if isinstance(options, Mapping) else dict.fromkeys(options, "")
+        self.intent = intent
+        self.declared = options if isinstance(options, Mapping) else dict.fromkeys(options, "")
         super().__init__(name, help=body.__doc__, add_help_option=False)
         del self.params  # created on first use, because only help and completion need it
 
@@ -308,17 +329,28 @@ class Command(WordsCommand):
             return self.params
         raise AttributeError(name)
 
+    @cached_property
+    def options(self) -> dict[str, CommandOption]:
+        """Return the command's own options by name."""
+        options = {}
+        for declaration, text in self.declared.items():
+            name, _, metavar = declaration.partition("=")
+            known = TABLE.get(name, CommandOption(name, ""))
+            value = "yes" if metavar else known.value
+            options[name] = CommandOption(name, text, value, metavar or known.metavar)
+        return options
+
     def _options(self) -> list[click.Parameter]:
         """Return the options that have a long name, in click's form."""
         return [
             click.Option(
                 [f"--{option.name}", option.name.replace("-", "_")],
-                help=text,
+                help=option.text,
                 is_flag=option.value == "no",
                 metavar=option.metavar or None,
             )
-            for option, text in ((TABLE[name], text) for name, text in self.accepts.items())
-            if len(option.name) > 1 and text != UNLISTED
+            for option in self.options.values()
+            if len(option.name) > 1 and option.text != UNLISTED
         ]
 
     def invoke(self, ctx: click.Context) -> None:
@@ -328,13 +360,15 @@ class Command(WordsCommand):
             run.print(self.get_help(ctx))
             return
         for name in run.given:
-            if name not in EVERYWHERE and name not in self.accepts:
+            if name not in EVERYWHERE and name not in self.options:
                 raise wrong_words(f"Specified option '--{name}' is not supported in this command")
         run.usage = self.usage_line(ctx)
         run.path = tuple(ctx.command_path.split()[1:])
         ctx.args = self.in_order(ctx.args)
         self.check_arguments(run, ctx.args)
-        run.admit(run, run.path)
+        run.arguments = list(ctx.args)
+        run.intent |= self.intent
+        run.admit(run)
         self.body(run, ctx.args)
 
     def in_order(self, words: list[str]) -> list[str]:
@@ -374,30 +408,37 @@ class Command(WordsCommand):
 class LazyCommands(MutableMapping[str, click.Command]):
     """The subcommands of a group by name. Their modules are imported on first use."""
 
-    def __init__(self) -> None:
+    def __init__(self, level: CommandGroup) -> None:
+        self._level = level
         self._loaded: dict[str, click.Command] = {}
-        self._unloaded_modules: dict[str, tuple[str, ...]] = {}
+        self._registered: set[ModuleType] = set()
         self._import_lock = RLock()
         """The prompt completes in a second thread, and each module must register only once."""
-        self.level: CommandGroup | None = None
+        self.package = ""
+        self.index: Mapping[str, str] = {}
 
-    def add_module(self, module: str, names: Iterable[str]) -> None:
-        """Record that *module* defines the commands *names*."""
-        self._unloaded_modules[module] = tuple(names)
+    def register(self, module: ModuleType, *sublevels: CommandGroup) -> None:
+        """Have *module* add its commands, if it has any and has not added them yet."""
+        if module not in self._registered and hasattr(module, "register"):
+            self._registered.add(module)
+            module.register(self._level, *sublevels)
 
-    def _load_module(self, module: str) -> None:
-        assert self.level is not None
-        names = self._unloaded_modules.pop(module)
-        import_module(module).register(self.level)
-        assert set(names) <= set(self._loaded), f"{module} lacks {set(names) - set(self._loaded)}"
+    def _load_all(self) -> None:
+        if package := self.package:
+            from pkgutil import iter_modules  # slow to load
+
+            files = [f".{file.name}" for file in iter_modules(import_module(package).__path__)]
+            for module in (*self.index, *files):
+                self.register(import_module(module, package))
+            self.package, self.index = "", {}
 
     def __getitem__(self, name: str) -> click.Command:
         with self._import_lock:
+            for module, names in self.index.items():
+                if name not in self._loaded and name in names.split():
+                    self.register(import_module(module, self.package))
             if name not in self._loaded:
-                for module in [
-                    module for module, names in self._unloaded_modules.items() if name in names
-                ]:
-                    self._load_module(module)
+                self._load_all()
             return self._loaded[name]
 
     def __setitem__(self, name: str, command: click.Command) -> None:
@@ -408,9 +449,7 @@ class LazyCommands(MutableMapping[str, click.Command]):
 
     def __iter__(self) -> Iterator[str]:
         with self._import_lock:
-            for module in list(self._unloaded_modules):
-                if module in self._unloaded_modules:
-                    self._load_module(module)
+            self._load_all()
             return iter(list(self._loaded))
 
     def __len__(self) -> int:
@@ -421,31 +460,50 @@ class CommandGroup(WordsCommand, click.Group):
     """A group of commands (a "level"). The next word selects a subcommand, or the default runs."""
 
     def __init__(
-        self, name: str, help: str, *, default: str = "", default_takes_words: bool = False
+        self,
+        name: str,
+        help: str,
+        *,
+        default: str = "",
+        default_takes_words: bool = False,
+        intent: Intent = Intent.NONE,
     ) -> None:
         """Create the level *name*; *default* is the command that runs if no word follows.
 
-        With *default_takes_words*, it also runs if the next word is not a command.
+        With *default_takes_words*, it also runs if the next word is not a command. All commands
+        of the level have its *intent*, in addition to their own.
         """
+        self.intent = intent
         self.default = default
         self._default_takes_words = default_takes_words
         click.Group.__init__(self, name, help=help, add_help_option=False)
-        self._lazy = LazyCommands()
-        self._lazy.level = self
+        self._lazy = LazyCommands(self)
         self.commands = self._lazy
 
-    def add_lazy_commands(self, module: str, names: str) -> None:
-        """Import *module* for the commands *names* when one of them is first used."""
-        self._lazy.add_module(module, names.split())
+    def add_package(self, package: str, index: Mapping[str, str]) -> None:
+        """Add the commands of each module in *package* that has a function `register`.
+
+        *index* lists commands by relative module name. For a command that it lists, only that
+        module is imported, which makes the command start faster.
+        """
+        self._lazy.package, self._lazy.index = package, index
+
+    def add_module(self, module: ModuleType, *sublevels: CommandGroup) -> None:
+        """Add the commands of *module* now; its function `register` also gets *sublevels*."""
+        self._lazy.register(module, *sublevels)
 
     def verb(
-        self, *names: str, usage: str = "", options: Mapping[str, str] | tuple[str, ...] = ()
+        self,
+        *names: str,
+        usage: str = "",
+        options: Mapping[str, str] | tuple[str, ...] = (),
+        intent: Intent = Intent.NONE,
     ) -> Callable[[VerbBody], VerbBody]:
         """Return a decorator that registers a command; further *names* are hidden aliases."""
 
         def register(body: VerbBody) -> VerbBody:
             for index, name in enumerate(names):
-                command = Command(name, body, usage=usage, options=options)
+                command = Command(name, body, usage=usage, options=options, intent=intent)
                 command.hidden = index > 0
                 self.add_command(command)
             return body
@@ -469,6 +527,7 @@ class CommandGroup(WordsCommand, click.Group):
         else:
             raise self.unknown(ctx, words)
         assert command is not None, name
+        run.intent |= self.intent
         sub = command.make_context(name, rest, parent=ctx)
         with sub:
             return command.invoke(sub)

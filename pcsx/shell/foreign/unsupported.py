@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.errors import NotSupported
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import FLAGS, IGNORED, VALUES, Command, CommandGroup
@@ -49,7 +50,7 @@ def _add_stub(level: CommandGroup, word: str, body: _Body, reason: str) -> None:
         child = level.commands.get(part)
         assert isinstance(child, CommandGroup), (level.name, part)
         level = child
-    command = Command(last, body, usage="[WORD]...", options=ANY)
+    command = Command(last, body, usage="[WORD]...", options=ANY, intent=Intent.READS)
     command.hidden = True
     level.add_command(command)
 

@@ -13,6 +13,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pcsx.change.intent import Intent
 from pcsx.cib.subject import DAEMON
 from pcsx.errors import Failed, FailureCause, Finding
 from pcsx.shell.core import args
@@ -33,6 +34,7 @@ def changes_command(
     usage: str,
     body: Callable[[Run, list[str]], None],
     options: Mapping[str, str] | tuple[str, ...] = (),
+    intent: Intent = Intent.NONE,
 ) -> Command:
     """Return the top-level command *name*."""
 
@@ -40,7 +42,7 @@ def changes_command(
         body(run, words)
 
     command_body.__doc__ = help
-    return Command(name, command_body, usage=usage, options=options)
+    return Command(name, command_body, usage=usage, options=options, intent=intent)
 
 
 def keep(run: Run, words: list[str]) -> None:

@@ -5,6 +5,7 @@ The node that is being updated holds the *turn*. The work itself is done in `rol
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
@@ -14,9 +15,11 @@ from pcsx.shell.core.words import CommandGroup
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     options = {"reboot": "Reboot after the command."}
-    level.verb("rolling", usage="[COMMAND]...", options=options)(rolling)
+    level.verb("rolling", usage="[COMMAND]...", intent=Intent.WAITS_ITSELF, options=options)(
+        rolling
+    )
     level.verb("rolling-release", usage="NODE", options={})(release)
-    level.verb("rolling-resume", options={})(resume)
+    level.verb("rolling-resume", options={}, intent=Intent.WAITS_ITSELF)(resume)
 
 
 def rolling(run: Run, words: list[str]) -> None:

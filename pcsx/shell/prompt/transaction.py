@@ -7,12 +7,12 @@ other command would act on the cluster before the commit, so the user is asked f
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
+from pcsx.change.intent import Intent
 from pcsx.cib.editable import unseal
 from pcsx.errors import Failed
 from pcsx.protocol import RunAgent
-from pcsx.shell.core.wanted import is_among
 from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.sources.memory import MemorySource
 
@@ -21,37 +21,6 @@ if TYPE_CHECKING:
     from pcsx.protocol import ReplyT, Request
     from pcsx.shell.core.context import CommandContext
     from pcsx.shell.crm.session import Session
-
-_RESOURCE_VERBS: Final = (
-    "bundle", "check add", "check config", "check delete", "check list", "check remove", "clone",
-    "config", "create", "defaults", "delete", "description", "disable", "enable", "group", "meta",
-    "op", "promotable", "relations", "remove", "show", "start", "stop", "unclone", "ungroup",
-    "update", "utilization",
-)  # fmt: skip
-STAGED: Final = (
-    *(f"{noun} {verb}" for noun in ("resource", "stonith") for verb in _RESOURCE_VERBS),
-    "acl", "alert config", "alert create", "alert delete", "alert recipient", "alert remove",
-    "alert show", "alert update", "apply", "cib element", "cluster cib", "cluster cib-push",
-    "cluster edit", "cluster verify", "config checkpoint restore", "config graph", "config load",
-    "config restore", "config save", "config show", "configure", "constraint", "node attribute",
-    "node utilization", "property", "recipe run", "stonith level", "tag",
-)  # fmt: skip
-"""Commands that only read and edit the configuration, so they can work on the working copy."""
-
-_READING_VERBS: Final = frozenset(
-    (
-        "agents", "backup", "classes", "config", "convert", "describe", "diff", "discover",
-        "dry-run", "explain", "get", "graph", "info", "links", "list", "providers", "replay",
-        "show", "simulate", "standards", "stats", "status", "time", "timing", "validate", "verify",
-        "view", "watch",
-    )
-)  # fmt: skip
-_HARMLESS: Final = (
-    "cib delete", "cib import", "cib new", "cib remove", "cib reset", "cib use", "cluster report",
-    "cluster corosync", "completion", "config keep", "confirm", "history", "metrics", "monitor",
-    "ra", "report", "rule", "status", "stonith test", "why",
-)  # fmt: skip
-"""Other commands that do not change the cluster. `config keep` only confirms the last commit."""
 
 Ask = Callable[[str], bool]
 
@@ -92,15 +61,15 @@ class CommandGate:
         self._staged: tuple[Session, WorkingCopySource] | None = None
         self._is_forced = self._is_agreed = False
 
-    def admit(self, run: CommandContext, path: tuple[str, ...]) -> None:
-        """Prepare *run* for the command *path*, or raise `Failed` if it must not run."""
+    def admit(self, run: CommandContext) -> None:
+        """Prepare *run* for its command, or raise `Failed` if it must not run."""
         if run.file not in (self._file, None):  # the line names a file of its own
             return
-        if is_among(path, STAGED) and run.file == self._file:
+        if Intent.CONFIG in run.intent and run.file == self._file:
             self._stage(run)
-        elif not (self._is_agreed or _is_harmless(run, path)):
-            # An unlisted command asks too, so a new one cannot change the cluster unnoticed.
-            self._require_consent(" ".join(path), run.file or "the running cluster")
+        elif not (self._is_agreed or _is_harmless(run)):
+            # A command that declares no intent asks too, so it cannot change the cluster unnoticed.
+            self._require_consent(" ".join(run.path), run.file or "the running cluster")
 
     def _stage(self, run: CommandContext) -> None:
         session = self._open_session()
@@ -139,7 +108,5 @@ class CommandGate:
         session.run.note("Added to the working copy; run commit to apply it.")
 
 
-def _is_harmless(run: CommandContext, path: tuple[str, ...]) -> bool:
-    if run.flag("dry-run") or (path == ("cluster", "check") and not run.flag("fix")):
-        return True
-    return path[-1] in _READING_VERBS or is_among(path, _HARMLESS)
+def _is_harmless(run: CommandContext) -> bool:
+    return run.flag("dry-run") or (Intent.READS in run.intent and not run.flag("fix"))

@@ -29,7 +29,7 @@ def commands(group: click.Group, path: str = "") -> Iterator[tuple[str, Command]
         command = group.get_command(context, name)
         if isinstance(command, click.Group):
             yield from commands(command, f"{path}{name} ")
-        elif isinstance(command, Command) and command.accepts is not ANY:
+        elif isinstance(command, Command) and command.declared is not ANY:
             yield f"{path}{name}", command
 
 
@@ -86,15 +86,15 @@ def options_read(body: object) -> set[str]:
     return read
 
 
-@pytest.mark.parametrize("path", [path for path, command in ALL.items() if command.accepts])
+@pytest.mark.parametrize("path", [path for path, command in ALL.items() if command.options])
 def test_accepted_options_are_read(path: str):
     former = {UNLISTED} if path.removeprefix("pcsx ") in ONCE_REFUSED else set()
-    listed = {name: text for name, text in ALL[path].accepts.items() if text not in former}
+    listed = {o.name: o.text for o in ALL[path].options.values() if o.text not in former}
     wanted = {name for name, text in listed.items() if not text.startswith("Accepted ")}
     assert not wanted - options_read(ALL[path].body)
 
 
 def test_each_option_belongs_to_a_command():
-    ours = {name for command in ALL.values() for name in command.accepts}
+    ours = {name for command in ALL.values() for name in command.options}
     of_pcs = {"interactive", "no-stop", "no-watchdog-validation", "skip-offline", "token"}
     assert {*FLAGS, *VALUES} - ours <= of_pcs

@@ -6,7 +6,7 @@ import click
 import pytest
 
 from pcsx import cli
-from pcsx.shell.prompt import transaction
+from pcsx.change.intent import Intent
 from pcsx.shell.prompt.interpreter import Interpreter
 from pcsx.shell.prompt.tree import Tree
 from tests.shell.validation.support import LiveShell, live
@@ -71,12 +71,8 @@ def test_reading_command_does_not_ask(prompt: Interpreter, line: str):
     assert prompt.do(line) == 0
 
 
-def test_listed_commands_exist():
-    def exists(line: str) -> bool:
-        command = cli.root
-        for word in line.split():
-            command = command and command.get_command(click.Context(cli.root), word)
-        return command is not None
-
-    listed = [line for line in transaction.STAGED if not line.startswith("stonith")]
-    assert [line for line in (*listed, *transaction._HARMLESS) if not exists(line)] == []
+def test_vm_convert_declares_that_it_changes_the_cluster():
+    assert (
+        cli.root.get_command(click.Context(cli.root), "vm").commands["convert"].intent
+        is Intent.NONE
+    )

@@ -14,9 +14,9 @@ from pathlib import Path
 import click
 import pytest
 
+from pcsx.change.intent import Intent
 from pcsx.cli import root
 from pcsx.protocol import Request, WaitIdle
-from pcsx.shell.core.wanted import LOCAL, WAITS_ITSELF, is_among
 from tests.shell.support import AGENTS
 from tests.sim.cluster import Cluster
 
@@ -199,6 +199,18 @@ def _walk(command: click.Command, path: tuple[str, ...]) -> Iterator[tuple[str, 
             yield from _walk(inner, (*path, name))
 
 
+def is_among(path: tuple[str, ...], commands: tuple[str, ...]) -> bool:
+    return any(" ".join(path[:count]) in commands for count in range(1, len(path) + 1))
+
+
+def intent_of(name: str) -> Intent:
+    command, intent = root, Intent.NONE
+    for word in name.split():
+        command = command.get_command(click.Context(command), word)
+        intent |= getattr(command, "intent", Intent.NONE)
+    return intent
+
+
 def _changing() -> dict[str, str]:
     """Return the line of each changing command; of several names for one function, only one."""
     others = (*READING, *(name for names in NOT_RUN.values() for name in names))
@@ -219,7 +231,7 @@ CHANGING = _changing()
 WAITING = [
     name
     for name in CHANGING
-    if not is_among(tuple(name.split()), (*LOCAL, *WAITS_ITSELF, *ONLY_DRY))
+    if name not in ONLY_DRY and not intent_of(name) & (Intent.LOCAL | Intent.WAITS_ITSELF)
 ]
 
 

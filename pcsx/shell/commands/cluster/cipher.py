@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.client import Client
 from pcsx.errors import NoQuorum, TimedOut
 from pcsx.protocol import CipherSet, CipherStatus
@@ -26,7 +27,7 @@ def register(level: CommandGroup) -> None:
         "cipher", "Show or change the cipher suite, for example for FIPS mode.", default="status"
     )
     group.verb("set", usage="default|fips")(set_suite)
-    group.verb("status")(show_suite)
+    group.verb("status", intent=Intent.READS)(show_suite)
     level.add_command(group)
 
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed
 from pcsx.shell.commands.cluster.setup import write_conf
 from pcsx.shell.core import args
@@ -27,6 +28,7 @@ def register(level: CommandGroup) -> None:
     group.verb(
         "show",
         usage="",
+        intent=Intent.READS,
         options={
             "corosync_conf": "Use this corosync.conf.",
             "output-format": "The output format: text, cmd or json.",

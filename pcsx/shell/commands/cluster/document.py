@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+from pcsx.change.intent import Intent
 from pcsx.cib import patch, sections, upgrade
 from pcsx.cib.change_check import check_cib
 from pcsx.cib.document import MAX_BYTES, SECTIONS, Cib
@@ -25,20 +26,28 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "cib",
         usage="[FILE] [scope=SECTION]",
+        intent=Intent.CONFIG,
         options={"config": "Operate only on the configuration section of the CIB."},
     )(cib)
     level.verb(
         "cib-push",
         usage="FILE [scope=SECTION | diff-against=FILE]",
+        intent=Intent.CONFIG,
         options={"config": "Operate only on the configuration section of the CIB."},
     )(cib_push)
     level.verb("cib-upgrade")(cib_upgrade)
     level.verb(
         "edit",
         usage="[scope=SECTION]",
+        intent=Intent.CONFIG,
         options={"config": ("Operate only on the configuration section of the CIB.")},
     )(edit)
-    level.verb("verify", usage="[FILE]", options={"full": "List the checks that were run."})(verify)
+    level.verb(
+        "verify",
+        usage="[FILE]",
+        intent=Intent.CONFIG,
+        options={"full": "List the checks that were run."},
+    )(verify)
 
 
 def _parse_scope(run: Run, options: dict[str, str]) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import nodes
 from pcsx.errors import Failed, Finding
 from pcsx.shell.core.run import Run
@@ -54,13 +55,14 @@ def register(level: CommandGroup, node: CommandGroup) -> None:
             "reload": "Nothing to do: configuration changes take effect immediately.",
         },
     )
-    level.verb("restart", usage="[NODE]...")(restart)
-    node.verb("clear", usage="NODE")(clear)
+    level.verb("restart", usage="[NODE]...", intent=Intent.WAITS_ITSELF)(restart)
+    node.verb("clear", usage="NODE", intent=Intent.DELETES)(clear)
     level.verb("auth", usage="", options={"u": IGNORED, "p": IGNORED})(auth)
     level.verb("pcsd-status", usage="[NODE]...")(pcsd_status)
     level.verb(
         "report",
         usage="FILE",
+        intent=Intent.READS,
         options={"from": "Include events since TIME.", "to": "Include events until TIME."},
     )(report)
     for name in ("auth", "pcsd-status", "report"):

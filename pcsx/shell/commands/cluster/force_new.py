@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sys
 
+from pcsx.change.intent import Intent
 from pcsx.client import Client
 from pcsx.errors import Failed
 from pcsx.protocol import ClusterForceNew, ClusterRejoin, GetStatus
@@ -24,12 +25,15 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "force-new",
         usage="[NODE]...",
+        intent=Intent.WAITS_ITSELF,
         options={
             "accept-loss": "Discard any changes that exist only on the lost nodes.",
             "yes": "Do not ask for confirmation.",
         },
     )(force_new)
-    level.verb("rejoin", options={"yes": "Do not ask for confirmation."})(rejoin)
+    level.verb(
+        "rejoin", options={"yes": "Do not ask for confirmation."}, intent=Intent.WAITS_ITSELF
+    )(rejoin)
 
 
 def force_new(run: Run, words: list[str]) -> None:

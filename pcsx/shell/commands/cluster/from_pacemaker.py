@@ -9,6 +9,7 @@ import sys
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed
 from pcsx.shell.core.asking import yes
 from pcsx.shell.core.run import Run
@@ -26,6 +27,7 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "takeover",
         usage="[back]",
+        intent=Intent.WAITS_ITSELF,
         options={
             "corosync_conf": "Read the nodes from this corosync.conf.",
             "yes": "Do not ask for confirmation.",

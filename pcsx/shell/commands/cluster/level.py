@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.shell.commands.cluster import (
     cipher,
     config,
@@ -24,12 +25,14 @@ from pcsx.shell.core.words import CommandGroup
 
 LIVE: Final = {
     "accept": (
+        Intent.WAITS_ITSELF,
         "",
         {},
         "Wait for this machine to be added to a new cluster, and confirm that both machines show "
         "the same code.",
     ),
     "start": (
+        Intent.WAITS_ITSELF,
         "[NODE]...",
         {"all": "Start all nodes."},
         "Rejoin the cluster after a stop, and resume running resources.\n\nThe daemon must be "
@@ -37,6 +40,7 @@ LIVE: Final = {
         "it boots.",
     ),
     "stop": (
+        Intent.WAITS_ITSELF,
         "[NODE]...",
         {"all": "Stop all nodes."},
         "Move or stop all resources, and leave the cluster.\n\nThe daemon keeps running. The node "
@@ -48,14 +52,20 @@ LIVE: Final = {
         "their new nodes, run pcsx node drain first. A stopped node cannot take them back.",
     ),
     "destroy": (
+        Intent.WAITS_ITSELF,
         "[CLUSTER]",
         {"all": "Destroy the cluster on all nodes.", "yes": "Do not ask for confirmation."},
         "Permanently remove this node from its cluster, stop its resources and delete its keys.",
     ),
-    "status": ("", {}, "Show a summary of the cluster, its nodes and any problems."),
-    "info": ("", {}, "Show the state, name and addresses of the daemon on this node."),
+    "status": (Intent.READS, "", {}, "Show a summary of the cluster, its nodes and any problems."),
+    "info": (
+        Intent.READS,
+        "",
+        {},
+        "Show the state, name and addresses of the daemon on this node.",
+    ),
 }
-"""Subcommands that need a daemon: usage, options, and help text."""
+"""Subcommands that need a daemon: intent, usage, options, and help text."""
 
 command = CommandGroup(
     "cluster",
@@ -78,15 +88,13 @@ def _make_live_command(name: str, text: str) -> Callable[[Run, list[str]], None]
     return body
 
 
-for _name, (_usage, _options, _text) in LIVE.items():
-    command.verb(_name, usage=_usage, options=_options)(_make_live_command(_name, _text))
+for _name, (_intent, _usage, _options, _text) in LIVE.items():
+    command.verb(_name, usage=_usage, intent=_intent, options=_options)(
+        _make_live_command(_name, _text)
+    )
 
-for _module in (setup, document, config, remotes, force_new):
-    _module.register(command)
-
-members.register(command, remotes.NODE)
-cipher.register(command)
-field.register(command, remotes.NODE)
-
-command.add_lazy_commands(f"{__package__}.takeover", "import")
-command.add_lazy_commands(f"{__package__}.from_pacemaker", "takeover")
+command.add_package(str(__package__), {".takeover": "import", ".from_pacemaker": "takeover"})
+for _module in (setup, document, config, remotes, force_new, cipher):
+    command.add_module(_module)
+command.add_module(members, remotes.NODE)
+command.add_module(field, remotes.NODE)

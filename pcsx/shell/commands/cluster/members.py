@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from pcsx.agents.locales import untranslated
+from pcsx.change.intent import Intent
 from pcsx.client import Client
 from pcsx.errors import (
     Failed,
@@ -72,28 +73,39 @@ SERVICE: Final = "pcsx.service"
 def register(level: CommandGroup, node: CommandGroup) -> None:
     """Add this module's subcommands to the command groups *level* and *node*."""
     level.verb("token", usage="[TIME] | list | revoke ID... | revoke all")(token)
-    level.verb("join", usage="TOKEN [ADDRESS]...")(join)
-    level.verb("discover")(discover)
-    level.verb("check", options={"fix": "Fix the problems that can be fixed automatically."})(check)
+    level.verb("join", usage="TOKEN [ADDRESS]...", intent=Intent.WAITS_ITSELF)(join)
+    level.verb("discover", intent=Intent.READS)(discover)
+    level.verb(
+        "check",
+        options={"fix": "Fix the problems that can be fixed automatically."},
+        intent=Intent.READS | Intent.LOCAL,
+    )(check)
     level.verb("rename", usage="NAME")(rename)
-    level.verb("enable", usage="[NODE]...", options={"all": "Apply to all nodes."})(enable)
-    level.verb("disable", usage="[NODE]...", options={"all": "Apply to all nodes."})(disable)
+    level.verb(
+        "enable", usage="[NODE]...", intent=Intent.LOCAL, options={"all": "Apply to all nodes."}
+    )(enable)
+    level.verb(
+        "disable", usage="[NODE]...", intent=Intent.LOCAL, options={"all": "Apply to all nodes."}
+    )(disable)
     node.verb("add", usage="[NODE] [addr=ADDRESS]...")(add)
-    node.verb("remove", "delete", usage="NODE")(remove)
+    node.verb("remove", "delete", usage="NODE", intent=Intent.DELETES | Intent.WAITS_ITSELF)(remove)
     node.verb("rename", usage="NODE NEW_NAME")(rename_node)
     link = CommandGroup(
         "link", "Add, update, remove and show links on a running cluster.", default="status"
     )
     link.verb("add", usage="NODE=ADDRESS... [priority=N]")(link_add)
     link.verb("update", usage="LINK [NODE=ADDRESS]... [priority=N]")(link_update)
-    link.verb("remove", "delete", usage="LINK...")(link_remove)
-    link.verb("status")(link_status)
+    link.verb("remove", "delete", usage="LINK...", intent=Intent.DELETES)(link_remove)
+    link.verb("status", intent=Intent.READS)(link_status)
     level.add_command(link)
     key = CommandGroup(
-        "authkey", "Rotate the cluster key, or show the progress of a rotation.", default="status"
+        "authkey",
+        "Rotate the cluster key, or show the progress of a rotation.",
+        default="status",
+        intent=Intent.WAITS_ITSELF,
     )
     key.verb("rotate")(key_rotate)
-    key.verb("status")(key_status)
+    key.verb("status", intent=Intent.READS)(key_status)
     level.add_command(key)
     node_key = CommandGroup("nodekey", "Rotate the identity key of one node.")
     node_key.verb("rotate", usage="[NODE]")(node_key_rotate)

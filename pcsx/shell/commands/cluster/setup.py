@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed, Finding
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
@@ -43,6 +44,7 @@ def register(level: CommandGroup) -> None:
         "[transport TYPE [NAME=VALUE]... [link ...] [compression ...] [crypto ...]] "
         "[totem NAME=VALUE...] [quorum NAME=VALUE...]",
         options=OPTIONS,
+        intent=Intent.WAITS_ITSELF,
     )(setup)
 
 

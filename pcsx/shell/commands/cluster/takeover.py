@@ -10,6 +10,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Finding, NoCluster
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -46,6 +47,7 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "import",
         usage="CIB.xml",
+        intent=Intent.WAITS_ITSELF,
         options={"corosync_conf": "Also read the nodes from this corosync.conf."},
     )(take_over)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import constraints, operations, sets
 from pcsx.shell.commands.constraint.order import set_words
 from pcsx.shell.core import args
@@ -29,7 +30,7 @@ def register(level: CommandGroup) -> None:
     group.verb("set", usage="ID... [OPTION=VALUE]... [set ID...]... [setoptions NAME=VALUE...]")(
         set_
     )
-    group.verb("delete", "remove", usage="RESOURCE RESOURCE")(delete)
+    group.verb("delete", "remove", usage="RESOURCE RESOURCE", intent=Intent.DELETES)(delete)
     level.add_command(group)
 
 

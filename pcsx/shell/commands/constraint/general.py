@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import constraints, references
 from pcsx.cib.edit.tree import configuration
@@ -20,14 +21,14 @@ SHOW_OPTIONS = {
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     level.verb("config", "show", "list", usage="", options=SHOW_OPTIONS)(config)
-    level.verb("delete", "remove", usage="ID...")(delete)
+    level.verb("delete", "remove", usage="ID...", intent=Intent.DELETES)(delete)
     level.verb("ref", usage="RESOURCE...")(ref)
     rule = CommandGroup("rule", "Add and delete the rules of location constraints.")
     rule.verb(
         "add",
         usage="CONSTRAINT [id=ID] [role=ROLE] [score=SCORE | score-attribute=NAME] EXPRESSION",
     )(add_rule)
-    rule.verb("delete", "remove", usage="ID")(delete_rule)
+    rule.verb("delete", "remove", usage="ID", intent=Intent.DELETES)(delete_rule)
     level.add_command(rule)
 
 

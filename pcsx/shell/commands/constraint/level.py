@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
@@ -15,16 +16,16 @@ command = CommandGroup(
         pcsx constraint order db then web
     """,
     default="config",
+    intent=Intent.CONFIG | Intent.MOVES,
 )
 
 MODULES: Final = {
-    "location": "location",
-    "order": "order",
-    "colocation": "colocation",
-    "ticket": "ticket",
-    "general": "config show list delete remove ref rule",
+    ".location": "location",
+    ".order": "order",
+    ".colocation": "colocation",
+    ".ticket": "ticket",
+    ".general": "config show list delete remove ref rule",
 }
-"""The subcommands of each module, which is imported when one of them is used."""
+"""An optional index of the subcommands in each module, so that only one has to be imported."""
 
-for _module, _names in MODULES.items():
-    command.add_lazy_commands(f"{__package__}.{_module}", _names)
+command.add_package(str(__package__), MODULES)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from functools import reduce
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import constraints, operations, read, rules
 from pcsx.cib.edit.constraints import DISCOVERY, LocationSubject
@@ -50,7 +51,7 @@ def register(level: CommandGroup) -> None:
         },
     )(config)
     group.verb("add", usage="ID RESOURCE NODE [SCORE] [score=SCORE] [resource-discovery=WHEN]")(add)
-    group.verb("delete", "remove", usage="ID...")(delete)
+    group.verb("delete", "remove", usage="ID...", intent=Intent.DELETES)(delete)
     group.verb(
         "of",
         usage="[RESOURCE prefers|avoids NODE[=SCORE]... | "

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import constraints, sets
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -32,7 +33,7 @@ def register(level: CommandGroup) -> None:
     group.verb("set", usage="ID... [OPTION=VALUE]... [set ID...]... [setoptions NAME=VALUE...]")(
         set_
     )
-    group.verb("delete", "remove", usage="RESOURCE...")(delete)
+    group.verb("delete", "remove", usage="RESOURCE...", intent=Intent.DELETES)(delete)
     group.verb(
         "of",
         usage="[[ACTION] RESOURCE then [ACTION] RESOURCE [OPTION=VALUE]...]",

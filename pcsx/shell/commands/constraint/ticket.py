@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import constraints, operations, sets
 from pcsx.shell.commands.constraint.order import set_words
 from pcsx.shell.core import args
@@ -24,7 +25,7 @@ def register(level: CommandGroup) -> None:
     group.verb("set", usage="ID... [OPTION=VALUE]... [set ID...]... setoptions ticket=TICKET ...")(
         set_
     )
-    group.verb("delete", "remove", usage="TICKET RESOURCE")(delete)
+    group.verb("delete", "remove", usage="TICKET RESOURCE", intent=Intent.DELETES)(delete)
     level.add_command(group)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pcsx.agents.bundled.postgresql.hba import encode_rules, normalise_rule, rule_error
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed, Finding
 from pcsx.shell.commands.postgresql.database import Database, find_database
 from pcsx.shell.commands.postgresql.shared_config import store, stored_rules
@@ -26,7 +27,7 @@ def register(level: CommandGroup) -> None:
         """,
     )
     hba.verb("add", usage="[ID] RULE...")(add)
-    hba.verb("delete", "remove", usage="[ID] RULE...")(delete)
+    hba.verb("delete", "remove", usage="[ID] RULE...", intent=Intent.DELETES)(delete)
     hba.verb("set", usage="[ID] RULE...")(replace)
     level.add_command(hba)
 

@@ -21,14 +21,13 @@ command = CommandGroup(
 )
 
 MODULES: Final = {
-    "status": "status",
-    "show": "show",
-    "set": "set",
-    "hba": "hba",
-    "restart": "restart",
-    "recovery": "promote rejoin reinit",
+    ".status": "status",
+    ".show": "show",
+    ".set": "set",
+    ".hba": "hba",
+    ".restart": "restart",
+    ".recovery": "promote rejoin reinit",
 }
-"""The subcommands of each module, which is imported when one of them is used."""
+"""An optional index of the subcommands in each module, so that only one has to be imported."""
 
-for _module, _names in MODULES.items():
-    command.add_lazy_commands(f"pcsx.shell.commands.postgresql.{_module}", _names)
+command.add_package(str(__package__), MODULES)

@@ -7,6 +7,7 @@ from typing import TypedDict
 
 from pcsx.agents.bundled.postgresql.server_report import differences
 from pcsx.agents.bundled.postgresql.settings import quoted
+from pcsx.change.intent import Intent
 from pcsx.shell.commands.postgresql.database import Database, find_database, read_servers
 from pcsx.shell.commands.postgresql.shared_config import (
     read_reports,
@@ -30,7 +31,7 @@ class _ServerState(TypedDict):
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     options = {"show-secrets": "Show passwords in values and rules."}
-    level.verb("show", usage="[ID]", options=options)(show)
+    level.verb("show", usage="[ID]", intent=Intent.READS, options=options)(show)
 
 
 def show(run: Run, words: list[str]) -> None:

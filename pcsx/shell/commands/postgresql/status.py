@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.shell.commands.postgresql.database import find_database, read_servers
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -9,7 +10,7 @@ from pcsx.shell.core.words import CommandGroup
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
-    level.verb("status", usage="[ID]")(status)
+    level.verb("status", usage="[ID]", intent=Intent.READS)(status)
 
 
 def status(run: Run, words: list[str]) -> None:

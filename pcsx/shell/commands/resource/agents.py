@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from pcsx.agents.metadata import AdvisedAction, AgentDescription, Parameter
 from pcsx.agents.names import AgentName
+from pcsx.change.intent import Intent
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed, PcsxError, Refused
 from pcsx.shell.agents.lookup import Agents
@@ -16,13 +17,18 @@ from pcsx.shell.core.words import CommandGroup
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
-    level.verb("standards")(standards)
-    level.verb("providers")(providers)
-    level.verb("agents", usage="[STANDARD[:PROVIDER]]")(agents)
-    level.verb("list", usage="[FILTER]", options={"nodesc": "Omit descriptions."})(list_agents)
-    level.verb("describe", usage="AGENT", options={"full": "Also show advanced parameters."})(
-        describe
-    )
+    level.verb("standards", intent=Intent.READS)(standards)
+    level.verb("providers", intent=Intent.READS)(providers)
+    level.verb("agents", usage="[STANDARD[:PROVIDER]]", intent=Intent.READS)(agents)
+    level.verb(
+        "list", usage="[FILTER]", intent=Intent.READS, options={"nodesc": "Omit descriptions."}
+    )(list_agents)
+    level.verb(
+        "describe",
+        usage="AGENT",
+        intent=Intent.READS,
+        options={"full": "Also show advanced parameters."},
+    )(describe)
 
 
 def standards(run: Run, words: list[str]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import bundles
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
@@ -16,7 +17,9 @@ KEYWORDS = ("container", "network", "port-map", "storage-map", "meta")
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     bundle = CommandGroup(
-        "bundle", "Manage bundles, which are containers with resources inside them."
+        "bundle",
+        "Manage bundles, which are containers with resources inside them.",
+        intent=Intent.CONFIG,
     )
     parts = (
         "[network NAME=VALUE...] [port-map NAME=VALUE...]... [storage-map NAME=VALUE...]... "

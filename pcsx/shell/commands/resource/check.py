@@ -6,6 +6,7 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.checks import PREFIX, Check, ConfiguredCheck, configured, from_words
 from pcsx.cib.edit import checks, read
@@ -35,11 +36,15 @@ def register(level: CommandGroup) -> None:
         """,
         default="list",
     )
-    check.verb("add", usage="ID CHECK...")(add)
+    check.verb("add", usage="ID CHECK...", intent=Intent.CONFIG)(add)
     check.verb(
-        "remove", "delete", usage="ID [CHECK]...", options={"all": "Remove all health checks."}
+        "remove",
+        "delete",
+        usage="ID [CHECK]...",
+        intent=Intent.CONFIG | Intent.DELETES,
+        options={"all": "Remove all health checks."},
     )(remove)
-    check.verb("list", "config", usage="[ID]")(show)
+    check.verb("list", "config", usage="[ID]", intent=Intent.CONFIG)(show)
     check.verb("run", usage="ID [node=NODE]")(run_once)
     level.add_command(check)
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import delete as deletion
 from pcsx.cib.edit import operations, read, resources
@@ -45,8 +46,9 @@ def register(level: CommandGroup) -> None:
             "agent-validation": "Have the agent validate the parameters.",
             "all": IGNORED,
         },
+        intent=Intent.CONFIG,
     )(create)
-    level.verb("delete", "remove", usage="ID...")(delete)
+    level.verb("delete", "remove", usage="ID...", intent=Intent.CONFIG | Intent.DELETES)(delete)
 
 
 def create(run: Run, words: list[str]) -> None:

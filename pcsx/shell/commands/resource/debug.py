@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.agents.names import AgentName, parse_agent
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed, Finding
 from pcsx.replies import AgentReply
 from pcsx.shell.change.after_wait import nodes_running
@@ -27,9 +28,11 @@ def register(level: CommandGroup) -> None:
             usage="ID [node=NODE]",
             options={"full": "Trace the commands that the agent's shell script runs."},
         )(_make_debug_command(task))
-    level.verb("validate", usage="ID [node=NODE]")(validate)
+    level.verb("validate", usage="ID [node=NODE]", intent=Intent.READS)(validate)
     agent = CommandGroup("agent", "Have an agent validate parameters.")
-    agent.verb("validate", usage="AGENT [NAME=VALUE]... [node=NODE]")(validate_agent)
+    agent.verb("validate", usage="AGENT [NAME=VALUE]... [node=NODE]", intent=Intent.READS)(
+        validate_agent
+    )
     level.add_command(agent)
 
 

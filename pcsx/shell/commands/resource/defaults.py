@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import defaults as edit
 from pcsx.cib.edit import rules
 from pcsx.errors import Finding
@@ -42,7 +43,12 @@ def register_for(level: CommandGroup, *, operations_too: bool) -> None:
     """Add the command `defaults` to *level*, for resources or for operations."""
     kind = edit.OPERATIONS if operations_too else edit.RESOURCES
     what = "operations" if operations_too else "resources"
-    group = _Defaults("defaults", f"Show and set default values for all {what}.", default="config")
+    group = _Defaults(
+        "defaults",
+        f"Show and set default values for all {what}.",
+        default="config",
+        intent=Intent.CONFIG,
+    )
     show = _show_command(kind)
     group.verb("config", usage="[NAME=VALUE]...", options=SHOW_OPTIONS)(show)
     group.verb("update", usage="[NAME=VALUE]...")(_update_command(kind))
@@ -51,7 +57,7 @@ def register_for(level: CommandGroup, *, operations_too: bool) -> None:
         _create_command(kind)
     )
     sets.verb("update", usage="ID meta NAME=VALUE...")(_update_set_command(kind))
-    sets.verb("delete", "remove", usage="[ID]...")(_delete_command(kind))
+    sets.verb("delete", "remove", usage="[ID]...", intent=Intent.DELETES)(_delete_command(kind))
     group.add_command(sets)
     level.add_command(group)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pcsx.agents.invoke import NO_SECRET_COPIES
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import descriptions
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -11,7 +12,9 @@ from pcsx.shell.foreign import unsupported
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
-    level.verb("description", usage="ID [TEXT]")(description)
+    level.verb("description", usage="ID [TEXT]", intent=Intent.CONFIG | Intent.ANNOTATES)(
+        description
+    )
     unsupported.register(level, {"secret": NO_SECRET_COPIES})
 
 

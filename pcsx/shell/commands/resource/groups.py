@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pcsx.agents.names import parse_agent
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import clones, groups, read
 from pcsx.cib.edit.placing import with_members, with_order
 from pcsx.errors import Finding
@@ -15,7 +16,9 @@ from pcsx.shell.core.words import CommandGroup
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
-    group = CommandGroup("group", "List groups, and add or remove their members.")
+    group = CommandGroup(
+        "group", "List groups, and add or remove their members.", intent=Intent.CONFIG
+    )
     group.verb("list", usage="")(list_groups)
     group.verb(
         "add",
@@ -25,12 +28,14 @@ def register(level: CommandGroup) -> None:
             "after": "Place the resources after this group member.",
         },
     )(add)
-    group.verb("delete", "remove", usage="GROUP [ID]...")(ungroup)
+    group.verb("delete", "remove", usage="GROUP [ID]...", intent=Intent.DELETES)(ungroup)
     level.add_command(group)
-    level.verb("ungroup", usage="GROUP [ID]...")(ungroup)
-    level.verb("clone", usage="ID [CLONE] [meta] [NAME=VALUE]...")(clone)
-    level.verb("promotable", usage="ID [CLONE] [meta] [NAME=VALUE]...")(promotable)
-    level.verb("unclone", usage="ID")(unclone)
+    level.verb("ungroup", usage="GROUP [ID]...", intent=Intent.CONFIG | Intent.DELETES)(ungroup)
+    level.verb("clone", usage="ID [CLONE] [meta] [NAME=VALUE]...", intent=Intent.CONFIG)(clone)
+    level.verb("promotable", usage="ID [CLONE] [meta] [NAME=VALUE]...", intent=Intent.CONFIG)(
+        promotable
+    )
+    level.verb("unclone", usage="ID", intent=Intent.CONFIG | Intent.DELETES)(unclone)
 
 
 def list_groups(run: Run, words: list[str]) -> None:
@@ -85,7 +90,13 @@ def clone(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource clone ping interleave=true
     """
-    _clone(run, words, promoted=False)
+    is_clone = len(words) == 1 and read.kind_of(run.cib(), words[0]) in ("clone", "master")
+    if is_clone and run.flag("idempotent"):
+        run.changed = False
+        text = f"Nothing to do: '{words[0]}' is already a clone resource"
+        run.note(text, code="already-a-clone", subject=words[0])
+    else:
+        _clone(run, words, promoted=False)
 
 
 def promotable(run: Run, words: list[str]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from operator import itemgetter
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.common.history_model import DiaryReply
@@ -21,7 +22,7 @@ FAILCOUNT = "[ID] [node=NODE] [operation=OPERATION [interval=INTERVAL]]"
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     register_failcount(level)
-    level.verb("timing", usage="[ID] [node=NODE]")(timing)
+    level.verb("timing", usage="[ID] [node=NODE]", intent=Intent.READS)(timing)
 
 
 def register_failcount(level: CommandGroup) -> None:
@@ -29,7 +30,12 @@ def register_failcount(level: CommandGroup) -> None:
     count = CommandGroup(
         "failcount", "Show and clear the fail counts of resources.", default="show"
     )
-    count.verb("show", usage=FAILCOUNT, options={"full": "Show each failed operation."})(show)
+    count.verb(
+        "show",
+        usage=FAILCOUNT,
+        intent=Intent.READS,
+        options={"full": "Show each failed operation."},
+    )(show)
     count.verb("reset", usage=FAILCOUNT)(reset)
     count.verb("set", usage="ID NODE COUNT [OPERATION [INTERVAL]]")(set_count)
     level.add_command(count)

@@ -18,26 +18,25 @@ command = CommandGroup(
 )
 
 MODULES: Final = {
-    "create": "create delete remove",
-    "update": "update meta utilization",
-    "state": "enable start disable stop safe-disable manage unmanage cleanup refresh",
-    "restart": "restart",
-    "promoting": "promote demote",
-    "describing": "description secret",
-    "relocate": "relocate",
-    "move": "move move-with-constraint ban clear unmigrate unmove unban",
-    "groups": "group ungroup clone promotable unclone",
-    "bundles": "bundle",
-    "operations": "op",
-    "check": "check",
-    "defaults": "defaults",
-    "show": "config show relations status",
-    "history": "failcount timing",
-    "debug": "debug-start debug-stop debug-promote debug-demote debug-monitor validate agent",
-    "trace": "trace untrace",
-    "agents": "standards providers agents list describe",
+    ".create": "create delete remove",
+    ".update": "update meta utilization",
+    ".state": "enable start disable stop safe-disable manage unmanage cleanup refresh",
+    ".restart": "restart",
+    ".promoting": "promote demote",
+    ".describing": "description secret",
+    ".relocate": "relocate",
+    ".move": "move move-with-constraint ban clear unmigrate unmove unban",
+    ".groups": "group ungroup clone promotable unclone",
+    ".bundles": "bundle",
+    ".operations": "op",
+    ".check": "check",
+    ".defaults": "defaults",
+    ".show": "config show relations status",
+    ".history": "failcount timing",
+    ".debug": "debug-start debug-stop debug-promote debug-demote debug-monitor validate agent",
+    ".trace": "trace untrace",
+    ".agents": "standards providers agents list describe",
 }
-"""The subcommands of each module, which is imported when one of them is used."""
+"""An optional index of the subcommands in each module, so that only one has to be imported."""
 
-for _module, _names in MODULES.items():
-    command.add_lazy_commands(f"{__package__}.{_module}", _names)
+command.add_package(str(__package__), MODULES)

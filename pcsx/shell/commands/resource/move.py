@@ -7,6 +7,7 @@ from contextlib import nullcontext
 from datetime import UTC, datetime
 from math import ceil
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read
 from pcsx.cib.settings import reverted, temporary_settings
@@ -30,6 +31,7 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "move",
         usage="ID [NODE]",
+        intent=Intent.MOVES,
         options={
             **options,
             "strict": "Fail if this would move or stop another resource.",
@@ -37,16 +39,25 @@ def register(level: CommandGroup) -> None:
             "keep-constraint": "Keep the constraint that moved the resource.",
         },
     )(move)
-    level.verb("move-with-constraint", usage="ID [NODE] [lifetime=DURATION]", options=options)(
-        move_with_constraint
-    )
-    level.verb("ban", usage="ID [NODE] [lifetime=DURATION]", options=options)(ban)
+    level.verb(
+        "move-with-constraint",
+        usage="ID [NODE] [lifetime=DURATION]",
+        intent=Intent.MOVES,
+        options=options,
+    )(move_with_constraint)
+    level.verb(
+        "ban",
+        usage="ID [NODE] [lifetime=DURATION]",
+        intent=Intent.MOVES | Intent.STOPS,
+        options=options,
+    )(ban)
     level.verb(
         "clear",
         "unmigrate",
         "unmove",
         "unban",
         usage="ID [NODE]",
+        intent=Intent.DELETES | Intent.MOVES,
         options={**options, "expired": "Remove only expired constraints."},
     )(clear)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import operations, resources
 from pcsx.cib.edit.tree import by_id
@@ -23,9 +24,15 @@ def register(level: CommandGroup) -> None:
         "op",
         "Add and delete resource operations, and set their defaults. To change an existing "
         'operation, use "pcsx resource update web op start timeout=90s".',
+        intent=Intent.CONFIG,
     )
     op.verb("add", usage="ID OPERATION [OPTION=VALUE]...")(add)
-    op.verb("delete", "remove", usage="ID OPERATION [OPTION=VALUE]... | OPERATION-ID")(delete)
+    op.verb(
+        "delete",
+        "remove",
+        usage="ID OPERATION [OPTION=VALUE]... | OPERATION-ID",
+        intent=Intent.DELETES,
+    )(delete)
     defaults.register_for(op, operations_too=True)
     level.add_command(op)
 

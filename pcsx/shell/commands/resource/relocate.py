@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read
 from pcsx.errors import Failed
@@ -23,12 +24,14 @@ PREFIX = "pcs-relocate-"
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     relocate = CommandGroup(
-        "relocate", "Move resources to the nodes where they would run without stickiness."
+        "relocate",
+        "Move resources to the nodes where they would run without stickiness.",
+        intent=Intent.MOVES,
     )
-    relocate.verb("show")(show)
-    relocate.verb("dry-run", usage="[ID]...")(dry_run)
+    relocate.verb("show", intent=Intent.READS)(show)
+    relocate.verb("dry-run", usage="[ID]...", intent=Intent.READS)(dry_run)
     relocate.verb("run", usage="[ID]...")(relocate_now)
-    relocate.verb("clear")(clear)
+    relocate.verb("clear", intent=Intent.DELETES)(clear)
     level.add_command(relocate)
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import read
 from pcsx.errors import Failed, unknown
 from pcsx.shell.core.run import Run
@@ -14,16 +15,18 @@ def register(level: CommandGroup) -> None:
         "config",
         "show",
         usage="[ID]...",
+        intent=Intent.CONFIG,
         options={
             "output-format": "The output format: text, cmd or json.",
             "full": IGNORED,
             "show-secrets": "Show passwords in clear text.",
         },
     )(config)
-    level.verb("relations", usage="ID", options={"full": IGNORED})(relations)
+    level.verb("relations", usage="ID", intent=Intent.CONFIG, options={"full": IGNORED})(relations)
     level.verb(
         "status",
         usage="[ID] [node=NODE]",
+        intent=Intent.READS,
         options={"hide-inactive": "Hide resources that are not running.", "full": IGNORED},
     )(status)
 

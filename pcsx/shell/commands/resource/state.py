@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import read, resources
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed, Finding, Refused, unknown
@@ -24,11 +25,12 @@ CLEANUP: Final = "[ID] [node=NODE] [operation=OPERATION [interval=INTERVAL]]"
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
-    level.verb("enable", "start", usage="ID...")(enable)
+    level.verb("enable", "start", usage="ID...", intent=Intent.CONFIG)(enable)
     level.verb(
         "disable",
         "stop",
         usage="ID...",
+        intent=Intent.CONFIG | Intent.STOPS,
         options={
             "safe": "Fail if this would move or stop another resource.",
             "no-strict": "Allow other resources to move, but not to stop.",

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final, NotRequired
 
+from pcsx.change.intent import Intent
 from pcsx.cib.agents import ALL, TRACE
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources, traces
@@ -51,7 +52,7 @@ def register(level: CommandGroup) -> None:
         default_takes_words=True,
     )
     trace.verb("on", usage="ID [OPERATION]...")(on)
-    trace.verb("show", usage="ID [OPERATION] [node=NODE]")(show)
+    trace.verb("show", usage="ID [OPERATION] [node=NODE]", intent=Intent.READS)(show)
     level.add_command(trace)
     level.verb("untrace", usage="ID [OPERATION]")(off)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from pcsx.agents.names import parse_agent
+from pcsx.change.intent import Intent
 from pcsx.cib.attributes import with_attribute
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
@@ -25,10 +26,11 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "update",
         usage="ID [NAME=VALUE]... [op (NAME [OPTION=VALUE]...)...]... [meta NAME=VALUE...]",
+        intent=Intent.CONFIG,
         options={"agent-validation": "Have the agent validate the parameters."},
     )(update)
-    level.verb("meta", usage="ID NAME=VALUE...")(meta)
-    level.verb("utilization", usage="[ID [NAME=NUMBER]...]")(utilization)
+    level.verb("meta", usage="ID NAME=VALUE...", intent=Intent.CONFIG)(meta)
+    level.verb("utilization", usage="[ID [NAME=NUMBER]...]", intent=Intent.CONFIG)(utilization)
 
 
 def update(run: Run, words: list[str]) -> None:

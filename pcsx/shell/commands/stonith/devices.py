@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pcsx.agents.names import AgentName
+from pcsx.change.intent import Intent
 from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.commands.resource import update as resource_update
 from pcsx.shell.commands.resource.agents import print_agent, print_agents
@@ -18,6 +19,7 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "create",
         usage="ID AGENT [NAME=VALUE]... [op (NAME [OPTION=VALUE]...)...]... [meta NAME=VALUE...]",
+        intent=Intent.CONFIG,
         options={
             "group": "Add the device to this group.",
             "before": "Place the device before this group member.",
@@ -33,12 +35,14 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "update",
         usage="ID [NAME=VALUE]... [op (NAME [OPTION=VALUE]...)...]... [meta NAME=VALUE...]",
+        intent=Intent.CONFIG,
         options={"agent-validation": "Have the agent validate the parameters."},
     )(update)
     level.verb(
         "config",
         "show",
         usage="[ID]...",
+        intent=Intent.CONFIG,
         options={
             "output-format": "The output format: text, cmd or json.",
             "full": IGNORED,
@@ -48,15 +52,21 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "status",
         usage="[ID] [node=NODE]",
+        intent=Intent.READS,
         options={
             "hide-inactive": "Hide resources that are not running.",
             "full": IGNORED,
         },
     )(status)
-    level.verb("list", usage="[FILTER]", options={"nodesc": "Omit descriptions."})(list_agents)
-    level.verb("describe", usage="AGENT", options={"full": "Also show advanced parameters."})(
-        describe
-    )
+    level.verb(
+        "list", usage="[FILTER]", intent=Intent.READS, options={"nodesc": "Omit descriptions."}
+    )(list_agents)
+    level.verb(
+        "describe",
+        usage="AGENT",
+        intent=Intent.READS,
+        options={"full": "Also show advanced parameters."},
+    )(describe)
 
 
 def create(run: Run, words: list[str]) -> None:

@@ -7,6 +7,7 @@ import time
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed, NoQuorum
 from pcsx.shell.core.asking import yes
 from pcsx.shell.core.run import Run
@@ -21,13 +22,16 @@ if TYPE_CHECKING:
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     level.verb(
-        "fence", usage="NODE", options={"off": "Power the node off instead of rebooting it."}
+        "fence",
+        usage="NODE",
+        intent=Intent.WAITS_ITSELF,
+        options={"off": "Power the node off instead of rebooting it."},
     )(fence)
     level.verb("confirm", usage="NODE")(confirm)
     history = CommandGroup(
         "history", "Show which nodes have been fenced.", default="show", default_takes_words=True
     )
-    history.verb("show", usage="[NODE]")(show)
+    history.verb("show", usage="[NODE]", intent=Intent.READS)(show)
     history.verb("cleanup", usage="[NODE]")(cleanup)
     history.verb("update")(update)
     level.add_command(history)

@@ -19,18 +19,17 @@ command = CommandGroup(
 )
 
 MODULES: Final = {
-    "stonith.devices": "create update config show status list describe",
-    "stonith.levels": "level",
-    "stonith.fencing": "fence confirm history",
-    "stonith.testing": "test verify",
-    "stonith.sbd": "sbd",
-    "stonith.scsi": "update-scsi-devices",
-    "resource.describing": "description secret",
-    "stonith.shared": "failcount delete remove meta enable disable cleanup refresh",
-    "resource.operations": "op",
-    "resource.defaults": "defaults",
+    ".devices": "create update config show status list describe",
+    ".levels": "level",
+    ".fencing": "fence confirm history",
+    ".testing": "test verify",
+    ".sbd": "sbd",
+    ".scsi": "update-scsi-devices",
+    "..resource.describing": "description secret",
+    ".shared": "failcount delete remove meta enable disable cleanup refresh",
+    "..resource.operations": "op",
+    "..resource.defaults": "defaults",
 }
-"""The subcommands of each module, which is imported when one of them is used."""
+"""An optional index of the subcommands in each module, so that only one has to be imported."""
 
-for _module, _names in MODULES.items():
-    command.add_lazy_commands(f"pcsx.shell.commands.{_module}", _names)
+command.add_package(str(__package__), MODULES)

@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
+from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import levels, read
 from pcsx.cib.edit.levels import LevelTarget
@@ -23,7 +24,10 @@ from pcsx.shell.output.levels import level_commands, level_lines, levels_object
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     group = CommandGroup(
-        "level", "Configure the order in which devices fence a node.", default="config"
+        "level",
+        "Configure the order in which devices fence a node.",
+        default="config",
+        intent=Intent.CONFIG,
     )
     group.verb(
         "config",
@@ -31,8 +35,15 @@ def register(level: CommandGroup) -> None:
         options={"output-format": "The output format: text, cmd or json.", "full": IGNORED},
     )(config)
     group.verb("add", usage="LEVEL TARGET DEVICE... [id=ID]")(add)
-    group.verb("delete", "remove", usage="LEVEL [[target] TARGET] [[stonith] DEVICE...]")(delete)
-    group.verb("clear", usage="[[target] TARGET] [[stonith] DEVICE...]")(clear)
+    group.verb(
+        "delete",
+        "remove",
+        usage="LEVEL [[target] TARGET] [[stonith] DEVICE...]",
+        intent=Intent.DELETES,
+    )(delete)
+    group.verb("clear", usage="[[target] TARGET] [[stonith] DEVICE...]", intent=Intent.DELETES)(
+        clear
+    )
     group.verb("verify")(verify)
     level.add_command(group)
 

@@ -10,6 +10,7 @@ import json
 from pathlib import Path
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.errors import Failed, Finding, NotSupported, unknown
 from pcsx.shell.commands.stonith import sbd_disks
 from pcsx.shell.core import args
@@ -32,13 +33,13 @@ def register(level: CommandGroup) -> None:
     usage = "[device=PATH[@NODE]]... [watchdog=PATH[@NODE]]... [SBD_OPTION=VALUE]..."
     sbd.verb("enable", usage=usage, options={"no-watchdog-validation": IGNORED})(enable)
     sbd.verb("disable", usage="")(disable)
-    sbd.verb("status", options={"full": "Also show the disk headers."})(status)
-    sbd.verb("config")(config)
-    sbd_disks.register(sbd)
+    sbd.verb("status", options={"full": "Also show the disk headers."}, intent=Intent.READS)(status)
+    sbd.verb("config", intent=Intent.READS)(config)
+    sbd_disks.register_disks(sbd)
     watchdog = CommandGroup(
         "watchdog", "Show the watchdog devices on this machine.", default="list"
     )
-    watchdog.verb("list")(watchdogs)
+    watchdog.verb("list", intent=Intent.READS)(watchdogs)
     unsupported.register(
         watchdog,
         {

@@ -29,7 +29,7 @@ _ALL_AT_ONCE: Final = (
 )
 
 
-def register(level: CommandGroup) -> None:
+def register_disks(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     device = CommandGroup("device", "Set up shared disks, and write messages to them.")
     legacy_options = dict.fromkeys(unsupported.ANY, UNLISTED)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.change.intent import Intent
 from pcsx.shell.commands.resource import create, history, state, update
 from pcsx.shell.core.words import CommandGroup
 
@@ -9,10 +10,12 @@ from pcsx.shell.core.words import CommandGroup
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     history.register_failcount(level)
-    level.verb("delete", "remove", usage="ID...")(create.delete)
-    level.verb("meta", usage="ID NAME=VALUE...")(update.meta)
-    level.verb("enable", usage="ID...")(state.enable)
-    level.verb("disable", usage="ID...")(state.disable)
+    level.verb("delete", "remove", usage="ID...", intent=Intent.CONFIG | Intent.DELETES)(
+        create.delete
+    )
+    level.verb("meta", usage="ID NAME=VALUE...", intent=Intent.CONFIG)(update.meta)
+    level.verb("enable", usage="ID...", intent=Intent.CONFIG)(state.enable)
+    level.verb("disable", usage="ID...", intent=Intent.CONFIG)(state.disable)
     level.verb(
         "cleanup",
         usage=state.CLEANUP,

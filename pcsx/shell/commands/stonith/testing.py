@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.change.intent import Intent
 from pcsx.cib.edit import read
 from pcsx.cib.unsupported_agents import unusable_findings
 from pcsx.errors import Failed, FailureCause, NoCluster, PcsxError, unknown
@@ -23,8 +24,8 @@ _FAILURE_LABELS: Final = {"error": "ERROR", "absent": "NOT RUN"}
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
-    level.verb("test", usage="[DEVICE] [node=NODE]")(test)
-    level.verb("verify")(levels.verify)
+    level.verb("test", usage="[DEVICE] [node=NODE]", intent=Intent.READS)(test)
+    level.verb("verify", intent=Intent.READS)(levels.verify)
 
 
 def test(run: Run, words: list[str]) -> None:
