@@ -45,8 +45,6 @@ UNSURE: Final = "unsure"
 FAILS: Final = "fails"
 
 FORMS: Final = "http://HOST/PATH, https://…, tcp://HOST:PORT, link:DEVICE, ping:HOST or -- COMMAND"
-EXTENDED_OPTIONS: Final = ("host", "sni", "on-fail")
-"""The options that release 0.3 rejects."""
 _COMMON_OPTIONS: Final = ("interval", "timeout", "misses", "on-fail")
 _SERVICE_OPTIONS: Final = (*_COMMON_OPTIONS, "start", "role")
 _SHORTEST_MS: Final = 100
@@ -324,12 +322,6 @@ def configured(cib: Cib, id: str = "") -> list[ConfiguredCheck]:
                 check = parse(pair.get("value", ""))
                 checks.append(ConfiguredCheck(owners[0], pair.get("name"), check))
     return checks
-
-
-def uses_extended_options(cib: Cib) -> bool:
-    """Return whether a check in *cib* has one of the `EXTENDED_OPTIONS`."""
-    options = (name for entry in configured(cib) for name, _ in entry.check.options)
-    return any(name in EXTENDED_OPTIONS for name in options)
 
 
 def check_pairs(elements: Iterable[etree._Element]) -> Iterator[Finding]:

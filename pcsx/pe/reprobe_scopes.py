@@ -31,8 +31,6 @@ DUE: Final = "reprobe-scopes"
 """The CIB root attribute with the scopes whose resources must be probed now."""
 DONE: Final = "reprobe-done"
 """The CIB root attribute with `NODE/RESOURCE` for each finished probe, and the nodes to skip."""
-LEGACY: Final = "reprobe-legacy"
-"""The CIB root attribute that is set while nodes of release 0.3 or older may be members."""
 
 
 def node_scope(name: str) -> str:

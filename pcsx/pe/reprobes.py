@@ -17,7 +17,6 @@ from pcsx.pe.actions.base import key_of, new_action
 from pcsx.pe.actions.probes import is_exempt, may_be_active
 from pcsx.pe.describe import StepDescriber
 from pcsx.pe.model import Node, Primitive, Requires, WorkingSet
-from pcsx.pe.reasons import Why
 from pcsx.pe.transition import GraphAction, Transition
 
 
@@ -91,14 +90,12 @@ def due_reprobes(work: WorkingSet) -> list[ProbeTarget]:
     # During the maintenance of a node, any service may have been moved to it or away from it.
     is_everything = not all(map(scopes.is_resource_scope, due))
     resources = set(map(scopes.resource_of, due))
-    changed = _changed_definitions(work) if attributes.get(scopes.LEGACY) else set()
     return [
         ProbeTarget(rsc, node)
         for rsc, node in probe_targets(work)
         if (is_everything or not resources.isdisjoint((rsc.id, rsc.base_id, rsc.topmost.id)))
         and scopes.node_scope(node.name) not in done
         and f"{node.name}/{history_name(rsc)}" not in done
-        and (rsc.id, node.name) not in changed
         # An ordinary probe would replace the one that follows a failed migration, and its failure
         # would get a healthy guest stopped.
         and not ((migration := work.failed_migrations.get(rsc)) and migration.is_in_doubt_on(node))
@@ -190,12 +187,3 @@ def _can_probe(node: Node) -> bool:
     if connection is None:
         return True
     return len(connection.active) == 1 and _can_probe(connection.active[0])
-
-
-def _changed_definitions(work: WorkingSet) -> set[tuple[str, str]]:
-    """Return (resource, node) for each instance that needs a restart or a reload.
-
-    These must not be probed: a node of release 0.3 records the probe with the new parameters, so
-    the change would never be applied.
-    """
-    return {(id, node) for why, id, node, _ in work.notes if why in (Why.RESTARTED, Why.RELOADED)}

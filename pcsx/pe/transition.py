@@ -21,8 +21,6 @@ MOVES: Final = frozenset(("migrate_to", "migrate_from"))
 GUEST_AGENTS: Final = frozenset((("ocf", "pcsx", "vm"), ("ocf", "heartbeat", "VirtualDomain")))
 """The agents of virtual machines."""
 
-LEGACY_MIGRATIONS: Final = "legacy-migrations"
-"""The CIB root attribute with which the DC requests a restart after any failed migration."""
 
 CLEARED_TASK: Final = "pcsx_cleared_task"
 """The meta attribute that limits `clear_failcount` to the failures of one task."""

@@ -114,15 +114,6 @@ def exit_reason(fact: ExitFact, agent_reason: str = "") -> str:
     return "; ".join(filter(None, (agent_reason, EXIT_SENTENCES[fact].wording())))
 
 
-def exit_reason_for(release: int, reason: str) -> str:
-    """Return the exit *reason* with its fact, if it has one, in the wording of *release*."""
-    fact = exit_fact(reason)
-    if fact is None:
-        return reason
-    sentence = EXIT_SENTENCES[fact]
-    return reason.removesuffix(sentence.find(reason)) + sentence.wording(release)
-
-
 # --- the status -----------------------------------------------------------------------------------
 
 WAIT_SEPARATOR: Final = "; "

@@ -6,8 +6,6 @@ import pytest
 
 from pcsx.cib.checks import configured, parse
 from pcsx.cib.edit import checks
-from pcsx.daemon.state.check_options import require_readable_checks
-from pcsx.errors import Failed
 from pcsx.pe.check_recovery import can_recovery_help, exhausted_nodes
 from pcsx.pe.read.working_set import working_set
 from pcsx.status.build import status_object
@@ -82,13 +80,3 @@ def test_status_warns_of_a_service_that_is_left_running():
     problems = status_object(checked({"a": f"{RESULT}=fails"}), None, NOON)[0]["problems"]
     (problem,) = [problem for problem in problems if "health check" in problem["text"]]
     assert problem["severity"] == "warning" and "web is still running" in problem["text"]
-
-
-@pytest.mark.parametrize("option", ["host=example.com", "sni=example.com", "on-fail=warn"])
-def test_new_options_are_refused_while_an_older_node_is_in_the_cluster(option):
-    old = checked({})
-    new = checks.add(old, "web", parse(f"https://127.0.0.1/ {option}"))
-    with pytest.raises(Failed, match="on all nodes"):
-        require_readable_checks(3, old, new)
-    require_readable_checks(4, old, new)
-    require_readable_checks(3, cluster(WEB), old)

@@ -28,8 +28,6 @@ from pcsx.text.released_texts import (
     Position,
     Sentence,
     exit_fact,
-    exit_reason,
-    exit_reason_for,
     fragment,
     prefix,
     suffix,
@@ -81,21 +79,9 @@ def test_exit_reason_of_each_release_is_understood(released, fact: ExitFact):
 
 
 @pytest.mark.parametrize("fact", ExitFact)
-def test_exit_reason_is_translated_for_each_release(released, fact: ExitFact):
-    reasons = {exit_reason(fact), *(texts[fact.value] for texts in released.values())}
-    for release, texts in released.items():
-        assert {exit_reason_for(release, reason) for reason in reasons} == {texts[fact.value]}
-
-
-@pytest.mark.parametrize("fact", ExitFact)
 def test_every_wording_comes_from_a_release(released, fact: ExitFact):
     wordings = EXIT_SENTENCES[fact].wordings
     assert wordings == {release: released[release][fact.value] for release in wordings}
-
-
-def test_agents_reason_survives_translation(released):
-    reason = exit_reason(ExitFact.MAY_BE_PROMOTED, "the disk is busy")
-    assert exit_reason_for(3, reason) == f"the disk is busy; {released[3]['may-be-promoted']}"
 
 
 @pytest.mark.parametrize(
@@ -103,7 +89,7 @@ def test_agents_reason_survives_translation(released):
     ["", "timed out", "it may still be promoted, or not", "x; it may run, and was not probed yet"],
 )
 def test_other_reasons_state_no_fact(reason: str):
-    assert exit_fact(reason) is None and exit_reason_for(3, reason) == reason
+    assert exit_fact(reason) is None
 
 
 @pytest.mark.parametrize("way", [TrustMethod.KEY, TrustMethod.CODE])

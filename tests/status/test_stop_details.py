@@ -4,25 +4,19 @@ from __future__ import annotations
 
 import json
 
-import pytest
-
 from pcsx.daemon.state.readiness_reports import FORECAST
-from tests.sim.cluster import RELEASE_0_4
 from tests.sim.planning import Planning
 
 HIDDEN = '<primitive id="hidden" class="ocf" provider="pcsx" type="dummy"/>'
 NOWHERE = (("stonith-enabled", "false"), ("symmetric-cluster", "false"))
 
 
-@pytest.mark.parametrize("has_older_node", [False, True])
-def test_details_are_published_only_if_every_node_redacts_them(has_older_node):
+def test_details_are_published_with_the_forecast():
     simulated = Planning(1, 2, profile="fast", resources=HIDDEN, properties=NOWHERE)
-    if has_older_node:
-        simulated.machines[2].features = RELEASE_0_4
     simulated.boot()
     simulated.until(simulated.at_rest, 30_000)
     simulated.run(3000)
     state = simulated.machines[1].node.member.cluster_state
     forecast = json.loads(state.node_table.nodes[state.dc].attributes[FORECAST])
     assert "hidden" in forecast["idle"]
-    assert ("hidden" in forecast["idle_details"]) is not has_older_node
+    assert "hidden" in forecast["idle_details"]

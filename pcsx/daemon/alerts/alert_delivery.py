@@ -40,7 +40,6 @@ from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered
 from pcsx.daemon.state.messages import DeliveryOrder, DeliveryResult
-from pcsx.ring.feature_levels import ALERTS_FROM_STATUS
 from pcsx.ring.port import Proposed
 from pcsx.values import Now
 
@@ -119,8 +118,7 @@ class AlertDelivery(MemberPart):
     @property
     def _senders(self) -> tuple[int, ...]:
         state = self._cluster_state
-        can_delegate = state.config.level >= ALERTS_FROM_STATUS and state.view
-        return tuple(state.members) if can_delegate else (state.me,)
+        return tuple(state.members) if state.view else (state.me,)
 
     def _advance(
         self, key: str, target: AlertRecipient | None, messages: list[IncidentComposed], now: Now

@@ -4,8 +4,7 @@ Both kinds are *trials* in the ledger. A *timed* change is undone at its deadlin
 confirms it. A *temporary* change belongs to a running command, and is undone when that command
 stops renewing its *lease*. A trial is *superseded* once later changes have overwritten all of it.
 
-The leader undoes a trial that is due, or cancels the timer of a superseded one. While the leader
-may be of an older release, which knows only deadlines, other members ask it to do so.
+The leader undoes a trial that is due, or cancels the timer of a superseded one.
 
 The location constraints of a failover drill are temporary too. A real failure ends them at once.
 """
@@ -39,8 +38,7 @@ from pcsx.daemon.state.messages import OperationFinished, RemoteGone
 from pcsx.daemon.state.node_states import NodeTable, failed
 from pcsx.daemon.state.timers import Timer, Timers
 from pcsx.errors import Conflict, PcsxError
-from pcsx.protocol import Cleanup, Commit, Confirm, Request
-from pcsx.ring.feature_levels import LEASES
+from pcsx.protocol import Cleanup, Request
 from pcsx.ring.port import Note, Proposed, Regular
 from pcsx.status.model import PendingUndo
 from pcsx.text.released_texts import AUTOMATIC_UNDO
@@ -135,37 +133,7 @@ class TimedUndo(MemberPart):
                 if fact is not None:
                     on_proposed = partial(self._on_proposed, fact, self._timers.by_name[name])
                     effects += self._proposals.propose(fact, now, on_proposed)
-            elif self._must_ask_leader(self._timers.by_name[name]):
-                effects += self._ask_leader(name, now)
         return effects
-
-    def _must_ask_leader(self, timer: Timer) -> bool:
-        """Return whether the leader may be too old to know that the due *timer* has ended."""
-        state = self._cluster_state
-        if state.config.level >= LEASES or not state.quorum.quorate or timer.record is None:
-            return False
-        if timer.is_superseded or not timer.is_temporary:
-            return timer.is_superseded
-        # Only the command's own node sees the renewals. Any other would cut a live command short.
-        absent = {node.name for node in state.config.nodes if node.id not in state.members}
-        return timer.record.change.origin in {state.name, *absent}
-
-    def _ask_leader(self, name: str, now: Now) -> list[Effect]:
-        """Ask the leader to revert the change *name*, or to cancel its timer once that is done."""
-        state = self._cluster_state
-        request: Request = Confirm(name)
-        if not self._timers.by_name[name].is_superseded:
-            try:
-                undo = _undo_proposal(state.ledger, self._timers, name, now, origin=state.name)
-            except PcsxError:  # the leader deals with it at its deadline
-                return []
-            base = (undo.base.admin_epoch, undo.base.epoch, undo.base.num_updates)
-            patch = undo.patch.decode()
-            request = Commit(
-                base, undo.base_digest, patch, undo.command, undo.client_id, undo.seq, undo.force
-            )
-        # The reply does not matter: the timer fires again until the ledger has dropped it.
-        return self._send(request, now)
 
     def _send(self, request: Request, now: Now) -> list[Effect]:
         caller = Subject(AUTHOR).to_text()

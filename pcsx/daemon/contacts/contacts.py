@@ -58,7 +58,6 @@ from pcsx.ring.admission_proofs import chain_for
 from pcsx.ring.config import WITNESS, Address, RingConfig, RingNode
 from pcsx.ring.config_changes import with_addresses
 from pcsx.ring.exposed_keys import unexposed
-from pcsx.ring.feature_levels import ANNOUNCEMENTS
 from pcsx.ring.port import DoubtIdentity, FetchSnapshot, MarkDiverged, Note, Priority, ToWitness
 from pcsx.ring.transport.first_trust import Token
 from pcsx.ring.transport.frames import AskStats, Boot, Reach
@@ -155,8 +154,7 @@ class Contacts:
             else config
         )
         effects += self._recovery.poll(recovery_config, member.me, is_isolated=is_cut_off, now=now)
-        level = member.ring.log.voters.newest.level  # its commit may not be on this disk yet
-        if level >= ANNOUNCEMENTS and len(cluster_state.members) < len(config.nodes):
+        if len(cluster_state.members) < len(config.nodes):
             effects += self._announcer.poll(lambda: _plan_announcements(member), now)
         else:
             effects += self._announcer.stop()

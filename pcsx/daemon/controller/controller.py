@@ -24,7 +24,6 @@ from pcsx.daemon.controller.inherited_orders import InheritedOrders
 from pcsx.daemon.controller.live_migrations import (
     moving,
     probe_migration_targets,
-    with_migration_policy,
     with_target_stops_first,
     with_urgent_completion,
 )
@@ -319,7 +318,6 @@ class Controller:
         pairs += [pair for action in inherited for pair in busy_with(action)]
         busy = tuple(dict.fromkeys(pairs))
         situation = self._reprobes.annotate(self.cluster_state.situation(), is_busy=bool(busy))
-        situation = with_migration_policy(situation, self.cluster_state)
         situation = self._removals.annotate(situation, now)
         return [*notifications, PlanTransition(self._plans.job, situation, now.wall, busy)]
 

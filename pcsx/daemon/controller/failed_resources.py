@@ -17,7 +17,6 @@ from pcsx.daemon.state.node_states import PENDING, NodeStatusTable, failed
 from pcsx.daemon.state.records import OpRecord
 from pcsx.pe import Transition
 from pcsx.pe.reasons import Why
-from pcsx.ring.feature_levels import BROKEN_STANDBYS
 from pcsx.values import Now
 
 
@@ -95,8 +94,6 @@ def _is_repeated(cause: FencingCause, cluster_state: ClusterState) -> bool:
         and case.action != "on"
         and case.ended_s + REPEAT_S > cause.wall_s
     }
-    if cluster_state.config.level < BROKEN_STANDBYS:  # the log has no reasons, so any one counts
-        return bool(boots)
     last = ledger.standby_failures.get(cause.node)
     if last is not None and last.boot == cause.boot:  # the fencing failed, and is being retried
         return last.is_repeated

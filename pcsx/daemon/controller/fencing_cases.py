@@ -34,7 +34,6 @@ from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.daemon.state.takeover_wait import watchdog_wait_ms
 from pcsx.pe import GraphAction
 from pcsx.pe.run import ActionConfirmed, Fail, Postpone, TransitionRun
-from pcsx.ring.feature_levels import BROKEN_STANDBYS, FENCING_CAUSES
 from pcsx.ring.port import Note, ViewId
 from pcsx.ring.quorum import keep_ms
 from pcsx.ring.transport.frames import Boot, Reach
@@ -139,7 +138,7 @@ class FencingActions:
         if broken is not None and broken.is_repeated:
             fence_action = "off"  # after a reboot it would only be fenced again
         intent = FenceIntent(target, boot, fence_action, limit_ms, lost, origin, wall_s, delay_ms)
-        return [*map(CommitFact, _reasons(cause, broken, state.config.level)), CommitFact(intent)]
+        return [*map(CommitFact, _reasons(cause, broken)), CommitFact(intent)]
 
     def on_case_opened(self, number: int) -> None:
         """Note that the intent of case *number* is committed."""
@@ -190,17 +189,17 @@ class FencingActions:
 
 
 def _reasons(
-    cause: FencingCause | None, broken: StandbyFailed | None, level: int
+    cause: FencingCause | None, broken: StandbyFailed | None
 ) -> Iterator[FencingCause | StandbyFailed]:
-    """Yield the log entries that say why a responsive node is fenced, as far as *level* allows."""
+    """Yield the log entries that say why a responsive node is fenced."""
     if cause is None:
         return
     # A broken standby must not count against the resource, which would be suspended everywhere.
     node_faults = broken.failures if broken is not None else ()
     counted = tuple(failure for failure in cause.failures if failure not in node_faults)
-    if broken is not None and level >= BROKEN_STANDBYS:
+    if broken is not None:
         yield broken
-    if counted and level >= FENCING_CAUSES:
+    if counted:
         yield replace(cause, failures=counted)
 
 

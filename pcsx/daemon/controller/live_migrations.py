@@ -11,25 +11,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from pcsx.cib.remote import CONNECTION
-from pcsx.cib.status import Situation
 from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import CleanupRequested
 from pcsx.daemon.state.node_states import PENDING
 from pcsx.daemon.state.records import OpRecord
 from pcsx.pe.run import URGENT
-from pcsx.pe.transition import LEGACY_MIGRATIONS, ActionKind, Transition
-from pcsx.ring.feature_levels import MIGRATION_PROBES
-
-
-def with_migration_policy(situation: Situation, cluster_state: ClusterState) -> Situation:
-    """Return the scheduler's input *situation*, marked if nodes of release 0.3 may take part.
-
-    They do not record the purpose of a probe after a failed migration, so it would repeat forever.
-    """
-    if cluster_state.config.level >= MIGRATION_PROBES:
-        return situation
-    return replace(situation, attributes=(*situation.attributes, (LEGACY_MIGRATIONS, "true")))
+from pcsx.pe.transition import ActionKind, Transition
 
 
 def moving(cluster_state: ClusterState) -> Iterator[tuple[str, str]]:

@@ -13,7 +13,6 @@ from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import NotifiedOperation, OwedNotification
 from pcsx.pe.transition import ActionKind, GraphAction
-from pcsx.ring.feature_levels import OWED_NOTIFICATIONS
 
 
 class PostNotifications:
@@ -41,7 +40,7 @@ class PostNotifications:
         for action, operations in self._by_operation.get(id, ()):
             member = member_of(action, state.config)
             is_last = all(operation.id in self._ordered for operation in operations)
-            if member is not None and is_last and state.config.level >= OWED_NOTIFICATIONS:
+            if member is not None and is_last:
                 after = tuple(
                     NotifiedOperation(state.id_of(op.node or ""), op.resource or "", op.id)
                     for op in operations

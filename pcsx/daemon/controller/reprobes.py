@@ -23,7 +23,6 @@ from pcsx.daemon.state.messages import AttributesChanged
 from pcsx.daemon.state.node_states import NodeStatusTable
 from pcsx.pe import Transition
 from pcsx.pe import reprobe_scopes as scopes
-from pcsx.ring.feature_levels import REPROBES
 from pcsx.values import Now, parse_bool
 
 
@@ -90,8 +89,6 @@ class Reprobes:
         absent = (id for id, node in state.node_table.nodes.items() if not node.present)
         done = self._done | {scopes.node_scope(state.name_of(id)) for id in absent}
         request = [(scopes.DUE, " ".join(sorted(self._due))), (scopes.DONE, " ".join(sorted(done)))]
-        if state.config.level < REPROBES:
-            request.append((scopes.LEGACY, "true"))
         return replace(situation, attributes=(*situation.attributes, *request))
 
     def accept(self, transition: Transition, unmanaged: Collection[str]) -> bool:

@@ -39,8 +39,6 @@ agent's timeout, so that a slow device fences in the end. Most are short, becaus
 returns during one node's turn is of no use to the other node until that turn is over."""
 MEASUREMENTS: Final = 3
 """How many of a device's most recent fencing durations are considered."""
-LEGACY_WAIT_MS: Final = 1_000
-"""How long a node of release 0.3 or earlier waits if it goes second, unless it uses sbd."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,8 +72,6 @@ class RaceParticipant:
     was_leader: bool
     priority_delay_ms: int = 0
     """`priority-fencing-delay` if this node's resources have the lower priority, else 0."""
-    is_legacy: bool = False
-    """Whether the node runs release 0.3 or earlier, which does not take turns."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,15 +198,6 @@ def turns_of(
     me: RaceParticipant, partner: RaceParticipant, timeout_ms: int = POWER_CUT_MAX_MS
 ) -> Turns:
     """Return when *me* may fence *partner*. *timeout_ms* is the longest time that a level needs."""
-    if me.is_legacy:
-        return Turns(_legacy_wait_ms(me, partner))
-    if partner.is_legacy:
-        # The partner's wait is fixed. If it is too short, this node must go second, or both may
-        # lose power.
-        waits_ms = _legacy_wait_ms(partner, me)
-        if waits_ms + partner.timing.fixed_delay_ms >= me.timing.turn_ms:
-            return Turns()
-        return Turns(waits_ms + _yield_ms(me, partner))
     first, second = sorted((me, partner), key=_rank)
     delay_ms = _yield_ms(second, first)
     # Retries also use turns: a device that recovers must not get both orders at once.
@@ -226,12 +213,3 @@ def _rank(racer: RaceParticipant) -> tuple[int, bool]:
 def _yield_ms(second: RaceParticipant, first: RaceParticipant) -> int:
     """Return how long *second* waits, so that it sends no order during the turn of *first*."""
     return max(second.priority_delay_ms, first.timing.turn_ms - second.timing.fixed_delay_ms)
-
-
-def _legacy_wait_ms(racer: RaceParticipant, other: RaceParticipant) -> int:
-    """Return how long *racer* waits by the rule of release 0.3."""
-    if racer.priority_delay_ms or other.priority_delay_ms:
-        return racer.priority_delay_ms
-    if racer.was_leader:
-        return 0
-    return LEGACY_WAIT_MS if racer.timing.cut_ms else MARGIN_MS

@@ -32,7 +32,6 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import FencedAlone, Fencing
 from pcsx.daemon.state.node_states import NodeHistory
 from pcsx.daemon.state.solo_status import SoloStatus
-from pcsx.ring.feature_levels import FENCE_TURNS, speaks
 from pcsx.ring.port import Note, SoloIntent
 from pcsx.ring.quorum import has_quorum
 from pcsx.ring.ring import Ring
@@ -71,8 +70,6 @@ class Pair:
         self._last_inputs_ms = 0
         self._alone_since_ms = 0
         self._last_leader = 0
-        self._legacy_nodes: set[int] = set()
-        """The nodes that ran a release without turns when they were last in the view."""
         self._race: _Race | None = None
         """The current race, fixed when the partner was lost: later changes are not known to both.
         """
@@ -124,7 +121,7 @@ class Pair:
         cib = self._cluster_state.ledger.replica.cib
         partner = target[0] if target is not None else self._ring.log.solo.partner
         name = self._cluster_state.name_of(partner) if partner else ""
-        self._update_race(target, partner, now)
+        self._update_race(target, now)
         if target is None:
             return SoloInputs(None, name)
         assert self._race is not None
@@ -215,7 +212,7 @@ class Pair:
 
     # --- the fence race ---------------------------------------------------------------------------
 
-    def _update_race(self, target: tuple[int, int] | None, partner: int, now: Now) -> None:
+    def _update_race(self, target: tuple[int, int] | None, now: Now) -> None:
         """End the race when the other node is back or gone, and begin one when it is lost."""
         race = self._race
         if race is not None and race.target != target:
@@ -224,17 +221,8 @@ class Pair:
             # The partner's turn had begun, so its request may still take effect.
             if is_back and now.ms >= race.partner_from_ms:
                 self._pending_power_off_until_ms = now.ms + race.partner_turn_ms
-        # Outside of a race, note which nodes take turns, because a lost partner cannot be asked.
         if target is not None:
             self._race = self._race or self._begin_race(target, now)
-        elif self._cluster_state.config.level >= FENCE_TURNS:
-            self._legacy_nodes.clear()
-        elif partner in self._cluster_state.members:
-            for id, features in self._ring.log.spoken.items():
-                if speaks(features, FENCE_TURNS):
-                    self._legacy_nodes.discard(id)
-                else:
-                    self._legacy_nodes.add(id)
 
     def _begin_race(self, target: tuple[int, int], now: Now) -> _Race:
         state, partner = self._cluster_state, target[0]
@@ -310,7 +298,6 @@ class Pair:
             priority_delay_ms=cluster_options(cib).priority_fencing_delay_ms
             if has_lower_priority
             else 0,
-            is_legacy=node in self._legacy_nodes,
         )
 
     def _node_priority(self, node: int, priorities: dict[str, int]) -> int:

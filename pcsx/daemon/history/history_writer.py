@@ -38,7 +38,6 @@ from pcsx.daemon.state.failure_fencings import FencingCause
 from pcsx.daemon.state.ledger import FenceIntent
 from pcsx.daemon.state.node_states import SHUTDOWN
 from pcsx.ring import port
-from pcsx.ring.feature_levels import EVENT_HISTORY
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import Now
 
@@ -151,7 +150,7 @@ class HistoryWriter(MemberPart):
     def _collect(self, event: HistoryEvent | None, now: Now) -> bool:
         """Keep *event* until it is committed; return whether it is new."""
         state = self._cluster_state
-        if event is None or state.config.level < EVENT_HISTORY:
+        if event is None:
             return False
         if event.key in self._unwritten or state.ledger.event_history.has(event.key):
             return False
@@ -257,7 +256,7 @@ class HistoryWriter(MemberPart):
     def deadline_ms(self) -> int | None:
         """Return when the leader checks for events, or another member shares its own."""
         state = self._cluster_state
-        if state.config.level < EVENT_HISTORY or not state.quorum.quorate:
+        if not state.quorum.quorate:
             return None
         if state.leading and self._is_urgent():
             return self._urgent_ms

@@ -14,7 +14,6 @@ from pcsx.daemon.state.event_history import HistoryEvent
 from pcsx.daemon.state.node_states import PENDING, failed, follows_migration
 from pcsx.daemon.state.records import RELOADED, OpRecord
 from pcsx.pe.transition import MOVES
-from pcsx.ring.feature_levels import MIGRATION_PROBES
 from pcsx.text import released_texts
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import redacted
@@ -82,11 +81,7 @@ class OperationEvents:
             return event
         if follows_migration(record):
             return replace(event, reason="it is not running on either node")
-        if self._cluster_state.config.level >= MIGRATION_PROBES:
-            return replace(event, source=record.migrate_source)
-        # Release 0.3 would count the time of the migration as downtime, though the resource was
-        # running.
-        return replace(event, began_ms=event.at_ms)
+        return replace(event, source=record.migrate_source)
 
     def _classify_migration_probe(self, node: int, probe: OpRecord) -> _KindAndTask | None:
         """Return the kind and task of the event once both ends of a migration are probed."""

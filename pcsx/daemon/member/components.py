@@ -65,7 +65,6 @@ from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.daemon.ports.member import MemberPort
-from pcsx.daemon.ports.older_members import OlderMembers
 from pcsx.daemon.ports.own_report import OwnReport
 from pcsx.daemon.ports.part import (
     CibApplied,
@@ -133,7 +132,7 @@ class MemberComponents:
         )
         parts.add_machine(own_executor, self.member_port.run)
         self.local = LocalNode(self.me, own_executor, lambda: state.options.start_failure_is_fatal)
-        self.local.set((LARGE,))  # an attribute that says this node can apply changes of any size
+        self.local.set((LARGE,))
         alerts = Alerts(
             host, children=job_ids(lambda e, now: self.alert_events.on_agent_exit(e, now))
         )
@@ -217,7 +216,6 @@ class MemberComponents:
         self._observers = add(ServiceObservers(state, local, own_report, member_port, job_ids))
         self.copy_search = add(CopySearch(state, controller, member_port, job_ids))
         self.shared_waits = add(SharedWaits(own_report, partial(own_waits, state, controller)))
-        self._older_members = OlderMembers(state, local, member_port, lambda: ring.log.spoken)
         self.local_faults = LocalFaults(state, ring, own_report)
         add(Unblocking(proposals, member_port))
         remote_reports = add(RemoteReports(writer, local, takeover, member_port))
@@ -238,7 +236,7 @@ class MemberComponents:
         )
         self.crash_reports = CrashReports(state, local, self.state_repair, member_port)
         self.cib_members = CibMembers(state, proposals, boot.counter, self.next_change_number)
-        self.bundle_nodes = BundleNodes(state, ring, proposals, member_port)
+        self.bundle_nodes = BundleNodes(state, proposals, member_port)
         self.services = Services(self.me, boot, self._name_of, multicast_served)
         parts.add_machine(self.services.locks, lambda _tick, _now: self.services.locks.end_wait())
         ring.views.readers_of = self.services.readers_of

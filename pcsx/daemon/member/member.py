@@ -56,12 +56,11 @@ from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.daemon.state.messages import NodeStatus, ShortStatus, ViewMessage
-from pcsx.daemon.state.report_wording import reworded
 from pcsx.daemon.status.answers import quorum_of
 from pcsx.replies import TransportStats
 from pcsx.ring import port
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import FEATURES, SHORT_STATUS, Range, speaks
+from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.log.reconfiguration import without_leaver
 from pcsx.ring.quorum import Voters, keep_ms
 from pcsx.ring.ring import Ring
@@ -417,8 +416,6 @@ class Member(MemberComponents):
         old_members, had_all_statuses = cluster_state.members, cluster_state.all_heard
         self.crash_reports.view_changed(regular.view.nodes, regular.left)
         self.state_writer.enter_view(regular, now)
-        # After a short status, older members would keep records in a wording that they cannot read.
-        is_reworded = self._older_members.update_wording()
         self.fences.pair.view_changed(now)
         effects = self.parts.publish(regular, now)
         # The nodes that may have missed messages of the last view: they left, or have just joined.
@@ -428,9 +425,7 @@ class Member(MemberComponents):
         effects += self.run(executor.DropPendingOrders(), now)
         effects += self.state_repair.report_log(now)
         self.state_writer.disconnect_remotes({gone.node for gone in regular.left})
-        is_short = (
-            had_all_statuses and not is_reworded and self._is_short_status_enough(regular.view)
-        )
+        is_short = had_all_statuses and self._is_short_status_enough(regular.view)
         self.state_writer.mark_records_shared()
         status = self._my_status(now, is_full=not is_short)
         effects += self.multicast(ShortStatus(regular.view.id, status) if is_short else status, now)
@@ -451,11 +446,7 @@ class Member(MemberComponents):
         """
         if self.cluster_state.node_table.has_unshared_records or self.shutdown.is_shutting_down:
             return False
-        together, feature_levels = {*self._transitional_members, self.me}, self.ring.log.spoken
-        return all(
-            id in together and id in feature_levels and speaks(feature_levels[id], SHORT_STATUS)
-            for id in view.nodes
-        )
+        return {*self._transitional_members, self.me}.issuperset(view.nodes)
 
     def _my_status(self, now: Now, *, is_full: bool) -> NodeStatus:
         lost = self.cluster_state.node_table.lost() if is_full else ()
@@ -582,7 +573,7 @@ class Member(MemberComponents):
     def multicast(self, message: ViewMessage, now: Now, *, safe: bool = False) -> list[Effect]:
         """Multicast *message* to all members, this one included, in total order."""
         effects: list[Effect] = []
-        for payload in split_message(reworded(message, self._older_members.wording)):
+        for payload in split_message(message):
             effects += self.step_ring(port.Multicast(payload, safe), now)
         return effects
 
@@ -644,8 +635,7 @@ class Member(MemberComponents):
         self.state_writer.correct_clock_jump(now)
         if isinstance(event, dc.ReplanNeeded | dc.MembershipChanged):
             self.state_writer.restore_left_running()
-        may_have_new_dc = isinstance(event, dc.MembershipChanged)
-        effects = self._older_members.follow_dc(now) if may_have_new_dc else []
+        effects: list[Effect] = []
         for effect in self.controller.step(event, now):
             match effect:
                 case dc.MulticastOrder(message):

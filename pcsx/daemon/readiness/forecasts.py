@@ -30,7 +30,6 @@ from pcsx.readiness.decoding import EDITION, NO_FORECAST
 from pcsx.readiness.model import ForecastReport
 from pcsx.readiness.partial_forecast import ForecastResult
 from pcsx.readiness.reports import find_failing_starts
-from pcsx.ring.feature_levels import STOP_DETAILS
 from pcsx.values import Now
 
 DELAY_MS: Final = 250
@@ -113,7 +112,4 @@ class Forecasts(MemberPart):
         else:
             self._last_result, forecast, fault = event.result, event.result.forecast, ""
         report = ForecastReport(**forecast, basis=self._basis, edition=EDITION, fault=fault)
-        # Older nodes do not redact this key, so users would see resources that ACLs hide from them.
-        if self._cluster_state.config.level < STOP_DETAILS:
-            report["idle_details"] = {}
         return self._own_report.send({FORECAST: encoded(report)}, now)

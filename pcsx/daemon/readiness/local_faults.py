@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from typing import Final, Literal, NamedTuple
 
 from pcsx.daemon.effects import Effect, SendToHeart
-from pcsx.daemon.ports.older_members import misunderstood_members
 from pcsx.daemon.ports.own_report import OwnReport
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.readiness_reports import OWN_FAULTS, encoded
@@ -25,7 +24,7 @@ from pcsx.values import Now
 MIN_DURATION_MS: Final = 4000
 """A fault is reported once it has lasted this long, that is, at the second check."""
 
-_Kind = Literal["links", "narrow", "lossy", "witness", "disk", "outdated"]
+_Kind = Literal["links", "narrow", "lossy", "witness", "disk"]
 
 
 class _Fault(NamedTuple):
@@ -39,7 +38,6 @@ class _Fault(NamedTuple):
 
 _DESCRIPTIONS: Final = {
     "disk": "the state directory {state} {disk}",
-    "outdated": "{peer} {state} running pcsx 0.3 in one cluster with pcsx 0.4",
     "links": "link {link} to {peer} {state} down",
     "narrow": "link {link} to {peer} {state} losing large packets",
     "lossy": "link {link} from {peer} {state} losing packets",
@@ -68,10 +66,6 @@ class LocalFaults:
         effects = self._update_faults(
             "witness", [_Fault("witness")] if is_witness_down else [], now
         )
-        outdated = [
-            _Fault("outdated", state.name_of(id)) for id in misunderstood_members(log.spoken)
-        ]
-        effects += self._update_faults("outdated", outdated, now)
         if len(state.members) > 1:
             return [*effects, SendToHeart(AskStats())]
         return effects + self.check_links({}, now)  # no peer is left, so clear the link faults
@@ -129,7 +123,7 @@ def _report_of(faults: list[_Fault]) -> OwnFaults:
         "links": links("links"),
         "narrow": links("narrow"),
         "lossy": links("lossy"),
-        "outdated": [fault.peer for fault in faults if fault.kind == "outdated"],
+        "outdated": [],
         "witness": any(fault.kind == "witness" for fault in faults),
         "disk": next((fault.disk for fault in faults if fault.disk), ""),
     }

@@ -28,7 +28,6 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import UnprovenChecks
 from pcsx.daemon.state.messages import AttributesChanged, CleanupRequested
 from pcsx.pe.transition import REPORTED
-from pcsx.ring.feature_levels import UNPROVEN_CHECKS
 from pcsx.values import Now
 
 
@@ -78,7 +77,7 @@ class NewChecks(MemberPart):
             cleanup = CleanupRequested(node=0, resource=id, refresh=False, operation=REPORTED)
             effects += self._member_port.multicast(cleanup, now)
         added = tuple(sorted(self._checks.keys() - before.keys()))
-        if added and state.config.level >= UNPROVEN_CHECKS:
+        if added:
             effects += self._proposals.propose(UnprovenChecks(added, ()), now)
         return effects + self._record_passes(news, now)
 

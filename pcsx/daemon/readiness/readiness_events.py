@@ -14,7 +14,6 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import PcsxError
 from pcsx.readiness.model import Readiness, ReadinessFacts
 from pcsx.readiness.verdict import assess_readiness
-from pcsx.ring.feature_levels import EVENT_HISTORY
 from pcsx.ring.transport.frames import Reach
 from pcsx.values import Now
 
@@ -49,9 +48,7 @@ class ReadinessEvents(MemberPart):
     def deadline_ms(self) -> int | None:
         """Return when the leader checks again."""
         state = self._cluster_state
-        is_responsible = (
-            state.leading and state.quorum.quorate and state.config.level >= EVENT_HISTORY
-        )
+        is_responsible = state.leading and state.quorum.quorate
         return self._check_ms if is_responsible else None
 
     @property

@@ -27,7 +27,6 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.messages import ViewMessage
 from pcsx.daemon.state.records import ActionOrder
-from pcsx.daemon.state.report_wording import reworded
 from pcsx.ring.codec import Malformed
 from pcsx.text.typed_json import decode
 
@@ -106,14 +105,6 @@ class FromRemote(TypedDict, total=False):
 def encode_message(message: ViewMessage) -> str:
     """Return *message* as text for JSON."""
     return base64.b64encode(messages.encode(message)).decode()
-
-
-def encode_for_cluster(report: ViewMessage, level: int) -> str:
-    """Return a remote node's *report* as text for JSON, in a cluster at the feature *level*.
-
-    An older cluster node relays it unchanged, so it must have the wording of the oldest release.
-    """
-    return encode_message(reworded(report, level))
 
 
 def decode_message(text: str) -> ViewMessage:

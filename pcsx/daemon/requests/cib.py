@@ -29,8 +29,7 @@ from pcsx.daemon.requests.newest import unchanged, when_newest
 from pcsx.daemon.requests.trial_plan import after_trial, must_try
 from pcsx.daemon.rights import WRITE, require_right
 from pcsx.daemon.routing.leader_requests import LeaderRequest
-from pcsx.daemon.state.change_size import check_members, check_size
-from pcsx.daemon.state.check_options import require_readable_checks, require_readable_patch
+from pcsx.daemon.state.change_size import check_size
 from pcsx.daemon.state.ledger import ChangeConfirmed, CibChange, DeadlineMoved, Ledger, encode
 from pcsx.daemon.status.answers import cluster_of, idle_reply, nodes_of
 from pcsx.errors import Conflict, Failed, FailureCause, NoQuorum, NotAuthorised, PcsxError
@@ -48,7 +47,6 @@ from pcsx.protocol import (
 )
 from pcsx.readiness.redaction import without_details
 from pcsx.replies import ChangesReply
-from pcsx.ring.feature_levels import LEASES
 from pcsx.ring.port import Proposed
 from pcsx.status.model import DaemonFacts
 from pcsx.text.released_texts import FAILURES
@@ -165,10 +163,6 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
     # A forwarded request was already checked by the node that received it.
     if not context.was_forwarded:
         check_size(request.patch.encode())
-        state = context.member.cluster_state
-        with reading_input():
-            require_readable_patch(state.config.level, state.ledger.replica.cib, request.patch)
-        # A 0.2.0 leader would not apply the remote node's rights.
         if context.subject.node is not None:
             cib = context.member.ledger.replica.cib
             check = partial(require_patch, cib, request.patch.encode(), context.subject)
@@ -234,8 +228,6 @@ def _commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
         entry = encode(CibChange(change.to_bytes(), until_s))
         try:
             check_size(entry)
-            check_members(member.cluster_state, change.patch)
-            require_readable_checks(member.cluster_state.config.level, old, replica.tip)
         except PcsxError:
             replica.forget_pending(change)
             raise
@@ -332,12 +324,6 @@ def _confirm(
 
 def move_deadline(context: RequestContext, request: MoveDeadline, now: Now) -> list[Effect]:
     """Give an unconfirmed change a new deadline. This needs the same rights as confirming it."""
-    if context.member.cluster_state.config.level < LEASES:
-        raise Failed(
-            f"the timer of change {request.change} cannot be changed until all nodes are running "
-            "pcsx 0.5.0 or later",
-            f"To cancel the timer, run: pcsx config keep {request.change}",
-        )
 
     def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
         if not proposed.is_committed:

@@ -16,7 +16,6 @@ from pcsx.protocol import CipherSet, CipherStatus
 from pcsx.replies import CipherReply
 from pcsx.ring.cipher_suites import CipherSuite, SuiteStage
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import CIPHER_SUITES
 from pcsx.ring.port import Proposed
 from pcsx.ring.suite_change import cancel_change, target_suite
 from pcsx.values import Now
@@ -75,8 +74,6 @@ def set_suite(context: RequestContext, request: CipherSet, now: Now) -> list[Eff
         _require_all_nodes(member)
         return member.suite_changer.begin(suite, on_started, now)
 
-    # Checked before forwarding, because a leader of an earlier release does not know this request.
-    _require_level(context.member)
     return context.on_leader(serve, now)
 
 
@@ -89,20 +86,6 @@ def _cancel(config: RingConfig) -> RingConfig:
             _SEE_STATUS,
         )
     return cancel_change(config)
-
-
-def _require_level(member: Member) -> None:
-    # A node of an earlier release cannot read a configuration that names a suite, and would exit.
-    if member.cluster_state.config.level < CIPHER_SUITES:
-        # The cluster nodes, and then the remote nodes, that keep the feature level down.
-        outdated = [*map(member.cluster_state.name_of, member.ring.held_back)]
-        outdated += [name for name in member.remotes.level_check.behind if name not in outdated]
-        names = f" (waiting for {', '.join(outdated)})" if outdated else ""
-        raise Failed(
-            "cannot change the cipher suite until all nodes are online and running pcsx 0.4 or "
-            f"later{names}",
-            "Upgrade the remaining nodes, then check the feature level: pcsx ring status",
-        )
 
 
 def _require_all_nodes(member: Member) -> None:

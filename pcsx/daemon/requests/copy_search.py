@@ -5,15 +5,11 @@ from __future__ import annotations
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.protocol import SearchCopies
-from pcsx.ring.feature_levels import REPROBES
 from pcsx.values import Now
 
 
 def search(context: RequestContext, request: SearchCopies, now: Now) -> list[Effect]:
     """Ask the DC to probe services where they should not be running, and reply with the result."""
-    member = context.member
-    if member.cluster_state.config.level < REPROBES:  # an older DC does not know the request
-        return member.copy_search.request_search(context.answer, now)
     return context.on_leader(
         lambda dc: dc.copy_search.request_search(context.answer, now), now, dc=True, repeatable=True
     )

@@ -13,7 +13,6 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.state.history_text import event_json, names_in
 from pcsx.errors import PcsxError
-from pcsx.ring.feature_levels import EVENT_HISTORY
 from pcsx.values import Now
 
 PAGE_MAX: Final = 300
@@ -59,7 +58,7 @@ def events(context: RequestContext, request: ask.GetEvents, _now: Now) -> Histor
         "events": [event_json(event) for event in page[:PAGE_MAX]],
         # The `before` of the request for the next page; 0 if this is the last one.
         "more": page[PAGE_MAX - 1].number if len(page) > PAGE_MAX else 0,
-        "is_kept": state.config.level >= EVENT_HISTORY,
+        "is_kept": True,
         "is_current": state.quorum.quorate,
         "count": history.count,
         "began_ms": history.began_ms,

@@ -17,7 +17,6 @@ from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import ClusterToken, TokenList, TokenRecord, TokenRevoke
 from pcsx.ring.config import Address
 from pcsx.ring.config_changes import require_settled_suite
-from pcsx.ring.feature_levels import HIDDEN_TOKENS
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.first_trust import Token, digest_of
 from pcsx.values import Now
@@ -54,9 +53,7 @@ def token(context: RequestContext, request: ClusterToken, now: Now) -> list[Effe
         failed = isinstance(result, PcsxError)
         return context.answer(result if failed else result_json, last)
 
-    shared = new_token.shared
-    if config.level >= HIDDEN_TOKENS:
-        shared = hidden(shared, new_token.id, member.me, context.life_cycle.own.me.identity)
+    shared = hidden(new_token.shared, new_token.id, member.me, context.life_cycle.own.me.identity)
     token_record = TokenRecord(new_token.id.hex(), shared.hex(), until_s)
     record_context = replace(context, request=token_record, answer=answer)
     if len(member.cluster_state.members) > 1:  # other members reach this node, so its address works

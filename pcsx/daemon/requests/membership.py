@@ -43,7 +43,6 @@ from pcsx.ring import config_changes
 from pcsx.ring.admission_proofs import with_admission_proofs
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.exposed_keys import with_exposed
-from pcsx.ring.feature_levels import ANNOUNCEMENTS
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.first_trust import fingerprint, public_of
 from pcsx.text.released_texts import FAILURES
@@ -85,8 +84,6 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
             config = config_changes.with_newcomer(
                 config, name=request.name, addresses=addresses, key=key, used=used_ids + former_ids
             )
-            if config.level < ANNOUNCEMENTS:
-                return config
             online = [*filter(member.cluster_state.is_online, member.cluster_state.members)]
             return with_admission_proofs(
                 config, context.life_cycle.own.me.identity, key, up_to_date=online

@@ -2,7 +2,7 @@
 
 A remote node runs resources without being a cluster member, as with Pacemaker Remote. The machine
 must run a daemon that belongs to no cluster. *Adoption* is the dialogue in which it receives its
-credentials. The *feature level* is the protocol version that all members have agreed on.
+credentials.
 `context.on_leader(serve, ...)` calls `serve` on the leader, forwarding the request if needed.
 """
 
@@ -10,13 +10,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Final
 
 from pcsx.cib.remote import NodeKind
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.remote.cluster_side.adopting import Adopted
-from pcsx.daemon.remote.cluster_side.bundle_nodes import with_remote_nodes
 from pcsx.daemon.remote.credentials import RemoteCredentials
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.reading import bytes_of
@@ -25,26 +23,15 @@ from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import RemoteAdd, RemoteRecord, RemoteRemove
 from pcsx.ring.config import Address
 from pcsx.ring.config_changes import require_settled_suite
-from pcsx.ring.feature_levels import REMOTE_NODES
 from pcsx.ring.port import Proposed
 from pcsx.values import Now, split_address
 
-_UPGRADE_HINT: Final = (
-    "Upgrade the other nodes first. To see what each node supports, run: pcsx ring status"
-)
-
 
 def add(context: RequestContext, request: RemoteAdd, now: Now) -> list[Effect]:
-    """Connect to the machine, give it its credentials, and commit its public key.
-
-    The reply has `ready: false` if only the feature level was raised, which the first remote node
-    requires. The client then repeats the request.
-    """
+    """Connect to the machine, give it its credentials, and commit its public key."""
     member = context.member
     if not member.cluster_state.quorum.quorate:
         raise NoQuorum("adding a remote node requires quorum")
-    if member.ring.log.committed_config.level < REMOTE_NODES:
-        return _raise_level(context, now)
     require_settled_suite(member.cluster_state.config, "add a remote node")
     address = _validated_address(member, request)
     credentials = RemoteCredentials(request.name, member.cluster_state.config, member.config_index)
@@ -88,41 +75,10 @@ def _validated_address(member: Member, request: RemoteAdd) -> Address:
     return Address(*split)
 
 
-def _raise_level(context: RequestContext, now: Now) -> list[Effect]:
-    """Raise the cluster's feature level to that of remote nodes, if all nodes support it."""
-
-    def serve(member: Member) -> list[Effect]:
-        if blocking_nodes := member.ring.held_back:
-            names = ", ".join(
-                f"{member.cluster_state.name_of(id)} {why}" for id, why in blocking_nodes.items()
-            )
-            raise Failed(f"the cluster does not support remote nodes yet: {names}", _UPGRADE_HINT)
-
-        def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
-            if proposed.refusal:
-                return list(
-                    context.fail(NoQuorum(f"the change was not committed: {proposed.refusal}"))
-                )
-            # No node has been added yet. The client repeats its request at the new level.
-            return list(context.ok({"ready": False}))
-
-        return list(member.proposals.edit(with_remote_nodes, now, on_proposed))
-
-    # A forwarded request is served even if this node is no longer the leader, in which case the
-    # proposal is refused.
-    if context.was_forwarded:
-        return serve(context.member)
-    return context.on_leader(serve, now)
-
-
 def record(context: RequestContext, request: RemoteRecord, now: Now) -> list[Effect]:
     """Commit the key of a remote node, as the leader."""
 
     def serve(member: Member) -> list[Effect]:
-        if member.ring.log.committed_config.level < REMOTE_NODES:
-            raise Failed(
-                "remote nodes are not enabled in this cluster yet", "pcsx cluster node add-remote"
-            )
         require_settled_suite(member.ring.log.voters.newest, "add a remote node")
         key = bytes_of(request.key, "its key", 32)
         fact = RemoteAdded(request.name, key, context.user)

@@ -67,7 +67,6 @@ from pcsx.daemon.state.ring_nodes import with_ring_nodes
 from pcsx.daemon.state.solo_status import SoloStatus
 from pcsx.readiness.known_faults import KnownFaults, with_known_faults
 from pcsx.ring.config import Address, RingConfig
-from pcsx.ring.feature_levels import BROKEN_STANDBYS, REPLICA_STATES
 from pcsx.ring.port import PeerReach, Quorum, View
 from pcsx.ring.transport.frames import Boot, Reach, ReachReason
 from pcsx.values import NodeName
@@ -470,9 +469,7 @@ class ClusterState:
                         name for name in connections if not self.is_standalone_remote(name)
                     }
                 state = without_connections(state, bundles, connections)
-                # An older DC would ignore the faults, so previews and forecasts would be wrong.
-                if self.config.level >= BROKEN_STANDBYS:
-                    state = with_known_faults(state, self.known_faults)
+                state = with_known_faults(state, self.known_faults)
                 state = with_attributes(state, replicas.get(state.id, {}))
                 states.append(left_alone(state) if is_held else state)
         states += [self._remote_state(remote, cut_off) for remote in remotes]
@@ -495,9 +492,7 @@ class ClusterState:
 
     def replica_attributes(self) -> dict[str, dict[str, str]]:
         """Return what the scheduler is told about replicated services, by node id."""
-        # An older DC would ignore it, so previews and forecasts would be wrong.
-        is_understood = self.config.level >= REPLICA_STATES
-        return replica_attributes(self.node_table.nodes) if is_understood else {}
+        return replica_attributes(self.node_table.nodes)
 
     def _with_fence_limits(self, states: Iterable[NodeStateRecord]) -> tuple[NodeStateRecord, ...]:
         causes = causes_of(self.ledger.failure_fencings, self.name_of)

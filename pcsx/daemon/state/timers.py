@@ -4,8 +4,7 @@ The ledger has these changes (*trials*) with wall-clock deadlines, because they 
 restarts. A wrong clock undoes a change too early or too late, but does no other harm.
 
 The *temporary* changes of a running command have a lease instead, which the command renews. Leases
-are not replicated: a new leader starts them afresh. Only a leader of release 0.4 or older uses the
-deadline of a temporary change.
+are not replicated: a new leader starts them afresh.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 The log never contains a token or the cluster key itself. For a key it holds the SHA-256. For a
 token it holds the derived key with which both ends authenticate, masked so that only the issuing
-node can read it (unmasked below the feature level `HIDDEN_TOKENS`).
+node can read it (release 0.2 stored it unmasked).
 """
 
 from __future__ import annotations

@@ -28,7 +28,6 @@ from pcsx.daemon.state.extra_copies import extra_copies_of
 from pcsx.daemon.state.messages import Declined, Orders
 from pcsx.errors import PcsxError
 from pcsx.pe import GraphAction
-from pcsx.ring.feature_levels import REPROBES
 from pcsx.ring.port import Note, Priority
 from pcsx.status.extra_copies import search_probes
 from pcsx.status.model import CopySearchReply
@@ -136,9 +135,6 @@ class CopySearch(MemberPart):
 
     def _unavailable_reason(self) -> str:
         state = self._cluster_state
-        # An older node would record the probe, and the cluster would restart the healthy copy.
-        if state.config.level < REPROBES:
-            return "not all nodes have been upgraded yet"
         if not state.quorum.quorate:
             return "this node has no quorum"
         return "" if state.in_charge else "another node has become the DC"

@@ -25,7 +25,7 @@ from pcsx.pe.model import (
 from pcsx.pe.read.active import block
 from pcsx.pe.read.index import PENDING
 from pcsx.pe.read.operations import on_fail
-from pcsx.pe.transition import LEGACY_MIGRATIONS, MOVES
+from pcsx.pe.transition import MOVES
 from pcsx.pe.virtual_machines import is_protected
 
 _RUNNING: Final = (0, 190)
@@ -36,8 +36,6 @@ _AGENT_CANNOT_WORK: Final = range(2, 7)
 
 def find_failed_migrations(work: WorkingSet) -> None:
     """Fill `work.protected` and `work.failed_migrations`, before the histories are read."""
-    if work.cib.attributes.get(LEGACY_MIGRATIONS):
-        return
     for top in work.resources:
         for rsc in filter(is_protected, top.primitives()):
             migrations = [

@@ -35,11 +35,11 @@ def orders(me: RaceParticipant, partner: RaceParticipant) -> list[tuple[int, int
 
 
 def test_orders_of_the_two_nodes_never_overlap():
-    for mine, theirs, priority_ms, leads, is_legacy in product(
-        TIMINGS, TIMINGS, (0, 5000, -5000, 90_000, -90_000), (False, True), (False, True)
+    for mine, theirs, priority_ms, leads in product(
+        TIMINGS, TIMINGS, (0, 5000, -5000, 90_000, -90_000), (False, True)
     ):
         me = RaceParticipant(mine, leads, max(0, priority_ms))
-        partner = RaceParticipant(theirs, not leads, max(0, -priority_ms), is_legacy)
+        partner = RaceParticipant(theirs, not leads, max(0, -priority_ms))
         for (start, end), (other_start, other_end) in product(
             orders(me, partner), orders(partner, me)
         ):
@@ -55,11 +55,11 @@ def test_short_priority_delay_chooses_the_winner_but_does_not_shorten_the_wait()
     assert turns_of(leader, important).delay_ms == 15_000
 
 
-def test_sbd_yields_for_five_seconds_also_to_the_last_release():
+def test_sbd_yields_for_five_seconds():
     timing = timing_of([Device("sbd", "fence_sbd")], "n2", ())
     leader, follower = RaceParticipant(timing, True), RaceParticipant(timing, False)
     assert turns_of(follower, leader).delay_ms == 5000
-    assert turns_of(leader, replace(follower, is_legacy=True)).delay_ms == 0
+    assert turns_of(leader, follower).delay_ms == 0
 
 
 def test_agent_delay_and_each_power_supply_count():
@@ -158,29 +158,6 @@ def test_node_that_gives_up_its_opening_turn_waits_for_its_second():
     retry_ms = first_turns(me, partner)[1].start_ms - 777
     assert turns.without_first(4000) == Turns(retry_ms, turns.schedule)
     assert Turns().without_first(4000) == Turns(4000)
-
-
-@pytest.mark.parametrize(
-    ("old", "other_priority_ms", "wait_ms"),
-    [
-        (RaceParticipant(QUICK, True), 0, 0),
-        (RaceParticipant(QUICK, False), 0, 1000),
-        (RaceParticipant(SBD, False), 0, 5000),
-        (RaceParticipant(QUICK, True, 7000), 0, 7000),
-        (RaceParticipant(QUICK, False), 7000, 0),
-    ],
-)
-def test_node_of_release_0_3_waits_by_its_own_rule(old, other_priority_ms, wait_ms):
-    other = RaceParticipant(QUICK, not old.was_leader, other_priority_ms)
-    assert turns_of(replace(old, is_legacy=True), other) == Turns(wait_ms)
-
-
-@pytest.mark.parametrize("spare_ms", [-1, 0, 1])
-def test_node_goes_second_unless_a_partner_of_release_0_3_waits_long_enough(spare_ms: int):
-    wait_ms = QUICK.turn_ms - SLOW.fixed_delay_ms + spare_ms
-    old = RaceParticipant(SLOW, False, wait_ms, is_legacy=True)
-    delay_ms = 0 if spare_ms >= 0 else wait_ms + SLOW.turn_ms - QUICK.fixed_delay_ms
-    assert turns_of(RaceParticipant(QUICK, True), old) == Turns(delay_ms, None)
 
 
 DELAYED = Device("bmc", "fence_x", (("pcmk_delay_base", "3s"), ("pcmk_delay_max", "10s")))

@@ -11,7 +11,7 @@ from pcsx import protocol as ask
 from pcsx.daemon.ports.dialogue import LocalEndpoint
 from pcsx.ring.cipher_suites import CipherSuite, SuiteStage
 from pcsx.ring.transport.first_trust import public_of
-from tests.sim.cluster import PREVIOUS, Cluster, identity_of
+from tests.sim.cluster import Cluster, identity_of
 from tests.sim.faults import Faults
 from tests.sim.planning import POWER, WEB, Planning
 from tests.sim.remotes.world import RemoteCluster, append_to
@@ -38,7 +38,7 @@ def in_fips_mode(monkeypatch):
 def start(count=3, kind=Cluster, seed=1, **more):
     cluster = kind(seed, count, resources=WEB + POWER, **more)
     cluster.boot()
-    cluster.until(lambda: cluster.at_rest() and config_of(cluster).level >= 4, 40_000)
+    cluster.until(cluster.at_rest, 40_000)
     return cluster
 
 
@@ -154,14 +154,6 @@ def test_stopped_node_in_fips_mode_refuses_to_start_in_the_default_suite(in_fips
     in_fips_mode.add("n1")
     cluster.boot(1)
     assert "does not allow in FIPS mode" in str(reply(cluster, ask.NodeStart(), at=1))
-
-
-def test_node_of_the_previous_release_makes_the_command_refuse():
-    cluster = Cluster(1, 2, profile="fast")
-    cluster.machines[2].features = PREVIOUS
-    cluster.boot()
-    cluster.until(lambda: cluster.at_rest() and config_of(cluster).level == 3, 40_000)
-    assert "pcsx 0.4 or later (waiting for n2)" in refusal(cluster, ask.CipherSet(FIPS), at=1)
 
 
 @slow

@@ -6,7 +6,7 @@ import pytest
 
 from pcsx import protocol as ask
 from pcsx.ring.transport.first_trust import Token
-from tests.sim.cluster import NEW, RELEASED, Cluster
+from tests.sim.cluster import Cluster
 
 
 @pytest.fixture
@@ -41,22 +41,20 @@ def test_a_revoked_token_admits_nobody_and_the_others_stay(made):
     assert "revoked" in admission(made, ids[1])
 
 
-@pytest.mark.sample(2)
-@pytest.mark.parametrize("features", [RELEASED, NEW])
-def test_a_removal_ends_the_tokens_that_the_node_can_read_and_a_refused_one_none(features):
+def test_a_removal_ends_the_tokens_that_the_node_can_read_and_a_refused_one_none():
     made = Cluster(1, 3)
-    made.machines[2].features = features
     made.boot()
     made.until(made.at_rest, 20_000)
     others, own = (answer(made, at, ask.ClusterToken()) for at in (1, 3))
     stored = made.machines[3].node.member.ledger.trust.to_json()
-    assert (Token.from_text(others["token"]).shared.hex() in str(stored)) == (features == RELEASED)
+    assert others["id"] in str(stored)
+    assert Token.from_text(others["token"]).shared.hex() not in str(stored)
     assert "error" in answer(made, 1, ask.NodeRemove("n3"))
     assert valid(made, 1) == [others["id"], own["id"]]
     made.power_off(3)
     made.run(20_000)
     assert answer(made, 2, ask.NodeRemove("n3", force=True)) == {"removed": "n3"}
-    assert valid(made, 1) == ([others["id"]] if features == NEW else [])
+    assert valid(made, 1) == [others["id"]]
     assert "revoked" in admission(made, own["id"])
 
 

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from random import Random
-from types import SimpleNamespace
 
 import pytest
 
 from pcsx.cib import Cib
 from pcsx.cib.check import OPTIONS_MAX, VALUE_MAX, check
 from pcsx.cib.replica import Change, Replica, propose
-from pcsx.daemon.state.change_size import LARGE, OLD_MAX, TEXT_MAX, check_members, check_size
+from pcsx.daemon.state.change_size import TEXT_MAX, check_size
 from pcsx.daemon.state.ledger import CibChange, Ledger, decode, encode
-from pcsx.errors import Failed, Refused
+from pcsx.errors import Refused
 from pcsx.ring.ring import PAYLOAD_MAX
 
 START = Cib.from_bytes(b'<cib epoch="1"><configuration/></cib>')
@@ -51,18 +50,6 @@ def test_a_change_is_refused_only_where_the_log_cannot_take_it():
         with pytest.raises(Refused) as refused:
             check_size(text)
         assert [finding.code for finding in refused.value.findings] == ["change-too-large"]
-
-
-def test_a_large_change_is_refused_while_a_member_runs_the_first_release():
-    node = {2: SimpleNamespace(attributes=dict([LARGE])), 3: SimpleNamespace(attributes={})}
-    cluster_state = SimpleNamespace(
-        me=1, members=(1, 2), node_table=SimpleNamespace(nodes=node), name_of=lambda id: f"n{id}"
-    )
-    check_members(cluster_state, b"x" * (OLD_MAX + 1))  # type: ignore[arg-type]
-    cluster_state.members = (1, 2, 3)
-    check_members(cluster_state, b"x" * OLD_MAX)  # type: ignore[arg-type]
-    with pytest.raises(Failed, match="n3: the installed version"):
-        check_members(cluster_state, b"x" * (OLD_MAX + 1))  # type: ignore[arg-type]
 
 
 def with_options(*values: str) -> Cib:

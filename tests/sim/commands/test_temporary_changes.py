@@ -17,7 +17,7 @@ from pcsx.shell.commands.maintenance import in_maintenance
 from pcsx.shell.commands.postgresql import restart
 from pcsx.shell.commands.postgresql.database import Database
 from pcsx.shell.sources.live import LiveSource
-from tests.sim.cluster import RELEASE_0_4, Cluster
+from tests.sim.cluster import Cluster
 
 RESOURCES = """
 <primitive id="power" class="stonith" type="fence_pcsx_demo"/>
@@ -35,18 +35,13 @@ class Killed(BaseException):
 class Site:
     """Three simulated nodes. Commands run on `node`, which is not the DC at first."""
 
-    def __init__(self, typed, monkeypatch, *, is_dc_old: bool = False) -> None:
+    def __init__(self, typed, monkeypatch) -> None:
         self._typed, self._monkeypatch = typed, monkeypatch
         self.cluster = cluster = Cluster(1, 3, resources=RESOURCES)
-        if is_dc_old:
-            for machine in cluster.machines.values():
-                machine.features = RELEASE_0_4
         cluster.boot()
         cluster.until(lambda: bool(cluster.active("web")) and cluster.at_rest(), 40_000)
         self.dc = self.state.leader
         self.node = self.dc % 3 + 1
-        if is_dc_old:  # it acts on deadlines only, and none is reached in these tests
-            monkeypatch.setattr(cluster.machines[self.dc].node.member.timed_undo, "_timers", Idle())
 
     @property
     def state(self):
@@ -77,15 +72,6 @@ class Site:
             patch.setattr(LiveSource, "settle", settle_and_die)
             patch.setattr(temporary, "_revert", lambda *_: None)
             self.run(line)
-
-
-class Idle:
-    """Timers that never fire."""
-
-    deadline_ms, by_name = None, {}
-
-    def sync(self, *_) -> None:
-        pass
 
 
 @pytest.fixture
@@ -154,10 +140,10 @@ def test_restart_ends_after_the_loss_of_the_dc_that_ran_it(site):
     site.cluster.until(lambda: bool(site.cluster.active("web")), EXPIRY_MS + 10_000)
 
 
-@pytest.mark.sample(3)
-@pytest.mark.parametrize("event", ["none", "election", "old-dc"])
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("event", ["none", "election"])
 def test_slow_restart_is_not_cut_short(typed, monkeypatch, event):
-    site = Site(typed, monkeypatch, is_dc_old=event == "old-dc")
+    site = Site(typed, monkeypatch)
     site.must(
         f"constraint location web prefers n{site.node}",
         "resource update web op stop timeout=90s op start timeout=90s --wait=60",
@@ -171,18 +157,6 @@ def test_slow_restart_is_not_cut_short(typed, monkeypatch, event):
     site.must("resource restart web")
     assert site.configuration == before and not site.state.ledger.trials
     assert not any("its command has ended" in line for line in site.cluster.story)
-
-
-@pytest.mark.sample(2)
-@pytest.mark.parametrize("is_node_lost", [False, True])
-def test_killed_restart_ends_soon_under_an_old_dc(typed, monkeypatch, is_node_lost):
-    site = Site(typed, monkeypatch, is_dc_old=True)
-    site.kill("resource restart web")
-    if is_node_lost:
-        site.cluster.switch.dead.add(site.node)
-        site.cluster.power_off(site.node)
-    site.cluster.run(EXPIRY_MS + 3000)
-    assert b"target-role" not in site.configuration and not site.state.ledger.trials
 
 
 @pytest.mark.sample(4)
@@ -257,15 +231,6 @@ def test_ended_maintenance_has_no_timer(site, monkeypatch, scope, ending):
     site.must(f"maintenance on {scope.replace('n1 --resource web', 'n1')}")
     site.cluster.run(12_000)
     assert len(in_maintenance(site.state.ledger.replica.cib)) == 1
-
-
-def test_old_dc_is_told_to_cancel_the_timer(typed, monkeypatch):
-    site = Site(typed, monkeypatch, is_dc_old=True)
-    site.must("maintenance on --for 1h")
-    ran = site.run("maintenance on --for 2h")
-    assert ran.status == 0 and "until all nodes are running pcsx 0.5.0" in ran.err
-    site.must("property unset maintenance-mode")
-    site.cluster.until(lambda: not site.state.ledger.trials, 1000)
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from pcsx.daemon.state.ledger import Ledger
 from pcsx.pe.schedule import schedule
 from pcsx.protocol import Cleanup, Fence
 from tests.sim.clock import START
-from tests.sim.cluster import RELEASE_0_4, Cluster
+from tests.sim.cluster import Cluster
 from tests.sim.machine import Machine
 from tests.sim.remotes.world import RemoteCluster
 
@@ -48,7 +48,7 @@ DEPENDENT_LAYOUTS = {
 class Site:
     """A running service, and a last node that is switched off until `boot_broken`."""
 
-    def __init__(self, typed, monkeypatch, layout="primitive", count=3, *, level=None, **options):
+    def __init__(self, typed, monkeypatch, layout="primitive", count=3, **options):
         self._typed, self.standby = typed, count
         self.exits: dict[str, Exit] = {}
         """How `db` answers on the standby, by action."""
@@ -60,8 +60,6 @@ class Site:
             1, count, profile="fast", resources=POWER + resources, constraints=constraints,
             properties=properties,
         )  # fmt: skip
-        if level:
-            cluster.machines[1].features = level
         monkeypatch.setattr(Machine, "run_agent", self._agent(Machine.run_agent))
         cluster.switch.report({})
         cluster.boot()
@@ -254,14 +252,6 @@ def test_standby_that_starts_the_service_at_boot_is_powered_off(typed, monkeypat
     assert site.fencings == ["reboot", "off"] and len(site.cluster.active("db")) == 1
     status = site.run("status").out
     assert "outside the cluster's control" in status and "resource-discovery" not in status
-
-
-@pytest.mark.slow
-def test_standby_is_kept_out_beside_a_node_of_the_last_release(typed, monkeypatch):
-    site = Site(typed, monkeypatch, level=RELEASE_0_4)
-    site.boot_broken(monitor=1, stop=1)
-    assert (site.fencings, site.changes) == (["reboot", "off"], [])
-    assert not site.ledger.standby_failures and not site.ledger.failure_fencings.resources
 
 
 def test_resource_that_is_broken_everywhere_powers_no_node_off(typed, monkeypatch):

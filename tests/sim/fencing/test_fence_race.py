@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.protocol import Fence
 from tests.sim.chaos import EXCLUSIVE, RESOURCES, Chaos
-from tests.sim.cluster import NEW, PREVIOUS, Cluster
+from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
 from tests.sim.fence_races import SLOW_DEVICES_FROM, is_race, with_foreign_agent
 
@@ -14,15 +14,13 @@ POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
 HOSTS = "n1 n2"
 
 
-def two_nodes(cut_ms: int = 10_000, *, old: int = 0, **params: str) -> Cluster:
-    """Return two nodes at rest, led by n1. The node *old* runs the last release."""
+def two_nodes(cut_ms: int = 10_000, **params: str) -> Cluster:
+    """Return two nodes at rest, led by n1."""
     pairs = "".join(f'<nvpair id="p-{k}" name="{k}" value="{v}"/>' for k, v in params.items())
     device = f'{POWER[:-2]}><instance_attributes id="p">{pairs}</instance_attributes></primitive>'
     device = with_foreign_agent(device)
     faults = Faults(fence_late_ms=(cut_ms, cut_ms))
     cluster = Cluster(1, 2, faults=faults, resources=RESOURCES.replace(POWER, device))
-    for machine in cluster.machines.values():
-        machine.features = PREVIOUS if machine.id == old else NEW
     cluster.judge.exclusive, cluster.judge.one_survives = set(EXCLUSIVE), True
     cluster.switch.report({})
     cluster.boot()
@@ -73,12 +71,6 @@ def test_leader_survives_with_a_device_that_needs_ten_seconds(returns_early: boo
 )
 def test_device_parameters_leave_one_survivor(params: dict[str, str], survivor: str):
     race(two_nodes(**params), survivor)
-
-
-@pytest.mark.sample(2)
-@pytest.mark.parametrize("old", [2, 1])
-def test_node_yields_to_a_partner_of_the_last_release(old: int):
-    race(two_nodes(old=old), f"n{old}")
 
 
 @pytest.mark.slow

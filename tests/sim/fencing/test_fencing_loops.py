@@ -11,9 +11,8 @@ import pytest
 from pcsx.agents import Exit
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.protocol import Cleanup, Fence
-from pcsx.ring.feature_levels import FENCING_CAUSES
 from pcsx.status.build import status_object
-from tests.sim.cluster import RELEASED, Cluster, set_property
+from tests.sim.cluster import Cluster, set_property
 
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
 WEB = '<primitive id="web" class="ocf" provider="x" type="x"/>'
@@ -29,7 +28,6 @@ def cluster(count: int, bad: str = "", **more) -> Cluster:
     made = Cluster(1, count, profile="fast", resources=POWER + WEB + bad, **more)
     made.switch.report({})
     made.boot()
-    made.until(lambda: member(made).cluster_state.config.level >= FENCING_CAUSES, 30_000)
     made.until(made.at_rest, 30_000)
     return made
 
@@ -174,18 +172,6 @@ def test_a_node_that_answers_is_fenced_only_when_the_others_have_quorum_without_
     made.power_on(away)
     settle(made, 3)
     assert offs(made) == [f"n{away}", holder] and made.active("bad")
-
-
-def test_fencings_are_not_counted_beside_a_node_of_the_last_release():
-    made = Cluster(1, 3, profile="fast", resources=POWER + PLAIN)
-    made.machines[3].features = RELEASED
-    made.boot()
-    made.until(made.at_rest, 30_000)
-    made.run(2000)
-    fail(made, "stop")
-    restart(made)
-    made.until(lambda: bool(offs(made)), 10_000)
-    assert member(made).ledger.failure_fencings.resources == []
 
 
 @pytest.mark.parametrize(("count", "targets"), [(2, (1, 2)), (3, (1, 2)), (3, (1, 2, 3))])

@@ -10,7 +10,6 @@ from lxml import etree
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from pcsx.protocol import ConfirmFence, ForgetFences, NodeRemove, RemoteRecord, RemoteRemove, Tool
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
-from tests.sim.cluster import NEW, RELEASED
 from tests.sim.faults import Faults
 from tests.sim.remotes.world import RemoteCluster
 
@@ -226,25 +225,6 @@ def test_a_remote_node_forgets_a_removed_member(seed: int):
     made.until(lambda: call.ok is not None, 20_000)
     made.run(3000)
     assert [node.name for node in made.machines[4].node.credentials.config.nodes] == ["n1", "n2"]
-
-
-def test_a_remote_node_that_is_away_holds_the_feature_level_back():
-    made = RemoteCluster(1, 3, resources=RESOURCES, properties=UNFENCED)
-    made.machines[3].features = RELEASED
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    made.add_remote()
-    made.power_off(4)
-    made.kill(3)
-    made.machines[3].features = NEW
-    made.boot(3)
-    made.run(15_000)
-    member = made.machines[1].node.member
-    assert member.cluster_state.config.level == 2 and list(member.remotes.level_check.behind) == [
-        "n4"
-    ]
-    made.boot(4)
-    made.until(lambda: member.cluster_state.config.level == NEW[1], 15_000)
 
 
 def test_a_member_that_starts_as_stopped_rejects_setups():

@@ -8,15 +8,13 @@ import pytest
 
 from pcsx.daemon.state.node_states import NodeHistory
 from tests.sim.chaos import RESOURCES
-from tests.sim.cluster import OLD, Cluster
+from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
 from tests.sim.trouble import set_standby
 
 
-def cluster(seed: int = 1, *, old: int = 0) -> Cluster:
+def cluster(seed: int = 1) -> Cluster:
     made = Cluster(seed, 5, profile="fast", resources=RESOURCES)
-    if old:
-        made.machines[old].features = OLD
     made.boot()
     made.until(made.at_rest, 20_000)
     return made
@@ -33,12 +31,11 @@ def lose(made: Cluster, id: int) -> None:
     made.until(lambda: id not in state.members and state.all_heard, 10_000, 1)
 
 
-@pytest.mark.parametrize(("old", "is_kept"), [(0, True), (3, False), (5, True)])
-def test_records_are_sent_again_only_for_a_member_of_the_first_release(old: int, is_kept: bool):
-    made = cluster(old=old)
+def test_records_are_not_sent_again_after_a_loss():
+    made = cluster()
     before = history(made, 1, 2)
     lose(made, 5)
-    assert (history(made, 1, 2) is before) == is_kept
+    assert history(made, 1, 2) is before
 
 
 @pytest.mark.parametrize("seed", range(8))

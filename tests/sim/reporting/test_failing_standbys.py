@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.status import WILL_FAIL
-from pcsx.ring.feature_levels import BROKEN_STANDBYS
 from tests.sim.planning import POWER, WEB, Planning
 
 PREFERENCES = "".join(
@@ -19,12 +17,10 @@ class BrokenStandby(Planning):
 
     broken = "n3"
 
-    def __init__(self, *, has_old_node: bool = False) -> None:
+    def __init__(self) -> None:
         super().__init__(1, 3, resources=WEB + POWER, constraints=PREFERENCES)
         self.tried: list[str] = []
         """The nodes on which web was started."""
-        if has_old_node:
-            self.machines[2].features = (1, BROKEN_STANDBYS - 1)
         self.switch.report({})
         self.boot()
         self.reserve()
@@ -97,9 +93,3 @@ def test_a_lost_node_changes_nothing_that_a_precomputed_plan_relies_on(lost: int
         cluster.until(is_due, 30_000, 1)
         expected = before | ({str(lost): ()} if state.is_clean_down(lost) else {})
         assert {node.id: node.attributes for node in state.situation().states} == expected
-
-
-def test_with_an_older_node_the_forecast_expects_the_failing_start():
-    cluster = BrokenStandby(has_old_node=True)
-    assert WILL_FAIL not in cluster.state().document().to_bytes().decode()
-    assert cluster.reserve()["text"] == "n1 must not fail"

@@ -7,7 +7,6 @@ import pytest
 from pcsx.agents import Exit
 from pcsx.agents.bundled import ADAPTERS
 from pcsx.common.health import AgentHealth, ReplicaState
-from pcsx.ring.feature_levels import REPLICA_STATES
 from tests.sim.planning import POWER, Planning
 
 RESOURCES = """
@@ -39,7 +38,7 @@ def _adapter(monkeypatch):
 class Replicated(Planning):
     """db is promoted on n1, and the constraints prefer n2 to n3 as its successor."""
 
-    def __init__(self, primaries: int = 1, *, has_old_node: bool = False) -> None:
+    def __init__(self, primaries: int = 1) -> None:
         resources = RESOURCES.format(primaries=primaries) + POWER
         ban = '<rsc_location id="ban" rsc="dbs" role="Promoted" node="n3" score="-INFINITY"/>'
         constraints = CONSTRAINTS + (ban if primaries == 2 else "")
@@ -50,8 +49,6 @@ class Replicated(Planning):
         self.peers: dict[str, str] = {}
         self.stopped: list[str] = []
         self.slow_stops = False
-        if has_old_node:
-            self.machines[2].features = (1, REPLICA_STATES - 1)
         self.switch.report({})
         self.boot()
         self.until(lambda: len(self.primaries()) == primaries, 15_000)
@@ -184,14 +181,6 @@ def test_loss_or_drain_below_the_needed_copies_is_an_outage(typed, state):
     drain = typed(cluster, 2, "node drain n3")
     assert drain.status and "because db needs 2 up-to-date copies" in drain.err
     assert typed(cluster, 2, "node drain n2").status == 0
-
-
-@pytest.mark.slow
-def test_with_an_older_node_the_move_to_a_stale_copy_is_still_refused(typed):
-    cluster = Replicated(has_old_node=True)
-    assert cluster.report(n2=STALE) == "n1 must not fail"
-    move = typed(cluster, 1, "resource move dbs n2 --promoted")
-    assert move.status and "db on n2 is not up to date" in move.err
 
 
 def test_failing_monitors_stop_no_instance_that_serves(typed):

@@ -96,13 +96,6 @@ def test_unmanaged_service_is_not_probed(monkeypatch):
     assert answer(site.cluster, SearchCopies())["extra_copies"] == []
 
 
-def test_cluster_with_an_older_node_is_not_searched(monkeypatch):
-    site = Site(monkeypatch, old=(3,))
-    start_second_copy(site)
-    assert "upgraded" in answer(site.cluster, SearchCopies())["incomplete"]
-    assert site.changes == []
-
-
 @pytest.mark.slow
 def test_remote_node_is_searched_and_probed_after_maintenance():
     cluster = served()

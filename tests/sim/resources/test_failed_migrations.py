@@ -11,7 +11,7 @@ from pcsx.agents.types import Exit
 from pcsx.daemon.state.history_text import remark_of, text_of
 from pcsx.protocol import Cleanup, NodeStop
 from tests.sim import moves
-from tests.sim.cluster import PREVIOUS, set_property
+from tests.sim.cluster import set_property
 from tests.sim.faults import Faults
 from tests.sim.guests import Hosts, guest
 
@@ -167,18 +167,6 @@ def test_nothing_is_stopped_or_started_while_a_probe_fails(broken):
     hosts.run(20_000)
     assert hosts.active("vm") == [source] and ("vm", "monitor", source) in hosts.operations
     assert not hosts.count("stop")["vm"] and hosts.count("migrate_to")["vm"] == 1
-
-
-@pytest.mark.slow
-def test_guest_is_restarted_as_before_while_nodes_of_release_0_3_take_part():
-    hosts = Hosts(1, 3, guest("vm"))
-    hosts.machines[3].features = PREVIOUS
-    hosts.start("vm")
-    (source,) = hosts.active("vm")
-    hosts.faults = failing("refused")
-    hosts.standby(source)
-    hosts.rest()
-    assert hosts.active("vm") not in ([], [source]) and hosts.count("start")["vm"] == 1
 
 
 @pytest.mark.parametrize("seed", range(40))

@@ -71,15 +71,6 @@ def test_check_from_before_an_upgrade_keeps_protecting(typed):
     assert not is_unproven(made)
 
 
-def test_nothing_is_logged_beside_an_older_release(typed):
-    made = Planning(1, 3, resources=CHECKED_WEB + POWER)
-    made.machines[3].features = (1, 4)
-    made.boot()
-    made.reserve()
-    assert not typed(made, 1, f"resource meta web pcsx-check-1={CHECK}1").status
-    assert not is_unproven(made)
-
-
 @pytest.mark.parametrize(
     ("command", "is_cleared"),
     [

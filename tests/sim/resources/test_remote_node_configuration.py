@@ -10,27 +10,22 @@ from lxml import etree
 from pcsx.cib.replica import Replica
 from pcsx.daemon.state.ledger import Ledger
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
-from tests.sim.cluster import OLD, Cluster
+from tests.sim.cluster import Cluster
 
 REMOTE = """<primitive id="rem1" class="ocf" provider="pacemaker" type="remote">
 <instance_attributes id="rem1-o"><nvpair id="rem1-s" name="server" value="127.0.0.9"/>
 </instance_attributes></primitive>"""
 GUEST = """<primitive id="vm" class="ocf" provider="pcsx" type="dummy"><meta_attributes id="vm-m">
 <nvpair id="vm-r" name="remote-node" value="guest1"/></meta_attributes></primitive>"""
-BUNDLE = """<bundle id="box"><docker image="web" replicas="2"/>
-<network ip-range-start="127.0.0.9" control-port="9999"/>
-<primitive id="inner" class="ocf" provider="pcsx" type="dummy"/></bundle>"""
 
 
 def decided(made: Cluster, since: int) -> int:
     return sum("controller transition" in line for line in made.story[since:])
 
 
-@pytest.mark.parametrize("part", [REMOTE, GUEST, BUNDLE])
+@pytest.mark.parametrize("part", [REMOTE, GUEST])
 def test_a_cluster_with_a_remote_node_goes_on_as_without(part: str):
     made = Cluster(1, 3, resources=RESOURCES + part)
-    for machine in made.machines.values():
-        machine.features = OLD
     made.judge.exclusive = set(EXCLUSIVE)
     made.boot()
     made.until(made.at_rest, 10_000)

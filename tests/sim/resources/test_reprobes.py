@@ -12,7 +12,7 @@ from pcsx.cib.transient import Update
 from pcsx.pe.reprobe_scopes import UNVERIFIED
 from pcsx.protocol import Cleanup
 from tests.sim.chaos import RESOURCES
-from tests.sim.cluster import PREVIOUS, Cluster, set_property
+from tests.sim.cluster import Cluster, set_property
 from tests.sim.machine import Machine
 from tests.sim.resources.test_left_running import prefer, set_meta
 from tests.sim.roles import RoleCluster
@@ -28,7 +28,7 @@ def slow(value):
 class Site:
     """A cluster whose resources stay where they are, with a log of the agents' calls."""
 
-    def __init__(self, monkeypatch, kind=Cluster, old=()) -> None:
+    def __init__(self, monkeypatch, kind=Cluster) -> None:
         self.calls: list[tuple[str, str, str]] = []
         self.exits: dict[tuple[str, str, str], int] = {}
         run_agent = Machine.run_agent
@@ -45,8 +45,6 @@ class Site:
 
         monkeypatch.setattr(Machine, "run_agent", logged)
         self.cluster = cluster = kind(3, 3, resources=RESOURCES)
-        for id in old:
-            cluster.machines[id].features = PREVIOUS
         cluster.judge.exclusive = {"vip", "web", "db"}
         cluster.boot()
         self.settle()
@@ -200,9 +198,8 @@ def test_new_dc_completes_the_probes(monkeypatch, after_ms):
     assert [call for call in site.changes if call[1] in ("vip", "web")] == []
 
 
-@pytest.mark.parametrize("old", [(), (1, 2, 3)])
-def test_parameter_changed_during_maintenance_still_restarts(monkeypatch, old):
-    site = Site(monkeypatch, old=old)
+def test_parameter_changed_during_maintenance_still_restarts(monkeypatch):
+    site = Site(monkeypatch)
     site.edit(leave_alone("cluster", 0, on=True))
     params = '<instance_attributes id="p"><nvpair id="x" name="x" value="1"/></instance_attributes>'
     site.edit(lambda tree: tree.find(".//primitive[@id='db']").append(etree.fromstring(params)))

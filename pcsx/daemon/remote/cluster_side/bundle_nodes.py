@@ -6,7 +6,6 @@ deleted from the configuration and its container is not in use.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import Final
 
 from pcsx.cib.remote import ImpliedNode, NodeKind
@@ -16,10 +15,7 @@ from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.remote_registry import RemoteAdded, RemoteRemoved
-from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import ON_DEMAND, REMOTE_NODES
 from pcsx.ring.port import Proposed
-from pcsx.ring.ring import Ring
 from pcsx.values import Now
 
 AUTHOR: Final = "the cluster"
@@ -27,21 +23,13 @@ RETRY_MS: Final = 2_000
 """Time in ms after which a proposal without an answer is repeated."""
 
 
-def with_remote_nodes(config: RingConfig) -> RingConfig:
-    """Return *config* with the option that raises the feature level to that of remote nodes."""
-    option = (ON_DEMAND.get(REMOTE_NODES, "remote_nodes"), "yes")
-    if option in config.options:
-        return config
-    return replace(config, options=tuple(sorted((*config.options, option))))
-
-
 class BundleNodes:
     """Adds and removes the log's entries for the nodes of bundles, as the leader."""
 
     def __init__(
-        self, cluster_state: ClusterState, ring: Ring, proposals: Proposals, member_port: MemberPort
+        self, cluster_state: ClusterState, proposals: Proposals, member_port: MemberPort
     ) -> None:
-        self._cluster_state, self._ring = cluster_state, ring
+        self._cluster_state = cluster_state
         self._proposals, self._member_port = proposals, member_port
         self._retry_ms = 0
         self._wanted: tuple[dict[str, ImpliedNode], list[str]] = ({}, [])
@@ -69,17 +57,8 @@ class BundleNodes:
             )
 
         if missing is not None:
-            if self._ring.log.committed_config.level >= REMOTE_NODES:
-                self._retry_ms = now.ms + RETRY_MS
-                return self._proposals.propose(RemoteAdded(missing, b"", AUTHOR), now, on_result)
-            # Raise the feature level first, unless a member is too old or that is under way.
-            if (
-                self._ring.held_back
-                or with_remote_nodes(cluster_state.config) == cluster_state.config
-            ):
-                return []
             self._retry_ms = now.ms + RETRY_MS
-            return self._proposals.edit(with_remote_nodes, now, on_result)
+            return self._proposals.propose(RemoteAdded(missing, b"", AUTHOR), now, on_result)
         if not at_rest:
             return []
         for remote in remotes.inside:

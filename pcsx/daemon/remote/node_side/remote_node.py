@@ -67,7 +67,7 @@ from pcsx.daemon.remote.wire_format import (
     RemoteRules,
     ToRemote,
     decode_message,
-    encode_for_cluster,
+    encode_message,
     orders_of,
 )
 from pcsx.daemon.state.messages import AttributesChanged, CleanupRequested, NodeStatus, ViewMessage
@@ -161,7 +161,7 @@ class RemoteNode:
             ContainerHost(
                 self.local, self.boot, lambda: self.rules, self._sees_lease, self._owners.numbers,
                 self._run, lambda id, now: self._apply_local_effects(self.local.fail(id, now), now),
-                self._send, self._encode_report,
+                self._send, encode_message,
             )
         )  # fmt: skip
         self.claim: Claim = (0, 0, 0)
@@ -291,7 +291,7 @@ class RemoteNode:
         for effect in local_effects:
             match effect:
                 case MulticastStatus(message):
-                    reports.append(self._encode_report(message))
+                    reports.append(encode_message(message))
                 case AllStopped(failed):
                     text = (
                         (f"stopped all resources except {' '.join(failed)}")
@@ -382,10 +382,10 @@ class RemoteNode:
             case "tell":
                 effects += self._handle_message(decode_message(received["message"]), now)
                 if received.get("status"):
-                    effects += self._report({"told": [self._encode_report(self._status(now))]})
+                    effects += self._report({"told": [encode_message(self._status(now))]})
             case "anew":
                 effects += self._run(DropPendingOrders(), now)
-                effects += self._report({"told": [self._encode_report(self._status(now))]})
+                effects += self._report({"told": [encode_message(self._status(now))]})
             case "answer":
                 effects += self._on_answer(received)
             case "bye":
@@ -448,7 +448,7 @@ class RemoteNode:
             self._quit_ms = None
         status: FromRemote = {
             "attending": claim,
-            "status": self._encode_report(self._status(now)),
+            "status": encode_message(self._status(now)),
             "stamp": now.ms,
             "running": self.local.executor.running,
         }
@@ -462,9 +462,6 @@ class RemoteNode:
 
     def _status(self, now: Now) -> NodeStatus:
         return self.local.status(self.boot, now)
-
-    def _encode_report(self, report: ViewMessage) -> str:
-        return encode_for_cluster(report, self.credentials.config.level)
 
     def _update_rules(self, received: ToRemote, now: Now) -> list[Effect]:
         if "rules" not in received:
