@@ -68,7 +68,6 @@ LAYERS = {
     "pcsx.__main__": 6,
     "pcsx.cli": 6,
     "pcsx.tools.main": 6,
-    "pcsx.offline": 6,
     "pcsx.system.own_address": 5,
     "pcsx": 0,
 }
@@ -126,7 +125,6 @@ LIBRARIES = {
         "pcsx.ring.transport.session",
         "pcsx.ring.transport.curves",
         "pcsx.ring.transport.noise",
-        "pcsx.ring.transport.old_handshakes",
         "pcsx.ring.transport.primitives",
         "pcsx.web.certificate",
         "pcsx.daemon.io.service_setup",

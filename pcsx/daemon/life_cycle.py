@@ -133,7 +133,7 @@ class LifeCycle:
         machine is considered a clone of the real node.
         """
         self.host, self._random, self._discovery = host, random, discovery
-        self.own = Credentials(me, entropy, self._feature_level, lambda: self.last_config)
+        self.own = Credentials(me, entropy, lambda: self.last_config)
         self.owners = Owners()
         self.announced = AnnouncedPeers()
         self.now = Now(0, datetime.min.replace(tzinfo=UTC))
@@ -220,9 +220,6 @@ class LifeCycle:
         """Return *config* plus the peers that have announced themselves, as nodes to contact."""
         peers = self.announced.missing_from(config, self.now)
         return replace(config, nodes=(*peers, *config.nodes)) if peers else config
-
-    def _feature_level(self) -> int:
-        return self.last_config.level if self.last_config is not None else 0
 
     @property
     def cluster_name(self) -> str:

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from pcsx.common.lean import dataclass
 from pcsx.ring.cipher_suites import CipherSuite, CipherSuites, SuiteStage
+from pcsx.ring.feature_levels import OLDEST_LEVEL
 from pcsx.text.json_input import json_object, natural
 from pcsx.values import NodeName
 
@@ -162,7 +163,7 @@ class RingConfig:
     options: tuple[tuple[str, str], ...] = ()
     """Options of quorum and links, sorted by name."""
     witness: WitnessConfig | None = None
-    level: int = 1
+    level: int = OLDEST_LEVEL
     """The active feature level. It is raised automatically and never lowered."""
     suite: CipherSuite = CipherSuite.DEFAULT
     """The active cipher suite, to which the `key` of each node and of the witness belongs."""
@@ -251,7 +252,7 @@ class RingConfig:
             "suite": CipherSuite(fields.get("suite", CipherSuite.DEFAULT)),
             "suite_stage": SuiteStage(fields.get("suite_stage", SuiteStage.SETTLED)),
         }
-        config = cls(**{**fields, **decoded})
+        config = cls(**{**_OPTIONAL_FIELDS, **fields, **decoded})
         if type(config.level) is not int or config.level < 1:
             raise ValueError("the feature level must be a positive integer")
         _check_fields(config)

@@ -4,6 +4,10 @@ A cluster has one active level, stored in its committed configuration. The leade
 at a time once all voters and members support the next level (`log/reconfiguration.py`), and never
 lowers it. Consecutive releases can therefore run in one cluster, and a new feature becomes active
 on all nodes at once. Each constant below is the level that introduced a feature.
+
+A release *speaks* only its own level and the one before, but it opens a cluster that was *stored*
+at any earlier level. Such a cluster behaves as if it were at `OLDEST_LEVEL`, and its first leader
+records that. So no code asks whether a level up to `OLDEST_LEVEL` is active.
 """
 
 from __future__ import annotations
@@ -14,83 +18,14 @@ from typing import Final
 Range = tuple[int, int]
 """The lowest and the highest level that a release supports."""
 
-FEATURES: Final[Range] = (1, 6)
-"""The levels that this release supports. Release 0.N supports the levels 1 to N."""
+OLDEST_LEVEL: Final = 5
+"""The level of the oldest release that can be in one cluster with this one. Release 0.N has N."""
 
-REMOTE_NODES: Final = 2
-"""From this level on, log entries and messages about remote nodes are sent."""
-
-SHORT_STATUS: Final = 2
-"""Releases that support this level can read a `ShortStatus`, whichever level is active."""
-
-NOISE: Final = 3
-"""From this level on, the handshakes of release 0.2 are neither initiated nor answered."""
-
-FENCING_CAUSES: Final = 3
-"""From this level on, the log counts how often each resource's failures have caused fencing."""
-
-ANNOUNCEMENTS: Final = 4
-"""From this level on, a node that was down can learn of new nodes and addresses.
-
-The leader issues admission proofs (`admission_proofs.py`), and members contact absent nodes over
-TCP.
-"""
-
-HIDDEN_TOKENS: Final = 3
-"""From this level on, only the issuer of a join token can read its key in the log."""
-
-OWED_NOTIFICATIONS: Final = 3
-"""From this level on, the DC reports the notifications of a transition to all members first."""
-
-EVENT_HISTORY: Final = 3
-"""From this level on, the log keeps an event history: failures, moves, fencing and incidents."""
-
-FENCE_TURNS: Final = 4
-"""Releases that support this level take turns in a fence race, whichever level is active."""
-
-REPROBES: Final = 4
-"""From this level on, nodes can answer a repeated probe without recording it in their history."""
-
-CHECK_OPTIONS: Final = 4
-"""From this level on, health checks may have the options `host`, `sni` and `on-fail`."""
-
-ALERTS_FROM_STATUS: Final = 4
-"""From this level on, status problems are incidents, and any member can deliver their alerts."""
-
-CIPHER_SUITES: Final = 4
-"""From this level on, a cluster can use the cipher suite `fips`, and change its suite."""
-
-MIGRATION_PROBES: Final = 4
-"""From this level on, nodes record which failed live migration a probe belongs to."""
-
-LEASES: Final = 5
-"""From this level on, the leader ends a temporary change when its command is gone, and the deadline
-of an unconfirmed change can be moved.
-"""
-
-BROKEN_STANDBYS: Final = 5
-"""From this level on, the log records when a node is fenced for a resource that it never ran, and
-a node whose readiness checks have failed is tried last.
-"""
-
-REPLICA_STATES: Final = 5
-"""From this level on, the scheduler knows which copies of a replicated service are current."""
-
-STOP_DETAILS: Final = 5
-"""From this level on, a forecast has `idle_details`."""
-
-UNPROVEN_CHECKS: Final = 5
-"""From this level on, the log records the health checks that have never passed."""
+FEATURES: Final[Range] = (OLDEST_LEVEL, 6)
+"""The levels that this release speaks."""
 
 PROBLEM_KINDS: Final = 6
 """From this level on, the event history identifies a problem by its code and subject."""
-
-ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
-"""Levels that are activated only if the given quorum option is on, or to reach the next level.
-
-A cluster that does not need such a level remains open to nodes on older releases, until all its
-nodes support the level after it.
-"""
 
 
 def speaks(features: Range, level: int) -> bool:
@@ -98,10 +33,22 @@ def speaks(features: Range, level: int) -> bool:
     return features[0] <= level <= features[1]
 
 
+def offered_levels(features: Range, level: int) -> Range:
+    """Return the levels that a node with *features* offers to its peers if it has stored *level*.
+
+    A peer refuses a node whose offer lacks the level that the peer has stored.
+    """
+    # The cluster may still be running an older release. Its nodes must refuse this one, because
+    # they would misread its messages.
+    if level < features[0]:
+        return features
+    # A peer that has stored a lower level is merely behind. Its refusal would stop this node.
+    return 1, features[1]
+
+
 def first_level(founder: Range, others: Iterable[Range]) -> int:
     """Return the initial level of a new cluster: the highest that all its nodes support."""
-    level = min(highest for _, highest in (founder, *others))
-    return max(founder[0], level - 1 if level in ON_DEMAND else level)
+    return min(highest for _, highest in (founder, *others))
 
 
 def level_mismatch(features: Range, level: int) -> str:
@@ -114,6 +61,6 @@ def level_mismatch(features: Range, level: int) -> str:
     if features[0] > level:
         return (
             f"it requires feature level {features[0]} or higher, but the cluster is at level "
-            f"{level}; install an intermediate release, or upgrade the other nodes first"
+            f"{level}; upgrade all nodes to pcsx 0.{features[0]} first"
         )
     return ""

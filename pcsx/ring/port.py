@@ -302,16 +302,6 @@ class WitnessReach:
     here: bool
 
 
-@dataclass(frozen=True, slots=True)
-class ExternalLevel:
-    """The remote nodes and the witness support the feature levels up to *level*.
-
-    This is valid for the current term of this node as the leader.
-    """
-
-    level: int
-
-
 MachineEvent = (
     FromHeart
     | Multicast
@@ -325,7 +315,6 @@ MachineEvent = (
     | Unblock
     | FromWitness
     | WitnessReach
-    | ExternalLevel
     | Persisted
     | PersistFailed
     | SnapshotTaken

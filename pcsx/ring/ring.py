@@ -52,7 +52,6 @@ from pcsx.ring.outbox import Outbox
 from pcsx.ring.port import (
     ConfigCommitted,
     DoubtIdentity,
-    ExternalLevel,
     FenceIntentRecorded,
     FenceProof,
     ForceNew,
@@ -419,8 +418,6 @@ class Ring:
                 self._on_witness(payload, now)
             case WitnessReach(here=here):
                 self.log.set_witness_reachable(here, now)
-            case ExternalLevel(level=level):
-                self.log.reconfiguration.set_external_level(level)
             case SnapshotTaken(index=index, state=state):
                 self.log.snapshots.on_taken(index, state)
             case SnapshotFetched(index=index, snapshot=snapshot):
@@ -581,7 +578,7 @@ class Ring:
 
     def _check_feature_levels(self) -> None:
         """Find the nodes that do not support the feature level, including this one."""
-        level, offers = self.log.committed_config.level, self.log.offers
+        level, offers = max(self.log.committed_config.level, self.features[0]), self.log.offers
         mismatches = {node: level_mismatch(offer.features, level) for node, offer in offers.items()}
         previously_refused = self._refused
         self._refused = {node: f"refused: {text}" for node, text in mismatches.items() if text}

@@ -218,10 +218,6 @@ def move_source(remark: str) -> str:
 
 # --- joining and the witness ----------------------------------------------------------------------
 
-UNKNOWN_HANDSHAKE: Final = whole(
-    3, "the handshake does not fit: different versions, or the connection is intercepted"
-)
-"""How release 0.3 refuses a first message that it cannot parse. Later releases never send this."""
 ALREADY_IN_CLUSTER: Final = whole(3, "{node} is in a cluster already: {cluster}")
 WRONG_SUITE: Final = whole(4, "it accepts only the cipher suite {suite}")
 NOT_ACCEPTING: Final = Sentence(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
@@ -11,8 +10,6 @@ from tests.live import checked
 from tests.live.checked import GATEWAY, PAGE, answers, cable, holder, results
 from tests.live.cluster import Cluster
 from tests.live.lab import Lab, until
-from tests.live.test_two_releases import Mixed
-from tests.released.tree import unpack_released
 
 pytestmark = pytest.mark.live
 
@@ -80,24 +77,3 @@ def test_checks_go_on_after_a_restart_of_the_daemon(cluster: Cluster):
     cluster.settle()
     assert len(checkers()) == 1 and cluster.status()["failures"] == []
     checked.freeze(cluster)
-
-
-def test_a_node_of_release_0_2_runs_the_service_unchecked(tmp_path: Path):
-    unpack_released(tmp_path, "0.2.0")
-    with Lab(3) as lab:
-        mixed = Mixed(lab, 3, tmp_path)
-        mixed.form()
-        checked.serve(mixed)
-        mixed.pcsx(f"resource check add web {PAGE}")
-        # A node without the result of a link check keeps a service, but does not get one.
-        mixed.pcsx("resource meta service resource-stickiness=100")
-        # A move would be rolled back, because the check cannot pass there.
-        mixed.pcsx("constraint location add there service n3 INFINITY --wait=120")
-        assert "cannot be run on n3" in mixed.pcsx("resource check add vip link:eth1").err
-        assert holder(mixed).name == "n3" and answers(mixed)
-        assert "Health checks are not running on n3" in mixed.pcsx("status").out
-        mixed.pcsx("constraint delete there")
-        mixed.pcsx("resource move service n1 --wait=120")
-        cable(mixed, 1, "down")
-        until(lambda: not lab["n1"].holds(checked.ADDRESS) and answers(mixed), 120, "moved", 0.2)
-        assert lab.power_log == []

@@ -1,4 +1,4 @@
-"""A cluster of release 0.3.0 is upgraded, changes its cipher suite, and goes on in FIPS mode."""
+"""A cluster is upgraded, changes its cipher suite, and goes on in FIPS mode."""
 
 from __future__ import annotations
 
@@ -31,15 +31,10 @@ def restart_witness(town: Releases) -> None:
 
 
 def test_upgraded_cluster_changes_its_suite_while_services_run(town: Releases, tmp_path: Path):
-    services = start_services(town, unpacked(tmp_path, "0.3.0"))
+    services = start_services(town, unpacked(tmp_path))
     town.upgrade("n1")
-    assert "pcsx 0.4 or later (waiting for n2)" in refusal(town, "cluster cipher set fips")
     town.upgrade("n2")
     until(lambda: {town.feature(n)["level"] for n in ("n1", "n2")} == {FEATURES[1]}, town.logs)
-    message = refusal(town, "cluster cipher set fips")
-    assert all(
-        f"{name} is running a pcsx version older" in message for name in ("n3", "the witness")
-    )
     town.upgrade_itself("n3")
     restart_witness(town)
 

@@ -1,6 +1,6 @@
 """Failures in the middle of a rolling upgrade, with the DC on either release.
 
-Three real daemons of an earlier release run the services on n2. Then either n2 or the two others
+Three real daemons of the last release run the services on n2. Then either n2 or the two others
 are upgraded, so that n2 and the DC always run different releases.
 """
 
@@ -20,7 +20,6 @@ from pcsx.client import Client
 from pcsx.protocol import WaitIdle
 from tests.loopback.conftest import Town
 from tests.loopback.test_upgrade import HERE, unpacked
-from tests.released.tree import UPGRADE_SOURCES
 from tests.rigs import RIGS
 from tests.waiting import failure_of, until
 
@@ -47,11 +46,11 @@ commit
 class MixedCluster(Town):
     """Nodes that each run the daemon and the commands of the release installed on them."""
 
-    def __init__(self, place: Path, monkeypatch: pytest.MonkeyPatch, version: str) -> None:
+    def __init__(self, place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         super().__init__(4)
         self.monkeypatch, self.dir = monkeypatch, place / "services"
         self.dir.mkdir()
-        self.old = unpacked(place, version)
+        self.old = unpacked(place)
         self.installed = dict.fromkeys((*NODES, "n4"), self.old)
         self.nodes.daemon_options = ["--agents-root", str(RIGS / "ocf")]
 
@@ -118,15 +117,10 @@ class MixedCluster(Town):
         with self.daemon_stopped(name):
             self.installed[name] = HERE
 
-    def form(
-        self, *, is_dc_new: bool, on_fail: str = "block", is_fenced: bool = True, first: str = "n1"
-    ) -> None:
-        """Start the services, and upgrade until n2 and the DC run different releases.
-
-        The *first* node gets the lowest id, so a DC that stops hands over to it.
-        """
+    def form(self, *, is_dc_new: bool, on_fail: str = "block", is_fenced: bool = True) -> None:
+        """Start the services, and upgrade until n2 and the DC run different releases."""
         self.start_daemons()
-        nodes = self.words(first) + self.words(*(name for name in NODES if name != first))
+        nodes = self.words(*NODES)
         self.must(f"cluster setup prod {' '.join(nodes)} --profile=vm")
         if not is_fenced:
             self.must("property set stonith-enabled=false --force")
@@ -185,8 +179,8 @@ class MixedCluster(Town):
 
 
 @pytest.fixture
-def mixed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, version: str) -> Iterator[MixedCluster]:
-    cluster = MixedCluster(tmp_path, monkeypatch, version)
+def mixed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[MixedCluster]:
+    cluster = MixedCluster(tmp_path, monkeypatch)
     try:
         yield cluster
         assert "Traceback" not in "".join(cluster[name].log.read_text() for name in NODES)
@@ -194,17 +188,16 @@ def mixed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, version: str) -> Iter
         cluster.nodes.clear()
 
 
-def matrix(*, in_gate: tuple[tuple[str, bool], ...] = ()):
-    """Run a test from each release, with an old and with a new DC."""
+def matrix(*, in_gate: tuple[bool, ...] = ()):
+    """Run a test with an old and with a new DC."""
     cases = [
         pytest.param(
-            version, is_dc_new, id=f"{version}-{'new' if is_dc_new else 'old'}-dc",
-            marks=pytest.mark.gate if (version, is_dc_new) in in_gate else pytest.mark.slow,
+            is_dc_new, id="new-dc" if is_dc_new else "old-dc",
+            marks=pytest.mark.gate if is_dc_new in in_gate else pytest.mark.slow,
         )
-        for version in UPGRADE_SOURCES
         for is_dc_new in (False, True)
     ]  # fmt: skip
-    return pytest.mark.parametrize(("version", "is_dc_new"), cases)
+    return pytest.mark.parametrize("is_dc_new", cases)
 
 
 def wait_for_failed_stop(mixed: MixedCluster, at: str) -> None:
@@ -215,7 +208,7 @@ def wait_for_failed_stop(mixed: MixedCluster, at: str) -> None:
     mixed.settle(at)
 
 
-@matrix(in_gate=(("0.3.0", False), ("0.3.0", True)))
+@matrix(in_gate=(False, True))
 def test_primary_that_cannot_be_stopped_stays_the_only_one(mixed: MixedCluster, is_dc_new: bool):
     mixed.form(is_dc_new=is_dc_new)
     mixed.fail_to_leave_promoted_role("n2")
@@ -272,7 +265,7 @@ def test_lost_node_is_fenced_and_its_services_recover(mixed: MixedCluster, is_dc
     assert [len(mixed.hosts(id)) for id in ("web", "undiscovered", "obsolete")] == [1, 1, 1]
 
 
-@matrix(in_gate=(("0.4.0", False),))
+@matrix(in_gate=(False,))
 def test_restarted_daemon_keeps_its_services_and_stops_a_deleted_one(
     mixed: MixedCluster, is_dc_new: bool
 ):
@@ -319,37 +312,3 @@ def test_primary_that_cannot_be_stopped_on_a_remote_node_stays_the_only_one(
     mixed.fail_to_leave_promoted_role("n4")
     wait_for_failed_stop(mixed, "n1")
     assert mixed.primaries() == ["n4"], mixed.logs()
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("version", ["0.3.0"])
-@pytest.mark.parametrize("dc", ["n1", "n3"], ids=["0.3.0-dc", "0.4.0-dc"])
-def test_three_releases_keep_one_primary_and_warn(mixed: MixedCluster, tmp_path: Path, dc: str):
-    (tmp_path / "halfway").mkdir()
-    mixed.installed["n3"] = unpacked(tmp_path / "halfway", "0.4.0")
-    mixed.form(is_dc_new=False, first=dc)
-    mixed.move_dc_to(dc)
-    mixed.fail_to_leave_promoted_role("n2")
-    wait_for_failed_stop(mixed, dc)
-    assert mixed.primaries() == ["n2"], mixed.logs()
-    mixed.wait(lambda: "Upgrade n1 first" in mixed.run("n2", "status").stdout, "status warns")
-    assert all(mixed.status(name)["cluster"]["quorate"] for name in NODES)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("version", ["0.3.0"])
-def test_option_that_the_old_dc_lacks_is_refused_with_the_advice_to_upgrade(mixed: MixedCluster):
-    mixed.form(is_dc_new=False)
-    ran = mixed.run("n2", "resource", "check", "add", "web", "on-fail=warn", "--", "true")
-    assert ran.returncode == 1 and "Upgrade the other nodes first" in ran.stderr, ran.stderr
-    mixed.must("resource check add web -- true", "n2")
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("version", ["0.3.0"])
-def test_fips_setup_beside_release_0_3_advises_an_upgrade(mixed: MixedCluster):
-    mixed.installed["n1"] = HERE
-    mixed.start_daemons()
-    ran = mixed.run("n1", "cluster", "setup", "prod", *mixed.words(*NODES), "--cipher=fips")
-    assert ran.returncode == 1 and "older than 0.4" in ran.stderr, ran.stderr
-    assert "bootstrap.key" not in ran.stderr

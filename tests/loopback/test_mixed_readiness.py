@@ -1,4 +1,4 @@
-"""Failover readiness, drills and rolling updates in a cluster with nodes of an earlier release."""
+"""Failover readiness, drills and rolling updates in a cluster with nodes of the last release."""
 
 from __future__ import annotations
 
@@ -18,14 +18,11 @@ pytestmark = pytest.mark.slow
 NODES = ("n1", "n2", "n3")
 
 
-@pytest.mark.parametrize(("version", "answer"), [("0.3.0", "unverified"), ("0.4.0", "checked")])
 def test_mixed_cluster_is_rated_and_can_be_updated(
     town: Releases,  # noqa: F811
     tmp_path: Path,
-    version: str,
-    answer: str,
 ):
-    old = unpacked(tmp_path, version)
+    old = unpacked(tmp_path)
 
     def old_reserve(at: str) -> dict:
         words = (sys.executable, "-m", "pcsx", "status", "--json")
@@ -49,7 +46,7 @@ def test_mixed_cluster_is_rated_and_can_be_updated(
     for at in ("n1", "n3"):
         town.must("cluster check", at)
     until(lambda: all_agree("whole"), 180, "both releases call the cluster ready")
-    assert reserve("n3")["answer"] == answer
+    assert reserve("n3")["answer"] == "checked"
     for words in ("status", "status --full", "metrics"):  # a new command beside an old daemon
         assert "web" in town.must(words)
 
@@ -68,9 +65,7 @@ def test_mixed_cluster_is_rated_and_can_be_updated(
     until(lambda: all_agree("whole"), 180, "both releases call the cluster ready again")
     # After the restarts, fencing is unverified too until its device has been queried again.
     town.must("cluster check")
-    if version == "0.3.0":
-        until(lambda: "0.3" in reserve()["why"], 120, "only the old release is unverified")
-    until(lambda: reserve()["answer"] == answer, 120, f"the cluster is {answer} again")
+    until(lambda: reserve()["answer"] == "checked", 120, "the cluster is checked again")
     assert town.json("n3", "drill", "--yes")["passed"]
     town.must("resource ban web n1 --wait=120")
     town.must("resource ban web n2 --wait=120")

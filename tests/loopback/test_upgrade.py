@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import socket
-import struct
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,12 +15,11 @@ from pcsx.errors import Failed
 from pcsx.protocol import GetStatus, QuorumInfo, RingStatus, Tool
 from pcsx.readiness.decoding import decode_facts
 from pcsx.ring.feature_levels import FEATURES
-from pcsx.ring.transport.first_trust import TrustChannel, TrustMethod
 from pcsx.shell.install import restarting
 from pcsx.shell.sources.live import LiveSource
 from tests.loopback.conftest import Town
 from tests.loopback.test_witness import Stand
-from tests.released.tree import RELEASED_VERSION, UPGRADE_SOURCES, unpack_released
+from tests.released.tree import RELEASED_VERSION, unpack_released
 
 pytestmark = pytest.mark.gate
 
@@ -127,19 +124,6 @@ def town(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Releases]:
         made.nodes.clear()
 
 
-def answer_to_the_old_handshake(host: str, port: int, cluster: str) -> str:
-    """Return why the daemon refuses a caller of release 0.2, or "" if it goes on with it."""
-    channel = TrustChannel(
-        opener=True, identity=os.urandom(32), shared=None, entropy=os.urandom,
-        way=TrustMethod.NODE, token=bytes.fromhex(cluster), allows_old=True,
-    )  # fmt: skip
-    first = channel.start(is_old=True)
-    with socket.create_connection((host, port), 30) as line, line.makefile("rb") as answers:
-        line.sendall(struct.pack(">I", len(first)) + first)
-        channel.take(answers.read(*struct.unpack(">I", answers.read(4))))
-    return channel.failure
-
-
 def unpacked(tmp_path: Path, version: str = RELEASED_VERSION) -> Path:
     (tmp_path / "old").mkdir()
     unpack_released(tmp_path / "old", version)
@@ -168,9 +152,8 @@ def start_services(town: Releases, old: Path) -> dict[Path, int]:
     return services
 
 
-@pytest.mark.parametrize("version", [pytest.param("0.3.0", marks=pytest.mark.slow), "0.4.0"])
-def test_rolling_upgrade_restarts_no_service(town: Releases, tmp_path: Path, version: str):
-    old = unpacked(tmp_path, version)
+def test_rolling_upgrade_restarts_no_service(town: Releases, tmp_path: Path):
+    old = unpacked(tmp_path)
     services = start_services(town, old)
     level = town.feature()["level"]
     assert town.feature()["speaks"] == [1, level] and level < FEATURES[1]
@@ -189,11 +172,10 @@ def test_rolling_upgrade_restarts_no_service(town: Releases, tmp_path: Path, ver
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("version", UPGRADE_SOURCES)
 def test_maintenance_of_a_killed_upgrade_ends_under_an_old_leader(
-    town: Releases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, version: str
+    town: Releases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
-    services = start_services(town, unpacked(tmp_path, version))
+    services = start_services(town, unpacked(tmp_path))
     town.replace_witness(HERE)
     monkeypatch.setattr(restarting, "REJOIN_TIMEOUT_S", 0)
     with pytest.raises(Failed, match="remains in maintenance"):
@@ -206,57 +188,25 @@ def test_maintenance_of_a_killed_upgrade_ends_under_an_old_leader(
 
 
 @pytest.mark.slow
-def test_upgrade_from_0_2_ends_the_old_handshakes(town: Releases, tmp_path: Path):
-    old = unpacked(tmp_path, "0.2.0")
-    services = start_services(town, old)
-    assert town.feature()["speaks"] == [1, 2]
-    (seat,) = (town.stand.place / "seats").iterdir()
-    doors = [(town[name].address, 5450, seat.stem) for name in ("n1", "n2", "n3")]
-    doors.append((town.stand.address, 5451, seat.stem))
-    # This test upgrades the witness last, against the manual's advice. An old witness can drop its
-    # connection when a node leaves, and the other node is then briefly without quorum.
-    town.must("property set no-quorum-policy=freeze")
-
-    town.upgrade("n1")
-    assert town.feature()["held_back"] == {"n2": "only supports levels up to 2"}
-    town.upgrade("n2")
-    assert set(town.feature()["held_back"]) == {"n3", "the witness"}
-    until(lambda: town.json("n2", "quorum", "witness", "status")["witness"]["here"], town.logs)
-    town.upgrade_itself("n3")
-    until(lambda: set(town.feature()["held_back"]) == {"the witness"}, town.logs)
-    assert town.feature()["level"] == 2
-    assert [answer_to_the_old_handshake(*door) for door in doors] == [""] * 4
-
-    town.stand.end()
-    town.start_from(HERE, "witness")
-    until(lambda: {town.feature(n)["level"] for n in ("n1", "n2")} == {FEATURES[1]}, town.logs)
-    for door in doors:
-        until(lambda door=door: "upgrade pcsx" in answer_to_the_old_handshake(*door), str(door))
-    assert town.services() == services, town.logs()
-
-    town.start_from(old, "n4")
-    token = town.must("cluster token").strip()
-    joined = town.run("n4", "cluster", "join", token, town["n4"].address)
-    assert joined.returncode and "upgrade pcsx on this machine" in joined.stderr
+def test_node_that_skips_the_last_release_is_refused(town: Releases, tmp_path: Path):
+    names = ("n1", "n2", "n3")
+    town.start_from(unpacked(tmp_path, "0.4.0"), *names)
+    town.must(f"cluster setup web {' '.join(town.words(*names))} --profile=vm")
+    town["n3"].daemon.terminate()
+    town["n3"].daemon.wait(60)
+    town.start_from(HERE, "n3")
+    until(lambda: "requires feature level 5" in town.run("n3", "status").stderr, town.logs)
+    town.must("property set batch-limit=7")
+    assert town.feature()["level"] == 4
 
 
 @pytest.mark.parametrize("founder", ["n1", "n2"], ids=["old founder", "new founder"])
-@pytest.mark.parametrize(
-    ("version", "level"),
-    [
-        pytest.param("0.2.0", 1, marks=pytest.mark.slow),
-        pytest.param("0.3.0", 3, marks=pytest.mark.slow),
-        ("0.4.0", 4),
-    ],
-)
-def test_both_releases_form_a_cluster_and_join_it(
-    town: Releases, tmp_path: Path, founder: str, version: str, level: int
-):
-    town.start_from(unpacked(tmp_path, version), "n1", "n3")
+def test_both_releases_form_a_cluster_and_join_it(town: Releases, tmp_path: Path, founder: str):
+    town.start_from(unpacked(tmp_path), "n1", "n3")
     town.start_from(HERE, "n2", "n4")
     town.must(f"cluster setup web {' '.join(town.words('n1', 'n2'))} --profile=vm", founder)
     for issuer, name in (("n2", "n3"), ("n1", "n4")):
         token = town.must("cluster token", issuer).strip()
         town.must(f"cluster join {token} {town[name].address}", name)
     town.until_online("n4", 4)
-    assert town.feature("n4")["level"] == level
+    assert town.feature("n4")["level"] == FEATURES[0]

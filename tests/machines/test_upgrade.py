@@ -21,7 +21,7 @@ from tests.machines.postgresql import Database, SingleSession
 from tests.machines.rig import NET, Machines, until
 from tests.machines.scenario import PATIENCE_S, move_by
 from tests.machines.watch import Client
-from tests.released.tree import COMMITS, RELEASED_VERSION, UPGRADE_SOURCES, unpack_released
+from tests.released.tree import RELEASED, RELEASED_VERSION, unpack_released
 
 pytestmark = pytest.mark.live
 
@@ -41,23 +41,23 @@ echo 'Dir::Bin::dpkg "/usr/local/bin/slow-dpkg";' >/etc/apt/apt.conf.d/slow-dpkg
 """As on a slow disk, the files of two versions are mixed for longer than a monitor's interval."""
 
 
-def released_package(version: str) -> Path:
-    """Return the Debian package of a release. It never changes, so it is built only once."""
+def released_package() -> Path:
+    """Return the Debian package of the last release. It never changes, so it is built only once."""
 
     def build(place: Path) -> None:
         place.mkdir()
         with TemporaryDirectory() as sources:
-            unpack_released(Path(sources), version)
+            unpack_released(Path(sources))
             package(place, Path(sources))
 
-    return next(cached_directory("package", (COMMITS[version],), build).glob("*.deb"))
+    return next(cached_directory("package", (RELEASED,), build).glob("*.deb"))
 
 
 @pytest.fixture(scope="module")
 def cluster(figure: Figure) -> Iterator[Cluster]:
     """Three machines with the package of the last release, and a web service behind an address."""
     began = time.monotonic()
-    released = released_package(RELEASED_VERSION)
+    released = released_package()
     with Machines(3, "upgrade", light=True) as machines:
         made = Cluster(machines)
         made.prepare_services()
@@ -103,14 +103,12 @@ def upgrade(cluster: Cluster, deb: Path, figure: Figure) -> None:
     assert cluster.fenced() == []
 
 
-@pytest.mark.parametrize(
-    ("version", "at_once"), [*((version, False) for version in UPGRADE_SOURCES), ("0.4.0", True)]
-)
+@pytest.mark.parametrize("at_once", [False, True])
 def test_upgrade_of_postgresql_under_load_restarts_no_service_and_fails_no_write(
-    version: str, at_once: bool, deb: Path, figure: Figure
+    at_once: bool, deb: Path, figure: Figure
 ):
-    scenario = f"upgrade from {version}" + ", all nodes at once" * at_once
-    released, packages = released_package(version), "postgresql iputils-ping strace"
+    scenario = f"upgrade from {RELEASED_VERSION}" + ", all nodes at once" * at_once
+    released, packages = released_package(), "postgresql iputils-ping strace"
     with fenced_cluster(released, "upgrade-postgresql", light=True, packages=packages) as cluster:
         database, machines = start_database(cluster), cluster.machines
         primary = database.primary()

@@ -6,10 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 import pcsx
-from tests.released.tree import UPGRADE_SOURCES, unpack_released
+from tests.released.tree import unpack_released
 
 FIRST_CHANGE = """
 import sys
@@ -36,10 +34,9 @@ print(sys.modules["pcsx.cib.schema"].__file__)
 """Loads the daemon, lets later imports find the files in `argv[1]`, and checks two changes."""
 
 
-@pytest.mark.parametrize("version", UPGRADE_SOURCES)
-def test_an_old_leader_checks_its_first_change_with_the_new_schema(version: str, tmp_path: Path):
+def test_an_old_leader_checks_its_first_change_with_the_new_schema(tmp_path: Path):
     """That change can be the maintenance without which the daemon cannot be restarted."""
-    unpack_released(tmp_path, version)
+    unpack_released(tmp_path)
     package = Path(pcsx.__file__).parent
     words = [sys.executable, "-c", FIRST_CHANGE, package.parent]
     printed = subprocess.check_output(words, cwd=tmp_path, text=True)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import ast
 import json
-import os
 import re
 import subprocess
 import sys
@@ -18,8 +17,6 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.ring.cipher_suites import CipherSuite
-from pcsx.ring.transport.first_trust import TrustChannel, TrustMethod
 from pcsx.text import released_texts
 from pcsx.text.released_texts import (
     EXIT_SENTENCES,
@@ -36,38 +33,24 @@ from pcsx.text.released_texts import (
 from tests.released.tree import COMMITS, unpack_released
 
 READ_TEXTS = """
-import json, os, sys
+import json
 from pcsx.pe import transition
-from pcsx.ring.transport.first_trust import TrustChannel
-
-channel = TrustChannel(opener=False, identity=bytes(32), shared=None, entropy=os.urandom)
-(refusal,), _ = channel.take(sys.stdin.buffer.read())
 print(json.dumps({
     "file": transition.__file__,
     "unprobed": transition.UNPROBED,
     "may-be-promoted": transition.MAY_BE_PROMOTED,
-    "refusal": refusal.decode(),
 }))
 """
 
 
-def fips_opener(way: TrustMethod) -> TrustChannel:
-    return TrustChannel(
-        opener=True, identity=os.urandom(32), shared=bytes(32) if way is TrustMethod.KEY else None,
-        entropy=os.urandom, way=way, suites=(CipherSuite.FIPS,),
-    )  # fmt: skip
-
-
 @pytest.fixture(scope="module")
 def released(tmp_path_factory: pytest.TempPathFactory) -> dict[int, dict[str, str]]:
-    """The texts of each release by its number, with its reply to a FIPS handshake."""
+    """The exit reasons that releases have stored, by the number of the first that did."""
     texts = {}
     for version in ("0.3.0", "0.4.0"):
         tree = tmp_path_factory.mktemp("released")
         unpack_released(tree, version)
-        output = subprocess.check_output(
-            [sys.executable, "-c", READ_TEXTS], cwd=tree, input=fips_opener(TrustMethod.KEY).start()
-        )
+        output = subprocess.check_output([sys.executable, "-c", READ_TEXTS], cwd=tree)
         release = texts[int(version.split(".")[1])] = json.loads(output)
         assert Path(release["file"]).is_relative_to(tree)
     return texts
@@ -92,19 +75,8 @@ def test_other_reasons_state_no_fact(reason: str):
     assert exit_fact(reason) is None
 
 
-@pytest.mark.parametrize("way", [TrustMethod.KEY, TrustMethod.CODE])
-@pytest.mark.parametrize(("release", "is_too_old"), [(3, True), (4, False)])
-def test_fips_handshake_recognizes_release_0_3(released, way, release: int, is_too_old: bool):
-    opener = fips_opener(way)
-    opener.start()
-    opener.take(released[release]["refusal"].encode())
-    assert opener.failure and ("older than 0.4" in opener.failure) == is_too_old
-
-
 # --- every entry, against the source code of the releases -----------------------------------------
 
-LAST_RELEASES = {"UNKNOWN_HANDSHAKE": 3}
-"""The entries that later releases do not have. All others must be in every later release."""
 
 JOINTS: list[str] = [
     # The status
@@ -194,7 +166,7 @@ def missing_pieces(files: dict[Path, str], position: Position, wording: str) -> 
 @pytest.mark.parametrize("name", ENTRIES)
 def test_entry_is_in_the_source_of_its_releases(sources, name: str):
     sentence = ENTRIES[name]
-    releases = range(min(sentence.wordings), LAST_RELEASES.get(name, max(sources)) + 1)
+    releases = range(min(sentence.wordings), max(sources) + 1)
     assert releases
     for release in releases:
         wording = sentence.wording(release)

@@ -15,10 +15,8 @@ COMMITS = {
     "0.5.0": "7b2c220f",
 }
 RELEASED_VERSION = "0.5.0"
-"""The last release, from which the upgrade tests start."""
+"""The last release, the only one whose nodes can run in one cluster with this version."""
 RELEASED = COMMITS[RELEASED_VERSION]
-UPGRADE_SOURCES = ("0.3.0", "0.4.0", "0.5.0")
-"""The releases whose nodes can run in one cluster with this version."""
 
 
 def unpack_released(place: Path, version: str = RELEASED_VERSION) -> None:

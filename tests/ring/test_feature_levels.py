@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import ast
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+import pcsx
+from pcsx.ring import feature_levels
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import level_mismatch, speaks
+from pcsx.ring.feature_levels import FEATURES, OLDEST_LEVEL, level_mismatch, speaks
 from pcsx.ring.port import Verdict
 from pcsx.ring.ring import Ring
+from tests.released.tree import RELEASED_VERSION
 from tests.ring.world import World, config_of
 
 CONFIG = config_of(3)
@@ -26,8 +31,8 @@ def test_only_a_misfit_has_a_reason(lowest: int, more: int, level: int) -> None:
 
 
 def test_configuration_without_a_level_has_the_lowest() -> None:
-    assert b"level" not in CONFIG.to_bytes()
-    assert RingConfig.from_bytes(CONFIG.to_bytes()).level == 1
+    stored = replace(CONFIG, level=1).to_bytes()
+    assert b"level" not in stored and RingConfig.from_bytes(stored).level == 1
     higher = replace(CONFIG, level=7)
     assert RingConfig.from_bytes(higher.to_bytes()) == higher
 
@@ -67,3 +72,32 @@ def test_program_without_the_level_never_leads_and_ends() -> None:
     for site in world.sites.values():
         verdicts = [each for each in site.effects if isinstance(each, Verdict)]
         assert [each.kind for each in verdicts] == ["VERSION"]
+
+
+def test_only_the_last_release_is_a_peer() -> None:
+    releases = (RELEASED_VERSION, pcsx.__version__)
+    assert tuple(int(version.split(".")[1]) for version in releases) == FEATURES
+
+
+def test_no_feature_waits_for_a_level_that_every_peer_has() -> None:
+    constants = vars(feature_levels).items()
+    reached = [name for name, value in constants if type(value) is int and value <= OLDEST_LEVEL]
+    assert reached == ["OLDEST_LEVEL"], "delete the constant, and the code for lower levels"
+
+
+def unnamed_level_conditions(source: str) -> list[str]:
+    """Return the comparisons of a feature level with a number or with `OLDEST_LEVEL`."""
+    conditions = []
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Compare):
+            sides = [ast.unparse(side) for side in (node.left, *node.comparators)]
+            has_level = any(side.endswith(("config.level", "newest.level")) for side in sides)
+            if has_level and any(side.isdigit() or side == "OLDEST_LEVEL" for side in sides):
+                conditions.append(ast.unparse(node))
+    return conditions
+
+
+def test_every_condition_on_the_level_names_its_feature() -> None:
+    sources = (path.read_text() for path in Path(pcsx.__file__).parent.rglob("*.py"))
+    conditions = [c for text in sources if ".level" in text for c in unnamed_level_conditions(text)]
+    assert conditions == ["config.level < 1"]  # the check of a stored configuration

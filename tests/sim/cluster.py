@@ -72,14 +72,8 @@ TICKS_AT_ONCE_MAX: Final = 1000
 OPERATOR_MS: Final = 5_000
 """When an operator switches on a machine that an abandoned fencing left without power."""
 Take = Callable[[Machine, Any], None]
-OLD: Final[Range] = (1, 1)
-RELEASED: Final[Range] = (1, 2)
 NEW: Final[Range] = FEATURES
-"""The feature levels of release 0.1, of release 0.2, and of this version."""
-PREVIOUS: Final[Range] = (1, 3)
-"""The feature levels of release 0.3."""
-RELEASE_0_4: Final[Range] = (1, 4)
-"""The feature levels of release 0.4."""
+"""The feature levels of this version."""
 RELEASE_0_5: Final[Range] = (1, 5)
 """The feature levels of release 0.5."""
 HOST: Final = Host(ocf_root="/nowhere", python="python3")
@@ -311,7 +305,7 @@ class Cluster:
             self._later_start(machine, 1000)
             return
         if self.upgrading is not None:
-            releases = (OLD, RELEASED, PREVIOUS, RELEASE_0_4, NEW, NEW)
+            releases = (RELEASE_0_5, NEW)
             machine.features = self.upgrading.choice(releases)
         machine.hung_ms.clear()
         machine.children.clear()

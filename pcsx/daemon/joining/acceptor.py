@@ -48,6 +48,7 @@ from pcsx.daemon.remote.credentials import RemoteCredentials
 from pcsx.ring.admission_proofs import CHAIN_MARK
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import RingConfig
+from pcsx.ring.feature_levels import level_mismatch
 from pcsx.ring.port import Note, Snapshot
 from pcsx.ring.transport.first_trust import (
     TrustChannel,
@@ -264,7 +265,7 @@ class ConnectionAcceptor:
         own = self._credentials
         channel = connection.channel = TrustChannel(
             opener=False, identity=own.me.identity, shared=key, entropy=own.entropy,
-            allows_old=own.allows_old, suites=own.suites,
+            suites=own.suites,
         )  # fmt: skip
         replies, _ = channel.take(connection.first_message)
         notes: list[Effect | Outcome] = []
@@ -364,7 +365,7 @@ class ConnectionAcceptor:
                 raise ValueError("it is addressed to a different node")
         except (ValueError, KeyError, TypeError, StopIteration) as error:
             return self._reject(stream, f"the setup request is invalid: {error}")
-        if fault := channel.fault_at(config.level):
+        if fault := level_mismatch(self._credentials.me.features, config.level):
             return self._reject(stream, fault)
         self.adopted, self._founder_stream = config.cluster, stream
         self.adoption = ClusterAdoption(config, now.ms)
@@ -389,8 +390,9 @@ class ConnectionAcceptor:
             remote = RemoteCredentials.from_bytes(str(message["seat"]).encode())
         except (ValueError, KeyError, TypeError) as error:
             return self._reject(stream, f"its credentials are invalid: {error}")
-        if fault := channel.fault_at(remote.config.level):
-            return self._reject(stream, fault)
+        features = self._credentials.me.features
+        if remote.config.level < features[0]:  # a remote node may be older, but not much newer
+            return self._reject(stream, level_mismatch(features, remote.config.level))
         self._remote_setup_stream, ticket = stream, next(self._numbers)
         self._store_tickets[ticket] = stream
         text = f"added to cluster {remote.config.name} as remote node {remote.name}"

@@ -435,11 +435,8 @@ class Founder:
         hint = "Put the same 32-byte key in /etc/pcsx/bootstrap.key on every node, with mode 0600."
         if ended.refusal is RefusalCause.NO_BOOTSTRAP_KEY:
             hint += f" For the cause, see the journal on {name}: journalctl -u pcsx"
-        if ended.refusal in (RefusalCause.WRONG_SUITE, RefusalCause.TOO_OLD_FOR_FIPS):
-            hint = (
-                "If any node is in FIPS mode, all nodes need pcsx 0.4 or later, and "
-                "--cipher=default cannot be used."
-            )
+        if ended.refusal is RefusalCause.WRONG_SUITE:
+            hint = "If any node is in FIPS mode, --cipher=default cannot be used."
             return Failed(f"{name} cannot join, because {reason}", hint)
         if ended.refusal is RefusalCause.NOT_ACCEPTING:
             hint = f"Run pcsx cluster accept on {name}, and then run the setup again on this node."

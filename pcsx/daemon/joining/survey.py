@@ -21,7 +21,7 @@ from pcsx.errors import Failed, Finding
 from pcsx.protocol import ClusterSetup
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import MAX_NODES, PROFILES, Address
-from pcsx.ring.feature_levels import CIPHER_SUITES, Range
+from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.text.json_input import natural
 from pcsx.text.typed_json import decode
 from pcsx.values import split_address
@@ -152,7 +152,7 @@ def _lacks_suite(name: str, suite: CipherSuite) -> Finding:
         text = f"{name} is in FIPS mode, and cannot use the cipher suite {suite}"
         return Finding.error("cipher-suite", name, text, hint="Omit --cipher.")
     text = f"{name} cannot use the cipher suite {suite}"
-    return Finding.error("cipher-suite", name, text, hint=f"Install pcsx 0.4 or later on {name}.")
+    return Finding.error("cipher-suite", name, text, hint=f"Check the OpenSSL setup of {name}.")
 
 
 def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Finding]:
@@ -167,7 +167,7 @@ def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Fi
                     f"the daemon at the address of {name} reports its name as {survey.name}",
                 hint="Use that name, or change the name setting in that node's pcsx.toml.",
             )  # fmt: skip
-        if survey.protocol != VERSION:
+        if survey.protocol != VERSION or survey.features[1] < FEATURES[0]:
             text = (
                 f"{name} is running pcsx {survey.version}, which is not compatible with this "
                 "version"
@@ -210,15 +210,15 @@ class Survey:
     asked_ms: int
     managers: tuple[str, ...] = ()
     """Other cluster managers on its machine."""
-    features: Range = (1, 1)
-    """The range of feature levels that it supports. Releases before 0.3 do not report it."""
+    features: Range = FEATURES
+    """The range of feature levels that it supports."""
     is_fips: bool = False
     """Whether its machine is in FIPS mode."""
 
     @classmethod
     def from_json(cls, answer: Mapping[str, object], asked_ms: int) -> Survey:
         """Return the survey that `build_survey` wrote; raise KeyError, TypeError or ValueError."""
-        features = decode(tuple[int, int], answer.get("features", (1, 1)))
+        features = decode(tuple[int, int], answer["features"])
         managers = decode(tuple[str, ...], answer.get("managers", ()))
         keys = decode_keys(answer.get("keys", {CipherSuite.DEFAULT: answer["key"]}))
         return cls(
@@ -230,8 +230,7 @@ class Survey:
 
 def build_survey(me: LocalEndpoint, cluster: str, wall: datetime) -> dict[str, object]:
     """Return this node's answer to a survey."""
-    # "key" is for a founder that runs release 0.3, which knows only the default suite.
-    keys = encode_keys(me.identity, me.suites if me.features[1] >= CIPHER_SUITES else me.suites[:1])
+    keys = encode_keys(me.identity, me.suites)
     return {
         "name": me.name,
         "version": me.version,

@@ -19,7 +19,7 @@ from pcsx.daemon.effects import CloseStream, Effect, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.ring.cipher_suites import ALL_SUITES, CipherSuite, CipherSuites
 from pcsx.ring.config import Address, RingConfig
-from pcsx.ring.feature_levels import FEATURES, NOISE, Range
+from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.transport.first_trust import (
     RefusalCause,
     Token,
@@ -64,8 +64,6 @@ class Credentials:
 
     me: LocalEndpoint
     entropy: Callable[[int], bytes]
-    level: Callable[[], int] = lambda: 0
-    """Returns the feature level of this node's cluster; 0 if it has no cluster."""
     config: Callable[[], RingConfig | None] = lambda: None
     """Returns the configuration of this node's cluster; None if it has no cluster."""
 
@@ -85,28 +83,20 @@ class Credentials:
         """The fingerprint of `public_key`."""
         return fingerprint(self.public_key, self.suites[0])
 
-    @property
-    def allows_old(self) -> bool:
-        """Return whether the handshake of release 0.2 is allowed at this feature level."""
-        return self.level() < NOISE
-
     def by_node_key(
         self,
         cluster: str,
         identity: bytes = b"",
         *,
-        allows_old: bool = True,
         prefer: CipherSuite | None = None,
     ) -> Callable[[], TrustChannel]:
         """Return a factory of channels to a node of *cluster* (a UUID).
 
-        *identity* is the private key to use, by default this node's current one. Without
-        *allows_old*, the handshake of release 0.2 is never tried. The suite *prefer* is tried first
-        if it is accepted.
+        *identity* is the private key to use, by default this node's current one. The suite
+        *prefer* is tried first if it is accepted.
         """
         suites = tuple(sorted(self.suites, key=lambda suite: suite is not prefer))
-        channel = self._channel(TrustMethod.NODE, None, suites, bytes.fromhex(cluster), identity)
-        return channel if allows_old else partial(channel, allows_old=False)
+        return self._channel(TrustMethod.NODE, None, suites, bytes.fromhex(cluster), identity)
 
     def by_token(self, token: Token) -> Callable[[], TrustChannel]:
         """Return a factory of channels to the member that issued *token*."""
@@ -132,7 +122,7 @@ class Credentials:
     ) -> partial[TrustChannel]:
         return partial(
             TrustChannel, opener=True, identity=identity or self.me.identity, shared=shared,
-            entropy=self.entropy, way=way, token=token, allows_old=self.allows_old, suites=suites,
+            entropy=self.entropy, way=way, token=token, suites=suites,
         )  # fmt: skip
 
 
@@ -178,9 +168,7 @@ class Dialogue:
     authenticated, any *admission_proofs* are sent, which show to a peer that does not know this
     node yet that it was admitted to the cluster. Then the request *question* is sent.
 
-    Release 0.2 rejects the first handshake message. If the channel allows it, the dialogue then
-    reconnects on a new `stream` with that release's handshake. It also reconnects with the
-    channel's second cipher suite if the first one is refused.
+    The dialogue reconnects with the channel's second cipher suite if the first one is refused.
     """
 
     def __init__(
@@ -201,7 +189,6 @@ class Dialogue:
         self._admission_proofs = admission_proofs
         self._channel: TrustChannel | None = None
         self._address = Address("", 0)
-        self._uses_old_handshake = False
         self._fallback_suite: CipherSuite | None = None
 
     @property
@@ -237,17 +224,13 @@ class Dialogue:
 
     def connect(self) -> list[Effect]:
         """Connect to the next address. At least one must be left."""
-        self._address, self._uses_old_handshake = self._addresses.pop(0), False
+        self._address = self._addresses.pop(0)
         self._fallback_suite = None
         return self._open()
 
     def _open(self) -> list[Effect]:
         self.stream, self._channel = next(self._stream_ids), None
         return [OpenStream(self.stream, self._address.host, self._address.port)]
-
-    def _retry_old_handshake(self) -> DialogueStep:
-        self._uses_old_handshake = True
-        return DialogueStep([*self.close(), *self._open()])
 
     def step(self, event: StreamEvent) -> DialogueStep:
         """Handle an event of the stream."""
@@ -256,9 +239,7 @@ class Dialogue:
         match event:
             case StreamOpened():
                 self._channel = self._make_channel()
-                first = self._channel.start(
-                    is_old=self._uses_old_handshake, suite=self._fallback_suite
-                )
+                first = self._channel.start(suite=self._fallback_suite)
                 return DialogueStep([SendStream(self.stream, first)])
             case StreamClosed(_, reason):
                 return self._on_closed(reason or "it closed the connection")
@@ -268,8 +249,6 @@ class Dialogue:
         was_open, self.stream = self.is_open, 0
         if was_open:
             return DialogueStep(end=DialogueEnd.LOST, reason=reason)
-        if self._channel is not None and self._channel.may_try_old:
-            return self._retry_old_handshake()
         if self._addresses:
             return DialogueStep(self.connect())
         return DialogueStep(end=DialogueEnd.UNREACHED, reason=reason)
@@ -281,8 +260,6 @@ class Dialogue:
         was_open = channel.open
         replies, payload = channel.take(data)
         effects: list[Effect] = [SendStream(self.stream, reply) for reply in replies]
-        if channel.failure and channel.may_try_old:
-            return self._retry_old_handshake()
         if channel.fallback_suite is not None:
             self._fallback_suite = channel.fallback_suite
             return DialogueStep([*self.close(), *self._open()])

@@ -360,8 +360,7 @@ def ring(context: RequestContext, _request: RingStatus, now: Now) -> dict[str, o
     feature = {
         "level": ring.log.committed_config.level,
         "speaks": ring.features,
-        "held_back": member.remotes.level_check.behind
-        | {names[id]: text for id, text in sorted(ring.held_back.items())},
+        "held_back": {names[id]: text for id, text in sorted(ring.held_back.items())},
     }
     return {
         "log": asdict(ring.log.status(now)),

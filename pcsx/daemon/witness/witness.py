@@ -29,7 +29,6 @@ from pcsx.daemon.ports.suite_report import encode_report
 from pcsx.ring.cipher_suites import ALL_SUITES, CipherSuites
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import NOISE
 from pcsx.ring.messages import LogMessage, decode, encode
 from pcsx.ring.port import Note
 from pcsx.ring.transport.first_trust import (
@@ -195,7 +194,7 @@ class WitnessServer:
             suites = channel_suites(voter.witness.state.config, suites)
         client.channel = TrustChannel(
             opener=False, identity=self._identity, shared=token_secret, entropy=self._entropy,
-            allows_old=voter is None or voter.witness.state.config.level < NOISE, suites=suites,
+            suites=suites,
         )  # fmt: skip
         replies, _ = client.channel.take(first_message)
         effects: list[WitnessEffect] = [SendStream(stream, reply) for reply in replies]
@@ -254,8 +253,6 @@ class WitnessServer:
         key = client.channel.peer_key
         if config.node_with_key(key) is None:
             return [*self._send(stream, {"error": "this node is not in that cluster"})]
-        if fault := client.channel.fault_at(config.level):
-            return [*self._send(stream, {"error": fault}), *self._close(stream)]
         existing = self._voters.get(config.cluster)
         if existing is None:
             # A new voter: it has made no promise and given no vote.

@@ -14,7 +14,6 @@ from collections.abc import Mapping
 from typing import Final
 
 from pcsx.ring.config import WITNESS
-from pcsx.ring.feature_levels import speaks
 from pcsx.ring.log.lease import LEASE_PERCENT, Rounds
 from pcsx.ring.log.replication import Replication
 from pcsx.ring.log.state import Candidate, FollowerProgress, Following, Leading, RaftState
@@ -75,7 +74,7 @@ class Elections:
             state.me in state.members
             and (state.me in voters.ids or loses_vote)
             # It could not apply the entries of a level that it does not support.
-            and speaks(state.features, voters.newest.level)
+            and voters.newest.level <= state.features[1]
             and voters.have_quorum(state.with_witness(state.members))
         )
 

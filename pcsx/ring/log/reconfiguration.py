@@ -21,7 +21,7 @@ from typing import Final
 
 from pcsx.common.lean import dataclass
 from pcsx.ring.config import WITNESS, RingConfig
-from pcsx.ring.feature_levels import FEATURES, NOISE, ON_DEMAND, Range, speaks
+from pcsx.ring.feature_levels import OLDEST_LEVEL, Range, speaks
 from pcsx.ring.log.entries import encode_joint_payload
 from pcsx.ring.log.replication import Replication
 from pcsx.ring.log.state import FollowerProgress, Leading, RaftState
@@ -124,8 +124,8 @@ class LeaderFacts:
     """Members that have all committed entries on disk."""
     speaks: Mapping[int, Range] = field(default_factory=dict)
     """Feature levels that the members have reported since they last started."""
-    external_level: int = FEATURES[1]
-    """The highest feature level that the remote nodes and the witness are known to support."""
+    oldest_level: int = OLDEST_LEVEL
+    """The lowest feature level that the leader speaks."""
 
 
 def automatic_change(config: RingConfig, facts: LeaderFacts) -> tuple[RingConfig, str] | None:
@@ -157,21 +157,15 @@ def automatic_change(config: RingConfig, facts: LeaderFacts) -> tuple[RingConfig
     )
     if nodes != config.nodes:
         return replace(config, nodes=nodes), "admitting restarted nodes"
-
-    def is_supported(level: int) -> bool:
-        blockers = held_back(config, facts.boots, facts.speaks, level)
-        # Remote nodes and the witness are only asked about the Noise handshake, and work at any
-        # later level. If later levels waited for their answer, they would never become active.
-        return (level > NOISE or level <= facts.external_level) and not blockers
-
+    # Absent nodes are not awaited. This leader's entries need that level already, and only the
+    # stored level keeps a node of an older release from receiving them.
+    if config.level < facts.oldest_level:
+        reason = f"raising the stored feature level {config.level} to {facts.oldest_level}"
+        return replace(config, level=facts.oldest_level), reason
     level = config.level + 1
-    demand_option = ON_DEMAND.get(level)
-    if is_supported(level) and (
-        demand_option is None or is_on(config, demand_option) or is_supported(level + 1)
-    ):
-        return replace(
-            config, level=level
-        ), f"all nodes support feature level {level}; activating it"
+    if not held_back(config, facts.boots, facts.speaks, level):
+        reason = f"all nodes support feature level {level}; activating it"
+        return replace(config, level=level), reason
     return None
 
 
@@ -356,7 +350,7 @@ class Reconfiguration:
                 if node in state.members and progress.match >= state.commit_index
             ],
             speaks=state.spoken,
-            external_level=leading.external_level,
+            oldest_level=state.features[0],
         )
         change = automatic_change(state.voters.newest, facts)
         if change is not None:
@@ -369,12 +363,6 @@ class Reconfiguration:
         state, leading = self._state, self._state.role
         if isinstance(leading, Leading) and node in leading.progress:
             leading.progress[node] = FollowerProgress(state.flushed_index + 1)
-            self.make_automatic_changes()
-
-    def set_external_level(self, level: int) -> None:
-        """Let the feature level rise to *level*, which remote nodes and the witness support."""
-        if isinstance(leading := self._state.role, Leading):
-            leading.external_level = level
             self.make_automatic_changes()
 
     def track_missing_voters(self, leading: Leading, now: Now) -> None:

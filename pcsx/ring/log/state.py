@@ -18,7 +18,7 @@ from typing import Final
 
 from pcsx.common.lean import dataclass
 from pcsx.ring.config import WITNESS, RingConfig
-from pcsx.ring.feature_levels import FEATURES, NOISE, Range
+from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.log.entries import Entries
 from pcsx.ring.log.lease import Promises, ReadBarriers, Rounds, SeenLease
 from pcsx.ring.messages import LogState
@@ -155,8 +155,6 @@ class Leading:
     flush_due_ms: int | None = None
     noop_committed: bool = False
     """Whether the first entry of this term is committed. Only then may this node act as leader."""
-    external_level: int = NOISE - 1
-    """The highest feature level that the remote nodes and the witness are known to support."""
     reads: list[tuple[int, int, int]] = field(default_factory=list)
     """Read barriers that wait for a round: asking node (0: this one), number or ticket, round."""
     announce: bool = False

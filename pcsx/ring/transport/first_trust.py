@@ -24,28 +24,25 @@ from typing import Final
 from pcsx.common.lean import dataclass
 from pcsx.ring.cipher_suites import ALL_SUITES, CipherSuite, CipherSuites
 from pcsx.ring.config import Address
-from pcsx.ring.feature_levels import NOISE
 from pcsx.ring.transport.curves import (
     KEY_BYTES,
     BadMessage,
     static_key_pair,
 )
 from pcsx.ring.transport.keyed_hashes import compute_digest, compute_mac
-from pcsx.ring.transport.old_handshakes import OLD_MAGIC, OldTcpHandshake
 from pcsx.ring.transport.tcp_handshake import TcpHandshake
 from pcsx.text import released_texts
 from pcsx.values import count_of
 
 _MAGICS: Final = {CipherSuite.DEFAULT: b"pcsx-join-2", CipherSuite.FIPS: b"pcsx-fips-2"}
 """Prefix of the opener's first message, which identifies the cipher suite."""
+_MAGIC_SIZE: Final = len(_MAGICS[CipherSuite.DEFAULT])
 _TOKEN_VERSIONS: Final = {CipherSuite.DEFAULT: 1, CipherSuite.FIPS: 2}
 _HANDSHAKE_FAILED: Final = (
     "the handshake failed; the versions may differ, or the connection may have been intercepted"
 )
 _REFUSAL: Final = b"pcsx-refused-2:"
 """Prefix of a cleartext refusal. Handshake messages are random, so they never start with it."""
-_OLD_REFUSAL: Final = b"pcsx-refused:"
-"""The corresponding prefix in release 0.2."""
 TOKEN_ID: Final = 16
 
 
@@ -66,7 +63,6 @@ class RefusalCause(Enum):
     """Nobody is running `pcsx cluster accept` there."""
     NO_BOOTSTRAP_KEY = auto()
     WRONG_SUITE = auto()
-    TOO_OLD_FOR_FIPS = auto()
 
 
 _CAUSES: Final = {
@@ -209,13 +205,13 @@ def _parse_first_message(first_message: bytes) -> tuple[TrustMethod | None, byte
 
     The method is None if the message is invalid.
     """
-    magic, rest = first_message[: len(OLD_MAGIC)], first_message[len(OLD_MAGIC) :]
+    magic, rest = first_message[:_MAGIC_SIZE], first_message[_MAGIC_SIZE:]
     method = next((candidate for candidate in TrustMethod if rest[:1] == bytes((candidate,))), None)
-    if magic not in (*_MAGICS.values(), OLD_MAGIC):
+    if magic not in _MAGICS.values():
         return None, b""
     if method not in (TrustMethod.TOKEN, TrustMethod.NODE):
         return method, b""
-    identifier = rest[1 + (KEY_BYTES if magic == OLD_MAGIC else 0) :][:TOKEN_ID]
+    identifier = rest[1 : 1 + TOKEN_ID]
     return (method, identifier) if len(identifier) == TOKEN_ID else (None, b"")
 
 
@@ -225,8 +221,7 @@ class TrustChannel:
     *identity* is this node's private key. *shared* is the bootstrap key for `TrustMethod.KEY`, and
     `Token.shared` for `TrustMethod.TOKEN`. *token* is the token's id, or the cluster's UUID for
     `TrustMethod.NODE`. *way* is the trust method; the accepting end passes None and learns it from
-    the opener. *entropy(n)* returns n random bytes. *allows_old* permits the handshake of release
-    0.2, except with `TrustMethod.CODE`.
+    the opener. *entropy(n)* returns n random bytes.
 
     *suites* are the cipher suites that this end accepts. The opener tries the first one first.
     """
@@ -240,7 +235,6 @@ class TrustChannel:
         entropy: Callable[[int], bytes],
         way: TrustMethod | None = None,
         token: bytes = b"",
-        allows_old: bool = False,
         suites: CipherSuites = (CipherSuite.DEFAULT,),
     ) -> None:
         assert (way is not None) == opener
@@ -253,11 +247,9 @@ class TrustChannel:
         self.suite = suites[0]
         """The cipher suite of the handshake."""
         self._is_suite_refused = False
-        self.is_old = False
-        """Whether the handshake is that of release 0.2."""
         self._opener, self._identity, self._entropy = opener, identity, entropy
-        self._shared, self._token, self._allows_old = shared, token, allows_old
-        self._handshake: TcpHandshake | OldTcpHandshake | None = None
+        self._shared, self._token = shared, token
+        self._handshake: TcpHandshake | None = None
         self._is_answered = False
         """Whether the other end has sent anything during this handshake."""
 
@@ -275,18 +267,7 @@ class TrustChannel:
     def digits(self) -> str:
         """The six digits to compare, once a `TrustMethod.CODE` handshake is complete."""
         has_code = self.way is TrustMethod.CODE and self.open
-        return (
-            self._handshake.digits if has_code and isinstance(self._handshake, TcpHandshake) else ""
-        )
-
-    @property
-    def may_try_old(self) -> bool:
-        """Whether the opener may retry with the old handshake after the connection has closed."""
-        is_allowed = self._allows_old and self.way is not TrustMethod.CODE
-        # The old handshake supports only X25519. Without this check, an attacker could force that
-        # suite by dropping the connection.
-        is_allowed = is_allowed and self.suite is CipherSuite.DEFAULT
-        return is_allowed and not self.is_old and not self._is_answered
+        return self._handshake.digits if has_code and self._handshake is not None else ""
 
     @property
     def fallback_suite(self) -> CipherSuite | None:
@@ -295,40 +276,22 @@ class TrustChannel:
         is_first_try = self.suite is self._suites[0] and len(self._suites) > 1
         return self._suites[1] if self._is_suite_refused and is_first_try else None
 
-    def fault_at(self, level: int) -> str:
-        """Return why the channel is unacceptable for a cluster at the feature *level*, or "".
-
-        A joining node or a witness learns the level only after the handshake.
-        """
-        if not self.is_old or level < NOISE:
-            return ""
-        return (
-            "the handshake was downgraded to the pcsx 0.2 protocol; the connection may have been "
-            "intercepted"
-        )
-
-    def start(self, *, is_old: bool = False, suite: CipherSuite | None = None) -> bytes:
-        """Return the opener's first message. *is_old* needs `may_try_old`.
+    def start(self, *, suite: CipherSuite | None = None) -> bytes:
+        """Return the opener's first message.
 
         *suite* replaces the first suite, if it is still accepted.
         """
         if suite is not None and suite in self._suites:
             self.suite = suite
-        assert self._opener and (self.may_try_old or not is_old)
-        self.is_old = is_old
+        assert self._opener
         self._handshake = self._create_handshake()
         return self._handshake.start()
 
-    def _create_handshake(self) -> TcpHandshake | OldTcpHandshake:
+    def _create_handshake(self) -> TcpHandshake:
         assert self.way is not None
         label = {TrustMethod.KEY: b"bootstrap", TrustMethod.TOKEN: b"token"}.get(self.way)
         assert label is None or self._shared is not None
         shared = b"" if label is None or self._shared is None else label + self._shared
-        if self.is_old:
-            return OldTcpHandshake(
-                OLD_MAGIC + bytes((self.way,)), self._token, opener=self._opener,
-                identity=self._identity, shared=shared, entropy=self._entropy,
-            )  # fmt: skip
         return TcpHandshake(
             _MAGICS[self.suite] + bytes((self.way,)) + self._token, opener=self._opener,
             static=static_key_pair(self._identity, self.suite), shared=shared,
@@ -338,7 +301,7 @@ class TrustChannel:
     def refuse(self, reason: str) -> bytes:
         """Fail the channel, and return the message that reports *reason* to the other end."""
         self.failure = self.failure or reason
-        return (_OLD_REFUSAL if self.is_old else _REFUSAL) + reason.encode()[:500]
+        return _REFUSAL + reason.encode()[:500]
 
     def take(self, data: bytes) -> tuple[list[bytes], bytes | None]:
         """Handle a message. Return the replies, and the payload if the channel is open.
@@ -347,7 +310,7 @@ class TrustChannel:
         """
         if self.failure:
             return [], None
-        if data.startswith((_REFUSAL, _OLD_REFUSAL)) and not self.open:
+        if data.startswith(_REFUSAL) and not self.open:
             self.failure = self._read_refusal(data)
             return [], None
         self._is_answered = True
@@ -366,21 +329,11 @@ class TrustChannel:
             # The other end may know the code by now. Ignore the reason that it gives, or an
             # attacker could choose one that makes this end retry.
             return "it aborted the handshake; the connection may have been intercepted"
-        if data.startswith(_OLD_REFUSAL) and not self.is_old:
-            alternative = ", or use a bootstrap key" if self.way is TrustMethod.CODE else ""
-            return f"it is running a version of pcsx older than 0.3; upgrade that node{alternative}"
         reason = data.partition(b":")[2].decode(errors="replace") or "refused"
         for cause, sentence in _CAUSES.items():
             if match := sentence.search(reason):
                 self.refusal, self.peer_cluster = cause, match.groupdict().get("cluster", "")
         self._is_suite_refused = self.refusal is RefusalCause.WRONG_SUITE and not self._is_answered
-        is_fips_refused = self.suite is CipherSuite.FIPS and not self._is_answered
-        if is_fips_refused and released_texts.UNKNOWN_HANDSHAKE.matches(reason):
-            self.refusal = RefusalCause.TOO_OLD_FOR_FIPS
-            reason = (
-                "it is running a version of pcsx older than 0.4, which does not support the fips "
-                "cipher suite"
-            )
         self._is_answered = True
         return reason
 
@@ -395,7 +348,6 @@ class TrustChannel:
         return _HANDSHAKE_FAILED
 
     def _accept_first_message(self, data: bytes) -> list[bytes]:
-        self.is_old = data.startswith(OLD_MAGIC)
         self.way, self._token = _parse_first_message(data)
         if self.way is None:
             raise BadMessage("not a pcsx handshake")
@@ -404,13 +356,6 @@ class TrustChannel:
         # Without this check, the opener would choose the algorithms.
         if self.suite not in self._suites:
             return [self.refuse(released_texts.WRONG_SUITE.format(suite=self._suites[0]))]
-        if self.is_old and (self.way is TrustMethod.CODE or not self._allows_old):
-            return [
-                self.refuse(
-                    "it requires the handshake protocol of pcsx 0.3 or later; upgrade pcsx on "
-                    "this machine"
-                )
-            ]
         if self.way is TrustMethod.KEY and self._shared is None:
             return [self.refuse("this node has no bootstrap key")]
         if self.way is TrustMethod.TOKEN and self._shared is None:

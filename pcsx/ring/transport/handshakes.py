@@ -100,9 +100,6 @@ class Handshakes:
                 self.call(association, now_ms, out)
             return
         association.psk_of(event.data)
-        # This is the copy for release 0.2. The Noise initiation arrives separately.
-        if header.flags & packets.TWIN_FLAG and state.local.noise_flag:
-            return
         addresses = association.peer.addresses
         if event.link >= len(addresses):
             raise Dropped("link")

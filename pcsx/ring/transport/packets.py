@@ -52,9 +52,7 @@ QUIET: Final = 1
 FRAGMENT: Final = 2
 """Flag: a `DIRECT` packet carries a fragment instead of a whole message."""
 NOISE_FLAG: Final = 4
-"""Flag: a packet of the Noise handshake, or a `CALL` that asks for one. Not in release 0.2."""
-TWIN_FLAG: Final = 8
-"""Flag: a legacy `INIT` for release 0.2, sent in addition to the Noise one."""
+"""Flag: set in every handshake packet. Release 0.5 takes one without it for another protocol."""
 FIPS_FLAG: Final = 16
 """Flag: a handshake packet of the cipher suite `fips`."""
 

@@ -4,10 +4,6 @@ A *call* is a handshake initiation, and a *boot* is one incarnation of a node's 
 with the lower id always initiates, so two handshakes never cross. If the other node needs a
 session, it requests one with a `CALL` packet. The cryptography is in `ring_handshake.py`.
 
-While the cluster may contain nodes of release 0.2, each initiation is also sent in their legacy
-handshake (the *twin*), which only they answer. From the feature level `NOISE` on, the legacy
-handshake is only used to tell them that they are refused.
-
 A flag in each handshake packet identifies its cipher suite. Only the configured suites are
 accepted: normally one, and both while the cluster is changing suites.
 
@@ -22,7 +18,6 @@ from __future__ import annotations
 import hmac
 import struct
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from dataclasses import replace
 from itertools import product
 from typing import Final
@@ -34,7 +29,13 @@ from pcsx.common.lean import dataclass
 from pcsx.ring.cipher_suites import CipherSuite, CipherSuites
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import Address, RingConfig, RingNode, generation_of
-from pcsx.ring.feature_levels import FEATURES, NOISE, Range, level_mismatch, speaks
+from pcsx.ring.feature_levels import (
+    FEATURES,
+    OLDEST_LEVEL,
+    Range,
+    level_mismatch,
+    offered_levels,
+)
 from pcsx.ring.transport.curves import (
     KEY_BYTES,
     BadMessage,
@@ -44,7 +45,6 @@ from pcsx.ring.transport.curves import (
 )
 from pcsx.ring.transport.frames import Boot, ConfigureHeart, DirectKeys, FeatureOffer
 from pcsx.ring.transport.keyed_hashes import compute_mac
-from pcsx.ring.transport.old_handshakes import OldRingHandshake
 from pcsx.ring.transport.packets import (
     CALL,
     COOKIE,
@@ -56,7 +56,6 @@ from pcsx.ring.transport.packets import (
     MAGIC,
     NOISE_FLAG,
     RESPONSE,
-    TWIN_FLAG,
     WIRE,
     Dropped,
     Header,
@@ -90,8 +89,6 @@ _RESPONSE: Final = struct.Struct(">BBI")
 _CALL: Final = struct.Struct(">BBQQ")
 _MAC_SIZE: Final = 16
 
-_Handshake = RingHandshake | OldRingHandshake
-
 
 @dataclass(frozen=True, slots=True)
 class LocalIdentity:
@@ -110,7 +107,7 @@ class LocalIdentity:
     entropy: Callable[[int], bytes]
     ciphers: PacketCiphers
     others: tuple[bytes, ...] = ()
-    level: int = 1
+    level: int = OLDEST_LEVEL
     """Feature level of the cluster, as far as this node knows."""
     features: Range = FEATURES
     active_suite: CipherSuite = CipherSuite.DEFAULT
@@ -148,9 +145,9 @@ class LocalIdentity:
         return (AES_256_GCM,) if suite is CipherSuite.FIPS else tuple(self.ciphers)
 
     @property
-    def noise_flag(self) -> int:
-        """`NOISE_FLAG` if this release supports the Noise handshake, and otherwise 0."""
-        return NOISE_FLAG if self.features[1] >= NOISE else 0
+    def offer(self) -> Range:
+        """The feature levels that this node offers in its handshakes."""
+        return offered_levels(self.features, self.level)
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,8 +155,7 @@ class Attempt:
     """An outgoing handshake that is waiting for its response."""
 
     association: Association
-    handshakes: dict[int, _Handshake]
-    """The handshake and its legacy twin, if any, keyed by `NOISE_FLAG` in the response."""
+    handshake: RingHandshake
     psk: bytes
     key_pair: KeyPair
     seq: int
@@ -190,8 +186,8 @@ class CallOutcome:
     peer_refusal: Refusal | None = None
 
 
-def _suite_flag(suite: CipherSuite) -> int:
-    return FIPS_FLAG if suite is CipherSuite.FIPS else 0
+def _flags(suite: CipherSuite) -> int:
+    return NOISE_FLAG | (FIPS_FLAG if suite is CipherSuite.FIPS else 0)
 
 
 def _suite_of(packet: bytes) -> CipherSuite:
@@ -266,8 +262,6 @@ class Association:
         self._expired: SealedChannel | None = None
         """The last session, if it has expired. A crash kernel may still send its notice."""
         self._must_renew = False
-        self._is_old = False
-        """Whether the peer has requested a handshake in the style of release 0.2."""
         self._attempts: dict[int, Attempt] = {}
         self._handshake_ids = handshake_ids
         """Yields the ids of outgoing handshakes, which increase during a boot."""
@@ -395,16 +389,16 @@ class Association:
     # --- initiator --------------------------------------------------------------------------------
 
     def start_attempt(self, now_ms: int) -> list[bytes]:
-        """Return the packets that start a handshake, or that ask the peer to start one."""
+        """Return the packet that starts or requests a handshake; none if the peer's key is bad."""
         self._next_try_ms = now_ms + RETRY_MS[min(self._tries, len(RETRY_MS) - 1)]
         self._tries += 1
         self._last_macs = []
-        return self._build_initiations(now_ms) if self.is_initiator else [self._build_request()]
+        return self._build_initiation(now_ms) if self.is_initiator else [self._build_request()]
 
     def _build_request(self) -> bytes:
         local = self.local
         suite = local.suites[(self._tries - 1) % len(local.suites)]
-        head = HEADER.pack(MAGIC, CALL, local.noise_flag | _suite_flag(suite), 0, 0, 0)
+        head = HEADER.pack(MAGIC, CALL, _flags(suite), 0, 0, 0)
         body = _CALL.pack(local.me, self.peer.id, local.boot.counter, local.boot.nonce)
         return self._append_macs(head + body, local.psks[0])
 
@@ -417,7 +411,7 @@ class Association:
         psks = self.local.psks
         return self._requested_psk if self._requested_psk in psks else psks[0]
 
-    def _build_initiations(self, now_ms: int) -> list[bytes]:
+    def _build_initiation(self, now_ms: int) -> list[bytes]:
         local = self.local
         psk = self._handshake_psk
         # During a rotation of this node's key, the peer may know any of them, so try each in turn.
@@ -431,26 +425,19 @@ class Association:
             del self._attempts[oldest], self._directory[oldest]
         seq = next(self._handshake_ids)
         session_id = self._new_session_id()
-        attempt = Attempt(self, {}, psk, key_pair, seq, now_ms)
-        self._attempts[session_id] = self._directory[session_id] = attempt
         suite = key_pair.suite
-        hello = WIRE.encode(
-            Hello(local.lineage, local.boot, local.features, local.ciphers_in(suite))
-        )
+        hello = WIRE.encode(Hello(local.lineage, local.boot, local.offer, local.ciphers_in(suite)))
+        head = HEADER.pack(MAGIC, INIT, _flags(suite), 0, session_id, seq)
+        head += _INIT.pack(local.me, self.peer.id, local.boot.counter)
+        try:
+            handshake = self._create_handshake(head, key_pair, psk)
+            packet = head + handshake.write(head, hello)
+        except InvalidKey:  # The peer's configured key is not a valid point.
+            return []
+        attempt = Attempt(self, handshake, psk, key_pair, seq, now_ms)
+        self._attempts[session_id] = self._directory[session_id] = attempt
         cookie = self._cookie if now_ms - self._cookie_ms < COOKIE_MS else b""
-        has_twin = local.noise_flag and (local.level < NOISE or self._is_old)
-        self._is_old, packets = False, []
-        all_flags = [local.noise_flag | _suite_flag(suite)]
-        if has_twin and suite is CipherSuite.DEFAULT:
-            all_flags.append(TWIN_FLAG)
-        for flags in all_flags:
-            head = HEADER.pack(MAGIC, INIT, flags, 0, session_id, seq)
-            head += _INIT.pack(local.me, self.peer.id, local.boot.counter)
-            with suppress(InvalidKey):  # The peer's configured key may not be a valid point.
-                handshake = self._create_handshake(head, key_pair, psk)
-                attempt.handshakes[flags & NOISE_FLAG] = handshake
-                packets.append(self._append_macs(head + handshake.write(head, hello), psk, cookie))
-        return packets
+        return [self._append_macs(packet, psk, cookie)]
 
     def _append_macs(self, packet: bytes, psk: bytes, cookie: bytes = b"") -> bytes:
         """Append the MACs that prove the cluster key and, with a *cookie*, the source address."""
@@ -486,7 +473,6 @@ class Association:
         _, _, counter, nonce = _CALL.unpack_from(data, HEADER_SIZE)
         if not self.is_initiator:
             return False
-        self._is_old = not data[FLAGS_AT] & NOISE_FLAG
         has_session = self.current is not None and self.current.boot == Boot(counter, nonce)
         if has_session and not silent and key_pair.key == self._own_key_used:
             return False
@@ -534,13 +520,12 @@ class Association:
                 raise Dropped("refused")
             self._refused_ms = now_ms
         session_id = self._new_session_id()
-        welcome = Welcome(local.lineage, local.boot, local.features, cipher)
+        welcome = Welcome(local.lineage, local.boot, local.offer, cipher)
         if refusal is not None:
             welcome = replace(
                 welcome, cipher=0, verdict=refusal.verdict, reason=refusal.reason[:300]
             )
-        flags = header.flags & local.noise_flag | _suite_flag(suite)
-        head = HEADER.pack(MAGIC, RESPONSE, flags, 0, header.session, 0)
+        head = HEADER.pack(MAGIC, RESPONSE, _flags(suite), 0, header.session, 0)
         head += _RESPONSE.pack(local.me, self.peer.id, session_id)
         reply = head + handshake.write(head, WIRE.encode(welcome))
         reply += _mac(psk, self._peer_key(suite), reply)
@@ -571,9 +556,7 @@ class Association:
         ) <= end + _MAC_SIZE:
             raise Dropped("malformed")
         _, _, theirs = _RESPONSE.unpack_from(data, HEADER_SIZE)
-        handshake, local = attempt.handshakes.get(data[FLAGS_AT] & NOISE_FLAG), self.local
-        if handshake is None:
-            raise Dropped("version")
+        handshake, local = attempt.handshake, self.local
         welcome = self._read(handshake, data[:end], data[end:-_MAC_SIZE])
         if not isinstance(welcome, Welcome):
             raise Dropped("malformed")
@@ -699,12 +682,13 @@ class Association:
         local = self.local
         if local.level > local.features[1]:
             raise Dropped("version")
-        reason = level_mismatch(features, local.level)
-        if not speaks(local.features, local.level):
-            is_disjoint = features[1] < local.features[0] or local.features[1] < features[0]
-            if is_disjoint:
+        if local.level < local.features[0]:
+            if features[0] > local.features[1]:
                 raise Dropped("version")
-            reason = ""
+            # An older peer refuses this node's offer. If this node refused the peer instead, one
+            # wrongly upgraded node would stop a whole cluster.
+            return None
+        reason = level_mismatch(features, local.level)
         return Refusal("VERSION", reason) if reason else None
 
     def _new_session_id(self) -> int:
@@ -713,30 +697,23 @@ class Association:
             if session_id and session_id not in self._directory:
                 return session_id
 
-    def _create_handshake(self, head: bytes, key_pair: KeyPair, psk: bytes) -> _Handshake:
+    def _create_handshake(self, head: bytes, key_pair: KeyPair, psk: bytes) -> RingHandshake:
         """Return this node's end of the handshake whose first packet starts with *head*."""
         local, peer_key = self.local, self._peer_key(key_pair.suite)
         parties = Parties(self.is_initiator, local.cluster, key_pair, peer_key, psk, local.entropy)
-        # The old handshake supports only X25519. Clearing a flag must not downgrade FIPS to it.
-        if head[FLAGS_AT] & local.noise_flag or key_pair.suite is CipherSuite.FIPS:
-            return RingHandshake(parties, head)
-        return OldRingHandshake(parties)
+        return RingHandshake(parties, head)
 
-    def _read(self, handshake: _Handshake, head: bytes, message: bytes) -> object:
-        """Return the peer's `Hello` or `Welcome`. Reject a downgrade from Noise."""
+    def _read(self, handshake: RingHandshake, head: bytes, message: bytes) -> object:
+        """Return the peer's `Hello` or `Welcome`."""
         try:
-            payload = WIRE.decode(handshake.read(head, message))
+            return WIRE.decode(handshake.read(head, message))
         except BadMessage as error:
             raise Dropped("key" if isinstance(error, InvalidKey) else "handshake") from None
         except Malformed:
             raise Dropped("malformed") from None
-        is_old = self.local.noise_flag and isinstance(handshake, OldRingHandshake)
-        if is_old and isinstance(payload, Hello | Welcome) and payload.features[1] >= NOISE:
-            raise Dropped("version")
-        return payload
 
     def _create_channel(
-        self, handshake: _Handshake, suite: CipherSuite, cipher: int, boot: Boot, seq: int,
+        self, handshake: RingHandshake, suite: CipherSuite, cipher: int, boot: Boot, seq: int,
         mine: int, theirs: int, now_ms: int,
     ) -> SealedChannel:  # fmt: skip
         sending, receiving = handshake.keys()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from itertools import count
 from random import Random
 from typing import Any
@@ -149,16 +148,3 @@ def test_a_member_does_not_read_the_bootstrap_key():
     answer, closing = acceptor.step(StreamData(1, channel.start()), now(0))
     channel.take(answer.data)
     assert (channel.failure, closing) == ("n2 is in a cluster already: web", CloseStream(1))
-
-
-@pytest.mark.parametrize("level", [2, 3])
-@pytest.mark.parametrize("no", [StreamData(2, b"pcsx-refused:no"), StreamClosed(2)])
-def test_the_old_handshake_is_tried_once_and_only_below_level_three(level, no):
-    own = Credentials(me("n1"), Random(1).randbytes, lambda: level)
-    dialogue = Dialogue(count(2, 2), PLACES[:1], own.by_node_key(THREE.cluster))
-    dialogue.connect()
-    assert dialogue.step(StreamOpened(2, "", False)).effects[0].data.startswith(b"pcsx-join-2")
-    assert (dialogue.step(no).end is None) == (level == 2)
-    if level == 2:
-        assert dialogue.step(StreamOpened(4, "", False)).effects[0].data.startswith(b"pcsx-join-1")
-        assert dialogue.step(replace(no, stream=4)).end is not None

@@ -72,12 +72,12 @@ def test_last_man_standing_window_is_ten_seconds_by_default() -> None:
 
 
 def test_the_feature_level_rises_by_one_when_all_nodes_speak_the_next() -> None:
-    all_speak = replace(REST, boots={1: 1, 2: 1, 3: 1}, speaks=dict.fromkeys((1, 2, 3), (1, 3)))
+    all_speak = replace(REST, boots={1: 1, 2: 1, 3: 1}, speaks=dict.fromkeys((1, 2, 3), (5, 7)))
     admitted = replace(CONFIG, nodes=tuple(replace(node, boot=1) for node in CONFIG.nodes))
     wanted = automatic_change(admitted, all_speak)
-    assert wanted is not None and wanted[0] == replace(admitted, level=2)
+    assert wanted is not None and wanted[0] == replace(admitted, level=6)
     again = automatic_change(wanted[0], all_speak)
-    assert again is not None and again[0].level == 3
+    assert again is not None and again[0].level == 7
     assert automatic_change(again[0], all_speak) is None
 
 
@@ -96,18 +96,7 @@ def test_old_silent_or_absent_nodes_hold_the_feature_level_back() -> None:
     assert held_back(learner, (1, 2), {1: (1, 2), 2: (1, 2)}, 2) == {}
 
 
-def test_a_level_on_demand_waits_for_its_option() -> None:
-    speaks = dict.fromkeys((1, 2, 3), (1, 2))
-    facts = replace(REST, boots=dict.fromkeys(speaks, 0), speaks=speaks)
-    assert automatic_change(config_of(3), facts) is None
-    wanted = automatic_change(config_of(3, options=(("remote_nodes", "yes"),)), facts)
-    assert wanted is not None and wanted[0].level == 2
-
-
-def test_an_old_remote_node_or_witness_holds_the_level_back() -> None:
-    speaks = dict.fromkeys((1, 2, 3), (1, 3))
-    facts = replace(REST, boots=dict.fromkeys(speaks, 0), speaks=speaks, external_level=2)
-    assert automatic_change(config_of(3), facts) is None
-    wanted = automatic_change(config_of(3, options=(("remote_nodes", "yes"),)), facts)
-    assert wanted is not None and wanted[0].level == 2
-    assert automatic_change(wanted[0], facts) is None
+def test_a_stored_level_that_is_no_longer_spoken_rises_although_nodes_are_absent() -> None:
+    wanted = automatic_change(replace(CONFIG, level=1), REST)
+    assert wanted is not None and wanted[0] == CONFIG
+    assert automatic_change(CONFIG, REST) is None

@@ -29,7 +29,7 @@ from tests.ring.transport.test_first_trust import talk
 from tests.ring.transport.test_session import HERE, header, joined
 
 DEFAULT, FIPS = CipherSuite
-BEFORE = replace(ring_of(2), level=4)
+BEFORE = ring_of(2)
 PREPARE = begin_change(BEFORE, {id: public_of(secret_of(id), FIPS) for id in (1, 2)})
 OVERLAP = advance_change(PREPARE)
 AFTER = advance_change(OVERLAP)
@@ -96,10 +96,6 @@ def test_fips_call_without_the_noise_flag_is_dropped():
     call[FLAGS_AT] = FIPS_FLAG
     call = bytes(call) + _mac(PSK, AFTER.node(2).key, bytes(call)) + bytes(16)
     called = node_in(AFTER, 2)
-    assert (
-        type(called._create_handshake(call, called.local.key_pairs[0], PSK)).__name__
-        == "RingHandshake"
-    )
     with pytest.raises(Dropped, match="handshake"):
         called.answer(call, header(call), 0)
 
@@ -153,7 +149,7 @@ def test_cookie_admits_a_fips_call_and_has_a_key_of_its_own():
 
 
 def channels(opener_suites, other_suites):
-    common = {"shared": bytes(32), "entropy": Random(1).randbytes, "allows_old": True}
+    common = {"shared": bytes(32), "entropy": Random(1).randbytes}
     return (
         TrustChannel(
             opener=True, identity=secret_of(1), way=TrustMethod.KEY, suites=opener_suites, **common
@@ -185,13 +181,6 @@ def test_opener_that_accepts_both_suites_falls_back_once():
     opener, other = channels(ALL_SUITES, (DEFAULT,))
     opener.take(other.take(opener.start(suite=FIPS))[0][0])
     assert opener.failure and opener.fallback_suite is None
-
-
-def test_fips_channel_neither_makes_nor_answers_the_old_handshake():
-    assert not channels((FIPS,), ALL_SUITES)[0].may_try_old
-    opener, other = channels((DEFAULT,), (FIPS,))
-    other.take(opener.start(is_old=True))
-    assert "cipher suite" in other.failure
 
 
 @pytest.mark.parametrize("suite", CipherSuite)

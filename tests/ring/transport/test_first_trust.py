@@ -198,7 +198,7 @@ def test_a_refusal_after_the_code_is_known_earns_no_other_try():
     opener, other = ends(way=TrustMethod.CODE)
     opener.take(other.take(opener.start())[0][0])
     opener.take(other.refuse("n2 waits for a user: run there: pcsx cluster accept"))
-    assert "accept" not in opener.failure.replace("intercepted", "") and not opener.may_try_old
+    assert "accept" not in opener.failure.replace("intercepted", "")
 
 
 @pytest.mark.parametrize("size", [0, 65_518, 65_519, 65_520, 2 * 65_519, 200_000])
@@ -209,37 +209,3 @@ def test_a_payload_of_any_size_passes_and_none_can_be_cut(size):
     assert other.take(opener.seal(payload)) == ([], payload)
     sealed = opener.seal(payload)
     assert other.take(sealed[: (len(sealed) - 1) // 65_535 * 65_535])[1] is None
-
-
-def old_ends(way, *, allows_old):
-    chance = random.Random(1).randbytes
-    both = {"shared": KEY, "entropy": chance}
-    named = b"" if way is TrustMethod.KEY else b"i" * 16
-    opener = TrustChannel(
-        opener=True, identity=chance(32), way=way, token=named, allows_old=True, **both
-    )
-    return opener, TrustChannel(opener=False, identity=chance(32), allows_old=allows_old, **both)
-
-
-@pytest.mark.parametrize("way", [TrustMethod.KEY, TrustMethod.TOKEN, TrustMethod.NODE])
-@pytest.mark.parametrize("allows_old", [True, False])
-def test_the_old_handshake_is_answered_only_where_it_is_allowed(way, allows_old):
-    opener, other = old_ends(way, allows_old=allows_old)
-    words, turn = [opener.start(is_old=True)], [other, opener]
-    while words:
-        words, _ = turn[0].take(words[0])
-        turn.reverse()
-    assert opener.open == other.open == allows_old
-    if allows_old:
-        assert other.take(opener.seal(b"survey")) == ([], b"survey")
-    else:
-        assert "upgrade pcsx on this machine" in opener.failure
-
-
-def test_a_code_is_never_compared_by_the_old_handshake():
-    opener, other = old_ends(TrustMethod.CODE, allows_old=True)
-    assert not opener.may_try_old
-    opener.take(b"pcsx-refused:the handshake failed")
-    assert opener.failure.endswith("upgrade that node, or use a bootstrap key")
-    (refusal,), _ = other.take(b"pcsx-join-1" + bytes((TrustMethod.CODE,)) + bytes(32))
-    assert refusal.startswith(b"pcsx-refused:")

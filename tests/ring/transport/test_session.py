@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import replace
 from itertools import count
 from random import Random
@@ -20,7 +19,6 @@ from pcsx.ring.transport.packets import (
     COOKIE,
     HEADER,
     INIT,
-    NOISE_FLAG,
     RESPONSE,
     Dropped,
     Header,
@@ -55,7 +53,7 @@ def association(
     *,
     ciphers: PacketCiphers = PACKET_CIPHERS,
     psk: bytes = PSK,
-    level: int = 1,
+    level: int = FEATURES[0],
     features: Range = FEATURES,
 ) -> Association:
     chance = Random(me)
@@ -182,7 +180,7 @@ def test_missing_common_suite_is_reported() -> None:
 
 def met(one: Association, two: Association) -> tuple[str, str]:
     """Return what the caller *one* hears, and what *two* would hear, of a verdict."""
-    call = one.start_attempt(0)[0 if two.local.noise_flag else -1]
+    call = one.start_attempt(0)[0]
     answer = two.answer(call, header(call), 0)
     attempt = one._directory[header(answer.packet).session]
     assert isinstance(attempt, Attempt)
@@ -194,7 +192,7 @@ def met(one: Association, two: Association) -> tuple[str, str]:
 
 
 def test_old_and_new_programs_share_a_session_at_a_common_level() -> None:
-    one, two = association(1, features=(1, 1)), association(2, features=(1, 2))
+    one, two = association(1, level=1, features=(1, 1)), association(2, level=1, features=(1, 2))
     assert met(one, two) == ("", "")
     assert one.offer is not None and one.offer.features == (1, 2)
     assert two.offer is not None and two.offer.features == (1, 1)
@@ -342,7 +340,7 @@ def test_no_product_is_computed_before_the_clusters_key_is_proved(monkeypatch) -
     monkeypatch.setattr(X25519KeyPair, "exchange", _Key.exchange)
     for each in (one, two):
         each.local = replace(each.local, entropy=_no_chance)
-    attempt.handshakes[NOISE_FLAG]._noise._own = {"e": key, "s": key}  # type: ignore[union-attr]
+    attempt.handshake._noise._own = {"e": key, "s": key}  # type: ignore[union-attr]
     for packet, take in (
         (call, lambda bad: two.answer(bad, header(bad), 5)),
         (ask, lambda bad: one.on_request(bad, 5, silent=True)),
@@ -415,37 +413,6 @@ def test_no_counter_is_used_beyond_its_last() -> None:
         here.seal(BEAT, b"one too many")
 
 
-@pytest.mark.parametrize(
-    ("caller", "called", "flags"),
-    [(FEATURES, FEATURES, NOISE_FLAG), (FEATURES, (1, 2), 0), ((1, 2), FEATURES, 0)],
-)
-def test_only_a_program_of_the_last_release_gets_its_handshake(
-    caller: Range, called: Range, flags: int
-) -> None:
-    one, two = association(1, features=caller), association(2, features=called)
-    answers = []
-    for call in one.start_attempt(0)[::-1]:
-        with suppress(Dropped):
-            answers.append(two.answer(call, header(call), 0).packet)
-    assert [header(answer).flags for answer in answers] == [flags]
-    attempt = one._directory[header(answers[0]).session]
-    assert isinstance(attempt, Attempt)
-    assert one.finish(attempt, answers[0], 0).channel is one.current is not None
-
-
-def test_from_level_three_on_the_old_handshake_only_carries_a_refusal() -> None:
-    one, two = association(1, level=3), association(2, features=(1, 2))
-    assert [header(call).flags for call in one.start_attempt(0)] == [NOISE_FLAG]
-    assert one.on_request(two.start_attempt(1000)[0], 1000, silent=True)
-    twin = one.start_attempt(1000)[1]
-    answer = two.answer(twin, header(twin), 1000).packet
-    attempt = one._directory[header(answer).session]
-    assert isinstance(attempt, Attempt)
-    refusal = one.finish(attempt, answer, 1000).refuse
-    assert refusal is not None and refusal.verdict == "VERSION" and one.current is None
-    assert len(one.start_attempt(2000)) == 1
-
-
 def test_a_session_that_is_not_renewed_expires_on_both_ends() -> None:
     one, two = association(1), association(2)
     here, there = established(one, two)
@@ -459,3 +426,25 @@ def test_a_session_that_is_not_renewed_expires_on_both_ends() -> None:
         there.open(packet, header(packet).counter)
     here, there = established(one, two)
     assert (list(one._directory), list(two._directory)) == ([here.mine], [there.mine])
+
+
+@pytest.mark.parametrize("is_caller", [True, False])
+@pytest.mark.parametrize(
+    ("level", "peer_level", "peer_features", "refused"),
+    [
+        (4, 4, (1, 4), "this"),
+        (4, 4, (1, 5), "this"),
+        (1, 1, FEATURES, ""),
+        (4, 5, (1, 5), ""),
+        (5, 4, (1, 5), ""),
+        (5, 4, FEATURES, ""),
+        (5, 4, (1, 4), "peer"),
+    ],
+)
+def test_only_the_node_that_does_not_fit_the_cluster_is_refused(
+    is_caller: bool, level: int, peer_level: int, peer_features: Range, refused: str
+) -> None:
+    this = association(1 if is_caller else 2, level=level)
+    peer = association(2 if is_caller else 1, level=peer_level, features=peer_features)
+    verdicts = met(this, peer) if is_caller else met(peer, this)[::-1]
+    assert [*map(bool, verdicts)] == [refused == "this", refused == "peer"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import takewhile
 
 import pytest
@@ -9,7 +10,7 @@ import pytest
 from pcsx.daemon.member.member import Member
 from pcsx.protocol import GetStatus, RingStatus
 from pcsx.ring.feature_levels import Range
-from tests.sim.cluster import NEW, OLD, RELEASED, Cluster, set_property
+from tests.sim.cluster import NEW, RELEASE_0_5, Cluster, set_property
 from tests.sim.faults import Faults
 
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
@@ -21,7 +22,7 @@ def old_cluster(seed: int = 1, count: int = 3) -> Cluster:
         seed, count, profile="fast", faults=Faults(loss=0.02), properties=off, resources=POWER
     )
     for machine in made.machines.values():
-        machine.features = OLD
+        machine.features = RELEASE_0_5
     made.boot()
     made.until(made.at_rest, 20_000)
     return made
@@ -55,7 +56,7 @@ def write(made: Cluster, id: int, value: str) -> None:
 def test_all_step_up_once_the_last_node_is_upgraded_and_not_before(seed: int) -> None:
     made = old_cluster(seed)
     for id in made.machines:
-        assert levels(made) == {1}
+        assert levels(made) == {5}
         install(made, id, NEW)
         made.until(made.at_rest, 20_000)
         write(made, id, f"after {id}")
@@ -68,27 +69,13 @@ def test_steps_are_made_one_at_a_time() -> None:
     made = old_cluster()
     seen: list[int] = []
     for id in made.machines:
-        install(made, id, (1, 3))
+        install(made, id, (5, 7))
         made.until(made.at_rest, 20_000)
-    made.until(lambda: levels(made) == {3}, 5000)
+    made.until(lambda: levels(made) == {7}, 5000)
     for machine in made.members():
         entries = member_of(made, machine.id).ring.log.entries
         seen += [voters.newest.level for voters in entries.voters_after(1)]
-    assert 2 in seen and seen.index(2) < seen.index(3)
-
-
-def test_one_node_of_the_last_release_keeps_a_cluster_without_remote_nodes_at_level_one() -> None:
-    made = old_cluster()
-    for id, features in ((1, NEW), (2, RELEASED), (3, NEW)):
-        install(made, id, features)
-        made.until(made.at_rest, 20_000)
-    write(made, 2, "mixed")
-    assert levels(made) == {1}
-    call = made.ask(3, RingStatus())
-    made.run(500)
-    assert call.ok is not None and call.ok["feature"]["held_back"] == {
-        "n2": "only supports levels up to 2"
-    }
+    assert seen.index(6) < seen.index(7)
 
 
 def test_before_the_step_a_node_goes_back_to_the_old_program() -> None:
@@ -96,10 +83,10 @@ def test_before_the_step_a_node_goes_back_to_the_old_program() -> None:
     for id in (1, 2):
         install(made, id, NEW)
         made.until(made.at_rest, 20_000)
-    install(made, 1, OLD)
+    install(made, 1, RELEASE_0_5)
     made.until(made.at_rest, 20_000)
     write(made, 1, "gone back")
-    assert levels(made) == {1}
+    assert levels(made) == {5}
 
 
 def upgraded() -> Cluster:
@@ -113,11 +100,11 @@ def upgraded() -> Cluster:
 
 def test_who_goes_back_after_the_step_is_refused_and_comes_back_when_it_is_upgraded() -> None:
     made = upgraded()
-    install(made, 3, RELEASED)
+    install(made, 3, RELEASE_0_5)
     made.until(lambda: _is_reported(made, 3), 20_000)
     call = made.ask(3, GetStatus())
     made.run(500)
-    assert "it only supports feature levels up to 2, but the cluster is at level " in str(
+    assert "it only supports feature levels up to 5, but the cluster is at level " in str(
         call.replies[-1]
     )
     write(made, 1, "without it")
@@ -133,17 +120,17 @@ def test_who_is_away_or_old_keeps_the_others_from_the_step_and_they_tell_who_it_
     for id in (1, 2):
         install(made, id, NEW)
         made.run(5000)
-    assert levels(made) == {1}
+    assert levels(made) == {5}
     call = made.ask(1, RingStatus())
     made.run(500)
     assert call.ok is not None
-    assert call.ok["feature"] == {"level": 1, "speaks": NEW, "held_back": {"n3": "is offline"}}
+    assert call.ok["feature"] == {"level": 5, "speaks": NEW, "held_back": {"n3": "is offline"}}
     made.boot(3)
     made.until(made.at_rest, 30_000)
     call = made.ask(1, RingStatus())
     made.run(500)
     assert call.ok is not None
-    assert call.ok["feature"]["held_back"] == {"n3": "only supports levels up to 1"}
+    assert call.ok["feature"]["held_back"] == {"n3": "only supports levels up to 5"}
 
 
 def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
@@ -151,13 +138,13 @@ def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
     disk = made.machines[3].disk
     made.kill(3)
     # It has missed the step: the log on its disk ends before it.
-    disk.entries = [*takewhile(lambda entry: b'"level":' not in entry.payload, disk.entries)]
-    made.machines[3].features = OLD
+    disk.entries = [*takewhile(lambda entry: b'"level":6' not in entry.payload, disk.entries)]
+    made.machines[3].features = RELEASE_0_5
     made.boot(3)
     made.until(lambda: _is_reported(made, 3), 20_000)
     made.run(5000)
     held_out = [member_of(made, id).ring.held_out.get(3, "") for id in (1, 2)]
-    text = f"refused: it only supports feature levels up to 1, but the cluster is at level {NEW[1]}"
+    text = f"refused: it only supports feature levels up to 5, but the cluster is at level {NEW[1]}"
     assert any(each.startswith(text) for each in held_out)
     assert f"n3 is {text}" in made.tail(60)
 
@@ -165,3 +152,39 @@ def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
 def _is_reported(made: Cluster, id: int) -> bool:
     node = made.machines[id].node
     return node is not None and node.member is None and bool(node.life_cycle.rejection_reason)
+
+
+def stored_at(level: int) -> Cluster:
+    cluster = Cluster(1, 3, profile="fast", resources=POWER)
+    for machine in cluster.machines.values():
+        snapshot = machine.disk.snapshot
+        machine.disk.snapshot = replace(snapshot, config=replace(snapshot.config, level=level))
+    return cluster
+
+
+@pytest.mark.parametrize("level", [1, 4])
+def test_cluster_stored_at_an_old_level_starts_without_its_last_node(level: int) -> None:
+    cluster = stored_at(level)
+    cluster.machines[3].features = (1, 4)
+    cluster.boot(1)
+    cluster.boot(2)
+    cluster.until(lambda: levels(cluster) == {5}, 10_000)
+    cluster.boot(3)
+    cluster.until(lambda: _is_reported(cluster, 3), 20_000)
+    write(cluster, 1, "without the old node")
+    install(cluster, 3, NEW)
+    cluster.until(lambda: levels(cluster) == {6} and cluster.at_rest(), 30_000)
+
+
+@pytest.mark.parametrize("id", [1, 3])
+def test_node_that_skips_a_release_stays_out_and_stops_no_other(id: int) -> None:
+    cluster = stored_at(4)
+    for machine in cluster.machines.values():
+        machine.features = (1, 4)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    install(cluster, id, NEW)
+    cluster.until(lambda: _is_reported(cluster, id), 20_000)
+    write(cluster, 2, "without the new node")
+    cluster.run(2000)
+    assert levels(cluster) == {4} and len(member_of(cluster, 2).cluster_state.members) == 2

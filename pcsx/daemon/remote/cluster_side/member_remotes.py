@@ -6,7 +6,7 @@ them, and applies their effects:
 - `connections` talks over TCP to remote nodes, guest nodes, and containers on remote nodes.
 - `containers` runs operations in the bundle containers on this member, which need no TCP.
 - `relays` carries a stream through another member. Such a stream has a negative id.
-- `absent` polls lost and removed remote nodes, and `level_check` checks their releases.
+- `absent` polls lost and removed remote nodes.
 """
 
 from __future__ import annotations
@@ -26,7 +26,6 @@ from pcsx.daemon.ports.part import (
 from pcsx.daemon.remote.cluster_side.absent import AbsentRemotes
 from pcsx.daemon.remote.cluster_side.adopting import ADOPT_MS, Adoption, AdoptionAnswer
 from pcsx.daemon.remote.cluster_side.connections import Connections, address_of, is_connection
-from pcsx.daemon.remote.cluster_side.level_check import LevelCheck
 from pcsx.daemon.remote.cluster_side.relay import Relays
 from pcsx.daemon.remote.containers import ContainerFacts, Containers
 from pcsx.daemon.remote.credentials import RemoteCredentials
@@ -72,7 +71,6 @@ class MemberRemotes(MemberPart):
             frozenset(name for name, _ in local.executor.host.started),
         )  # fmt: skip
         self.absent = AbsentRemotes(cluster_state, own, self._numbers_for, self.relays)
-        self.level_check = LevelCheck(cluster_state, ring, own, self._numbers_for, self.relays)
         facts = ContainerFacts(
             lambda name: cluster_state.ledger.remotes.named(name),
             cluster_state.last_known,
@@ -96,7 +94,6 @@ class MemberRemotes(MemberPart):
     def deadline_ms(self) -> int | None:
         """Return when `tick` is due."""
         due_ms = earlier(self.connections.deadline_ms, self.absent.deadline_ms)
-        due_ms = earlier(due_ms, self.level_check.deadline_ms)
         return earlier(earlier(due_ms, self._adoption_ms), self.containers.deadline_ms)
 
     @property
@@ -113,10 +110,6 @@ class MemberRemotes(MemberPart):
             effects += self._apply_effects(self.containers.poll(now), now)
         if (due_ms := self.absent.deadline_ms) is not None and due_ms <= now.ms:
             effects += self._apply_effects(self.absent.poll(now), now)
-        if (due_ms := self.level_check.deadline_ms) is not None and due_ms <= now.ms:
-            effects += self._apply_effects(self.level_check.poll(now), now)
-            if self._cluster_state.leading:
-                effects += self._member_port.step_ring(self.level_check.external_level, now)
         adoption_ms = self._adoption_ms
         if self._adoption is not None and adoption_ms and adoption_ms <= now.ms:
             effects += self._adoption.on_timeout(now)

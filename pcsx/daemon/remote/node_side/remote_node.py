@@ -74,7 +74,6 @@ from pcsx.daemon.state.messages import AttributesChanged, CleanupRequested, Node
 from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import NOISE
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.quorum import keep_ms
 from pcsx.ring.transport.first_trust import TrustChannel, TrustMethod, cluster_of
@@ -315,7 +314,6 @@ class RemoteNode:
         is_first = caller.channel is None
         channel = caller.channel = caller.channel or TrustChannel(
             opener=False, identity=self.me.identity, shared=None, entropy=self._entropy,
-            allows_old=self.credentials.config.level < NOISE,
             suites=channel_suites(self.credentials.config, self.me.suites),
         )  # fmt: skip
         replies, payload = channel.take(data)
