@@ -13,7 +13,9 @@ from pcsx.readiness.machine.facts import MachineFacts
 from tests.shell.support import AGENTS, Ran, Shell
 from tests.shell.test_change_check import Cluster
 
-ADDRESS_AGENTS = {
+MORE_AGENTS = {
+    "stonith:fence_ipmilan": AGENTS["stonith:fence_test"],
+    "ocf:pcsx:vm": {"parameters": {"definition": {"type": "string"}}},
     "ocf:heartbeat:IPaddr2": {"parameters": {"ip": {"type": "string"}, "nic": {"type": "string"}}},
     "ocf:heartbeat:IPv6addr": {"parameters": {"ipv6addr": {"type": "string"}}},
 }
@@ -76,7 +78,7 @@ class LiveShell(Shell):
 @pytest.fixture
 def live(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch):
     agents = tmp_path / "agents.json"
-    agents.write_text(json.dumps(AGENTS | ADDRESS_AGENTS))
+    agents.write_text(json.dumps(AGENTS | MORE_AGENTS))
     monkeypatch.setenv("PCSX_AGENT_METADATA", str(agents))
     monkeypatch.setenv("PCSX_STATE", str(tmp_path / "state"))
     shell = LiveShell(tmp_path / "input", capsys.readouterr)
