@@ -27,6 +27,10 @@ PROPERTIES: Final = "org.freedesktop.DBus.Properties"
 
 CONNECT_S: Final = 5.0
 MESSAGE_MAX: Final = 16 << 20
+_MANAGER_GONE: Final = frozenset(
+    f"org.freedesktop.DBus.Error.{name}" for name in ("NoReply", "ServiceUnknown", "NameHasNoOwner")
+)
+"""The errors with which the system bus answers in place of systemd while that is re-executed."""
 
 CALL, RETURN, ERROR, SIGNAL = 1, 2, 3, 4
 _PATH, _INTERFACE, _MEMBER, _ERROR_NAME, _REPLY_TO, _DESTINATION, _SIGNATURE = 1, 2, 3, 4, 5, 6, 8
@@ -256,6 +260,8 @@ class Bus:
         self._private = private
         self._serials = count(1)
         self._waiting: dict[int, asyncio.Future[Message]] = {}
+        self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        """Completes when the connection is closed."""
         self.closed = False
 
     async def run(self) -> None:
@@ -268,6 +274,9 @@ class Bus:
                 )
                 waiting = self._waiting.pop(message.reply_to, None)
                 if message.kind == SIGNAL:
+                    # The system bus outlives a re-execution of systemd, but signals get lost.
+                    if message.member == "NameOwnerChanged":
+                        return
                     self._on_signal(message)
                 elif waiting is not None and not waiting.done():
                     waiting.set_result(message)
@@ -278,6 +287,8 @@ class Bus:
 
     def close(self) -> None:
         """Close the connection, and fail all open calls."""
+        if not self.closed:
+            self.ended.set_result(None)
         self.closed = True
         self._writer.close()
         waiting, self._waiting = self._waiting, {}
@@ -307,6 +318,9 @@ class Bus:
             message = await answer
         finally:
             self._waiting.pop(serial, None)
+        if message.error in _MANAGER_GONE:
+            self.close()
+            raise Disconnected("the service manager has left the bus")
         if message.kind == ERROR:
             text = message.body[0] if message.body and isinstance(message.body[0], str) else ""
             raise DbusError(message.error, text)
@@ -322,7 +336,7 @@ class Bus:
         if self._private:
             # systemd may not read a call that arrives together with the end of the authentication,
             # so repeat it.
-            for wait_s in (0.02, 0.1, 0.5):
+            for wait_s in (0.02, 0.1, 0.5, 4.0):
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(wait_s):
                         await self.call(MANAGER_PATH, "org.freedesktop.DBus.Peer", "Ping")
@@ -331,6 +345,7 @@ class Bus:
         bus = ("/org/freedesktop/DBus", "org.freedesktop.DBus")
         await self.call(*bus, "Hello")
         for rule in (
+            f"type='signal',sender='{bus[1]}',member='NameOwnerChanged',arg0='{SYSTEMD}'",
             f"type='signal',sender='{SYSTEMD}',interface='{MANAGER}',member='JobRemoved'",
             f"type='signal',sender='{SYSTEMD}',interface='{PROPERTIES}',"
             f"path_namespace='{MANAGER_PATH}/unit'",

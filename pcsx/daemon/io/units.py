@@ -4,8 +4,8 @@ A start or stop is complete when systemd has removed its job (`JobRemoved`) and 
 settled. An unexpected state change is reported at once (`UnitChanged`), without waiting for the
 next monitor. While the cluster controls a unit, a drop-in keeps systemd from restarting it, and
 from stopping it before this daemon at shutdown. A unit that is found running gets only the
-ordering. If systemd does not answer, or an init script takes precedence, the invocation's program
-runs instead.
+ordering. An operation outlasts a re-execution of systemd. If systemd cannot be reached at all, or
+an init script takes precedence, the invocation's program runs instead.
 """
 
 from __future__ import annotations
@@ -61,6 +61,8 @@ POLL_S: Final = 0.1
 """Interval in seconds between checks of a unit that is changing."""
 SHUTDOWN_POLL_S: Final = 1.0
 """Interval in seconds between checks, during a stop, whether systemd is stopping this daemon."""
+FIRST_CONNECTION_S: Final = 5.0
+"""How long systemd's own socket may refuse the first connection, before the fallback is used."""
 SUPPORTED_ACTIONS: Final = frozenset(("start", "stop", "monitor", "status", "reload"))
 
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
@@ -102,6 +104,8 @@ class Units:
         """The last known `ActiveState` of each unit; `_stop` may store a longer text instead."""
         self._changing_units: dict[str, int] = {}
         """The units that this daemon is starting or stopping, whose state changes are expected."""
+        self._unloaded_drop_ins: set[str] = set()
+        """The units whose drop-in the manager may not have read, because a reload failed."""
         self._locks: dict[str, asyncio.Lock] = {}
         self._reload: asyncio.Future[DbusError | Disconnected | None] | None = None
 
@@ -128,24 +132,23 @@ class Units:
         began_ms = self._clock_ms()
         exit: Exit | None = None
         try:
-            bus = None
-            if unit_task.task in SUPPORTED_ACTIONS and not (
-                unit_task.script and os.access(unit_task.script, os.X_OK)
-            ):
-                bus = await self._ensure_connected()
-            if bus is None:
+            has_script = unit_task.script and os.access(unit_task.script, os.X_OK)
+            is_supported = unit_task.task in SUPPORTED_ACTIONS and not has_script
+            if not (is_supported and await self._has_manager()):
                 del self._tasks[number]
                 self._fallback(number, invocation)
                 return
             started.record_begin(invocation.recorded)
             async with asyncio.timeout(invocation.timeout_ms / 1000):
-                code, reason = await self._perform(bus, unit_task)
+                code, reason = await self._perform(unit_task)
             text = f"ocf-exit-reason:{reason}\n".encode() if reason else b""
             exit = Exit(code=code, stderr=text)
         except TimeoutError:
             state = self._states.get(unit_task.unit, "unknown")
             unit, task = unit_task.unit, unit_task.task
             why = f"ocf-exit-reason:{unit} did not {task} in time; its state is {state}\n"
+            if self._bus is None or self._bus.closed:
+                why = "ocf-exit-reason:systemd is not responding\n"
             exit = Exit(timed_out=True, stderr=why.encode())
         except asyncio.CancelledError:
             if number not in self._killed:
@@ -164,9 +167,10 @@ class Units:
 
     # --- operations -------------------------------------------------------------------------------
 
-    async def _perform(self, bus: Bus, unit_task: UnitTask) -> tuple[int, str]:
+    async def _perform(self, unit_task: UnitTask) -> tuple[int, str]:
         """Return the OCF code and the reason for the result of *unit_task*."""
         while True:
+            bus = await self._wait_for_manager()
             try:
                 match unit_task.task:
                     case "start":
@@ -174,17 +178,15 @@ class Units:
                     case "stop":
                         return await self._stop(bus, unit_task.unit)
                     case "reload":
-                        return await self._run_job(bus, "ReloadUnit", unit_task.unit)
+                        async with self._changing(unit_task.unit):
+                            return await self._run_job(bus, "ReloadUnit", unit_task.unit)
                     case "monitor" | "status":
                         return await self._monitor(bus, unit_task.unit)
                 return UNIMPLEMENTED, f"no such action: {unit_task.task!r}"
             except Disconnected:
-                # The manager is being re-executed, which does not affect the unit: try again.
+                # The manager is being re-executed, which affects neither the unit nor its job.
+                # A repeated request joins that job.
                 await asyncio.sleep(POLL_S)
-                new_bus = await self._ensure_connected()
-                if new_bus is None:
-                    return GENERIC, "the service manager is not responding"
-                bus = new_bus
             except DbusError as error:
                 if not error.name.endswith(_NO_UNIT_ERRORS):
                     return GENERIC, str(error)
@@ -197,7 +199,10 @@ class Units:
             if load_state in _UNUSABLE:
                 return INSTALLED, f"{unit} cannot be started: its unit file is {load_state}"
             if self._write_drop_in(unit, _controlled_drop_in(unit)):
+                self._unloaded_drop_ins.add(unit)
+            if unit in self._unloaded_drop_ins:
                 await self._reload_manager(bus)
+                self._unloaded_drop_ins.remove(unit)
             code, reason = await self._run_job(bus, "StartUnit", unit)
             if code != OK:
                 return code, f"{reason}{await self._describe_result(bus, path)}"
@@ -302,7 +307,7 @@ class Units:
             waiting = self._jobs[job] = asyncio.get_running_loop().create_future()
             try:
                 # Until the job has a result, check at intervals whether a shutdown has begun.
-                while not (await asyncio.wait((waiting,), timeout=SHUTDOWN_POLL_S))[0]:
+                while not await _wait_for_job(bus, waiting):
                     is_ordered_stop = (method, mode) == ("StopUnit", "replace")
                     if is_ordered_stop and await self._is_daemon_stopping(bus):
                         # Deadlock: the job waits for this daemon to exit, and the daemon for the
@@ -341,6 +346,21 @@ class Units:
 
     # --- the manager ------------------------------------------------------------------------------
 
+    async def _has_manager(self) -> bool:
+        """Return whether there is a manager to talk to, even if it is being re-executed now."""
+        if self._bus is not None or await self._ensure_connected():
+            return True
+        if any(is_private and os.access(path, os.W_OK) for path, is_private in self._sockets):
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self._wait_for_manager(), FIRST_CONNECTION_S)
+        return self._bus is not None
+
+    async def _wait_for_manager(self) -> Bus:
+        """Return a connection once the manager accepts one. The caller sets the time limit."""
+        while (bus := await self._ensure_connected()) is None:  # noqa: ASYNC110
+            await asyncio.sleep(POLL_S)
+        return bus
+
     async def _ensure_connected(self) -> Bus | None:
         """Return the connection to the manager, reconnected if necessary, or None."""
         if self._bus is not None and not self._bus.closed:
@@ -361,9 +381,6 @@ class Units:
         except (TimeoutError, DbusError, Disconnected):
             bus.close()
             return
-        for waiting in self._jobs.values():
-            if not waiting.done():  # its completion may have been signalled before this connection
-                waiting.set_exception(Disconnected("the service manager closed the connection"))
         self._bus = bus
 
     @contextlib.asynccontextmanager
@@ -446,6 +463,17 @@ class Units:
             failure = error
         if not done.done():
             done.set_result(failure)
+
+
+async def _wait_for_job(bus: Bus, result: asyncio.Future[str]) -> bool:
+    """Wait a moment for the *result* of a job, and return whether it has arrived."""
+    await asyncio.wait(
+        (result, bus.ended), timeout=SHUTDOWN_POLL_S, return_when=asyncio.FIRST_COMPLETED
+    )
+    # The signal will never arrive on this connection, so a healthy unit would time out.
+    if bus.closed and not result.done():
+        raise Disconnected("the service manager closed the connection")
+    return result.done()
 
 
 def _controlled_drop_in(unit: str) -> str:

@@ -87,12 +87,20 @@ class FakeManager:
         self.processes: dict[str, list[tuple[str, int, str]]] = {}
         self._writers: list[asyncio.StreamWriter] = []
         self._jobs = 0
+        self.refusals = 0
+        """How many more connections are closed at once, as during a re-execution."""
+        self.unanswered: set[str] = set()
+        """The methods whose next call the system bus answers with NoReply."""
 
     async def serve(self, path: str) -> asyncio.Server:
         return await asyncio.start_unix_server(self._client, path)
 
     async def _client(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readline()
+        if self.refusals:
+            self.refusals -= 1
+            writer.close()
+            return
         writer.write(b"OK 0123\r\n")
         await reader.readline()
         self._writers.append(writer)
@@ -109,6 +117,9 @@ class FakeManager:
         for writer in self._writers:
             writer.close()
         self._writers.clear()
+
+    def leave_bus(self) -> None:
+        self._tell(encoded(SIGNAL, 0, {3: ("s", "NameOwnerChanged")}))
 
     def path(self, unit: str) -> str:
         return f"{ROOT}/unit/{unit.replace('.', '_2e')}"
@@ -138,6 +149,10 @@ class FakeManager:
 
         if member not in ("Ping", "Get", "LoadUnit"):
             self.calls.append((member, *map(str, body)))
+        if member in self.unanswered:
+            self.unanswered.remove(member)
+            writer.write(encoded(ERROR, serial, {4: ("s", "org.freedesktop.DBus.Error.NoReply")}))
+            return
         match member:
             case "LoadUnit":
                 reply("o", self.path(body[0]))
@@ -150,7 +165,7 @@ class FakeManager:
                     "Result": "exit-code" if unit in self.fails else "success",
                 }[body[1]]
                 reply("v", ("s", value))
-            case "StartUnit" | "StopUnit":
+            case "StartUnit" | "StopUnit" | "ReloadUnit":
                 unit = body[0]
                 if member == "StartUnit" and unit in self.loads:
                     name = {4: ("s", "org.freedesktop.systemd1.NoSuchUnit")}

@@ -231,11 +231,49 @@ def test_a_unit_that_changes_by_itself_is_told_and_one_that_we_change_is_not(tmp
     with_rig(tmp_path, body, web="inactive")
 
 
-def test_a_manager_that_is_executed_anew_is_asked_again(tmp_path: Path):
+@pytest.mark.parametrize("was_connected", [True, False])
+@pytest.mark.parametrize("task", ["start", "stop", "reload", "monitor"])
+def test_operation_that_begins_during_a_reexecution_succeeds(tmp_path: Path, task, was_connected):
     async def body(rig: Rig) -> None:
-        await rig.do("web", "monitor")
+        if was_connected:
+            await rig.do("idle", "monitor")
         rig.manager.hang_up()
-        assert (await rig.do("web", "monitor")).code == 0
+        rig.manager.refusals = 2
+        assert (await rig.do("web", task)).code == 0
+
+    with_rig(tmp_path, body, web="active")
+
+
+@pytest.mark.parametrize("reexecute", [FakeManager.hang_up, FakeManager.leave_bus])
+@pytest.mark.parametrize("task", ["start", "stop", "reload"])
+def test_job_that_ends_during_a_reexecution_succeeds(tmp_path: Path, task, reexecute):
+    async def body(rig: Rig) -> None:
+        rig.manager.hangs.add("web.service")
+        rig.begin("web", task)
+        await until(lambda: (f"{task.title()}Unit", "web.service", "replace") in rig.manager.calls)
+        rig.manager.hangs.clear()
+        reexecute(rig.manager)
+        assert (await rig.exits.get()).code == 0
+
+    with_rig(tmp_path, body, web="active")
+
+
+def test_start_repeats_a_reload_that_systemd_did_not_answer(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        rig.manager.unanswered.add("Reload")
+        assert (await rig.do("web", "start")).code == 0
+        assert [call[0] for call in rig.manager.calls] == ["Reload", "Reload", "StartUnit"]
+
+    with_rig(tmp_path, body, web="inactive")
+
+
+def test_stop_times_out_if_systemd_does_not_return(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        await rig.do("idle", "monitor")
+        rig.units.close()
+        rig.manager.refusals = 1000
+        exit = await rig.do("web", "stop", timeout_ms=50)
+        assert exit.timed_out and b"systemd is not responding" in exit.stderr
 
     with_rig(tmp_path, body, web="active")
 
