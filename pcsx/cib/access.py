@@ -55,14 +55,17 @@ HIDDEN_DIGEST: Final = "hidden"
 class _Roles:
     """The *permissions* of one user or node, applied to the CIB with the root *tree*."""
 
-    __slots__ = ("modes",)
+    __slots__ = ("has_denials", "modes")
 
     def __init__(self, tree: etree._Element, permissions: Iterable[etree._Element]) -> None:
         self.modes: dict[etree._Element, Mode] = {}
+        self.has_denials = False
+        """Whether a permission is a denial, even one that selects nothing in this CIB."""
         for permission in permissions:
             mode = _MODES.get(permission.get("kind") or permission.tag)
             if mode is None:
                 continue
+            self.has_denials |= mode is Mode.DENY
             try:
                 selected = _selected_elements(tree, permission)
             except BadXPath:
@@ -145,6 +148,16 @@ class Rights:
     def may_read_any(self) -> bool:
         """Whether the user's roles grant access to any element at all."""
         return self._user is None or any(m is not Mode.DENY for m in self._user.modes.values())
+
+    def may_read_past(self, root: etree._Element) -> bool:
+        """Return whether the subject may read every earlier version of the CIB with this *root*."""
+        # A denial that selects nothing today may select a password in an earlier version. And the
+        # rights of a node's agents, which depend on today's resources, do not count.
+        limits = (self._user, self._node[0] if self._node else None)
+        return all(
+            roles is None or (roles.mode_of(root) in _READS and not roles.has_denials)
+            for roles in limits
+        )
 
     def attributes_of(self, element: etree._Element) -> dict[str, str]:
         """Return the attributes of the readable *element* that the subject may see."""

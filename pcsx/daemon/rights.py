@@ -35,6 +35,7 @@ OPEN: Final = Right("", Mode.READ, "")
 READ_ANY: Final = Right("", Mode.READ, "read the state of the cluster")
 """Granted to every user who may read some part of the CIB. Recognized by identity, like `OPEN`."""
 READ: Final = Right("//*", Mode.READ, "read the whole configuration")
+"""Includes earlier versions, so it is not granted to a user who is denied anything."""
 STATUS: Final = Right("/cib/status", Mode.WRITE, "change the status section")
 WRITE: Final = Right("//*", Mode.WRITE, "do this")
 
@@ -59,11 +60,12 @@ def require_right(
         return
     else:
         full_cib = document() if document is not None else cib
-        is_allowed = (
-            Rights(full_cib, subject).may_read_any
-            if right is READ_ANY
-            else can(full_cib, subject, right.xpath, right.mode)
-        )
+        if right is READ_ANY:
+            is_allowed = Rights(full_cib, subject).may_read_any
+        elif right is READ:
+            is_allowed = Rights(full_cib, subject).may_read_past(full_cib.tree)
+        else:
+            is_allowed = can(full_cib, subject, right.xpath, right.mode)
     if not is_allowed:
         raise NotAuthorised(
             subject.name, f"{right.what} ({request_name})" if right is WRITE else right.what

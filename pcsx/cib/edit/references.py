@@ -64,7 +64,14 @@ def drop(conf: Element, id: str) -> list[str]:
         notes += _drop_from_tag(conf, tag, id)
     notes += _drop_from_levels(conf, id)
     for permission in list(conf.iterfind("acls/acl_role/acl_permission")):
-        if permission.get("reference") == id:
+        if permission.get("reference") != id:
+            continue
+        if permission.get("kind") == "deny":
+            # Without the denial, the role could read the deleted element in the history. Unlike a
+            # reference, an XPath may select nothing.
+            del permission.attrib["reference"]
+            permission.set("xpath", f"//*[@id='{id}']")
+        else:
             remove(permission)
     return notes
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib import Cib
+from pcsx.cib.edit.references import drop
 from pcsx.cib.subject import AskingNode, Subject
 from pcsx.daemon.requests.table import TABLE
 from pcsx.daemon.rights import OPEN, require_right
@@ -15,8 +16,10 @@ from pcsx.protocol import (
     Cleanup,
     Commit,
     Confirm,
+    Diary,
     Fence,
     GetCib,
+    GetEvents,
     GroupSend,
     MoveDeadline,
     RenewLease,
@@ -24,6 +27,7 @@ from pcsx.protocol import (
     StoreGet,
     StoreWatch,
     Tool,
+    Transitions,
     WaitIdle,
 )
 
@@ -65,6 +69,18 @@ def test_each_may_what_the_roles_say() -> None:
     assert (may("cleaner", Changes()), may("cleaner", Cleanup()), may("cleaner", FENCE)) == (
         False, True, False,
     )  # fmt: skip
+
+
+@pytest.mark.parametrize("kind", [Changes, Diary, GetEvents, Transitions])
+@pytest.mark.parametrize("subject", [Subject("reader"), Subject("root", (), AskingNode("reader"))])
+@pytest.mark.parametrize("denied", ['xpath="//primitive"', 'object-type="op"', 'reference="db"'])
+def test_denial_of_something_deleted_still_hides_the_past(kind, subject, denied) -> None:
+    text, role = LISTS.format(on="true"), '<acl_role id="see">'
+    require_right(Cib.from_bytes(text.encode()), None, TABLE[kind][1], kind.do, subject)
+    text = text.replace(role, f'{role}<acl_permission id="d" kind="deny" {denied}/>')
+    cib = Cib.from_bytes(text.encode()).edited(lambda tree: drop(tree[0], "db"))
+    with pytest.raises(NotAuthorised):
+        require_right(cib, None, TABLE[kind][1], kind.do, subject)
 
 
 def test_a_group_s_role_counts() -> None:
