@@ -128,7 +128,7 @@ rpm:
 
 # Build from a copy, so that the build does not leave root-owned files in the source tree.
 COPY = copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cp -r $(SOURCES) "$$copy"
-SOURCES := README.md LICENSE pyproject.toml completions contrib man pcsx
+SOURCES := README.md LICENSE pyproject.toml setup.cfg completions contrib man pcsx
 
 install:
 	@$(PYTHON) -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' || \

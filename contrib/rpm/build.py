@@ -76,7 +76,7 @@ def dependency_tags(system: dict[str, Any]) -> list[str]:
 def license_expression() -> str:
     """Return the SPDX expression for pcsx and everything that it bundles."""
     names = {name for library in read_bundled() for name in library.license.split(" AND ")}
-    return " AND ".join(sorted(names | {PYPROJECT["project"]["license"]["text"]}))
+    return " AND ".join(sorted(names | {"Apache-2.0"}))
 
 
 def download_libraries(target: Path) -> None:
