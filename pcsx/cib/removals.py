@@ -150,16 +150,26 @@ def _history_names(element: etree._Element) -> list[str]:
 
 def _orders_to_keep(before: Cib, after: Cib, gone: Iterable[str]) -> Iterator[StopOrder]:
     """Yield the orders of *before* that *after* has dropped, and the chains of those *gone*."""
-    orders = set(stop_orders(before))
-    links = {(order.dependent, order.dependency) for order in orders}
-    dropped = links - {(order.dependent, order.dependency) for order in stop_orders(after)}
+    orders = set(stop_orders(before, group_ends_only=True))
+    links = {order[:2] for order in orders}
+    dropped = links - {order[:2] for order in stop_orders(after, group_ends_only=True)}
+    # An order reaches the members of a group through its chain, so that is kept whole.
+    members = _fellow_members(before, {id for link in dropped for id in link})
     ids = set(gone)
-    needed = ids | reachable(ids, links)
-    needing = ids | reachable(ids, (link[::-1] for link in links))
+    needed = ids | members | reachable(ids, links)
+    needing = ids | members | reachable(ids, (link[::-1] for link in links))
     for order in orders:
-        is_in_chain = order.dependent in needed or order.dependency in needing
-        if is_in_chain or (order.dependent, order.dependency) in dropped:
+        if order.dependent in needed or order.dependency in needing or order[:2] in dropped:
             yield order
+
+
+def _fellow_members(cib: Cib, ids: set[str]) -> set[str]:
+    """Return all members of the groups that contain one of *ids*."""
+    groups = (
+        {member.get("id", "") for member in group.iter("primitive")}
+        for group in cib.tree.iterfind("configuration/resources//group")
+    )
+    return {id for members in groups if not members.isdisjoint(ids) for id in members}
 
 
 class _DefinitionWriter:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from itertools import pairwise, product
 from typing import Final, NamedTuple
 
@@ -12,6 +12,8 @@ from pcsx.cib.document import Cib
 from pcsx.values import parse_bool
 
 _ENDING_ACTIONS: Final = ("stop", "demote")
+_Chains = Container[tuple[str, str]]
+"""Neighbouring members of ordered groups, in the order in which they start."""
 
 
 class StopOrder(NamedTuple):
@@ -36,20 +38,27 @@ class _Stage(NamedTuple):
     action: str
 
 
-def stop_orders(cib: Cib) -> Iterator[StopOrder]:
-    """Yield the direct stop orders in *cib*. Those that follow from a chain are not included."""
+def stop_orders(cib: Cib, *, group_ends_only: bool = False) -> Iterator[StopOrder]:
+    """Yield the direct stop orders in *cib*. Those that follow from a chain are not included.
+
+    An order between groups gives one for each pair of members. With *group_ends_only*, it only
+    joins the ends of their chains, and the reader has to follow those.
+    """
     configuration = cib.tree.find("configuration")
     resources = None if configuration is None else configuration.find("resources")
     if configuration is None or resources is None:
         return
+    chains: set[tuple[str, str]] = set()
     for group in resources.iter("group"):
         pairs = group.iterfind("meta_attributes/nvpair[@name='ordered']")
         is_ordered = all(parse_bool(pair.get("value") or "") is not False for pair in pairs)
         stages = (_Stage([member.get("id", "")], "start") for member in group.iter("primitive"))
         yield from _orders_between(stages, is_mandatory=is_ordered)
+        if is_ordered and group_ends_only:
+            chains.update(pairwise(member.get("id", "") for member in group.iter("primitive")))
     members = _members_by_name(configuration, resources)
     for constraint in configuration.iterfind("constraints/rsc_order"):
-        yield from _orders_of_constraint(constraint, members)
+        yield from _orders_of_constraint(constraint, members, chains)
 
 
 def reachable(start: Iterable[str], links: Iterable[tuple[str, str]]) -> set[str]:
@@ -84,7 +93,7 @@ def _members_by_name(
 
 
 def _orders_of_constraint(
-    constraint: etree._Element, members: Mapping[str, list[str]]
+    constraint: etree._Element, members: Mapping[str, list[str]], chains: _Chains
 ) -> Iterator[StopOrder]:
     kind = constraint.get("kind") or ("Optional" if constraint.get("score") == "0" else "Mandatory")
     is_mandatory = kind == "Mandatory" and not _is_false(constraint, "symmetrical")
@@ -95,7 +104,7 @@ def _orders_of_constraint(
         then = _Stage(
             members.get(constraint.get("then", ""), []), constraint.get("then-action", action)
         )
-        yield from _orders_between((first, then), is_mandatory=is_mandatory)
+        yield from _orders_between((first, then), chains, is_mandatory=is_mandatory)
     whole_sets = []
     for resource_set in resource_sets:
         action = resource_set.get("action", "start")
@@ -104,15 +113,17 @@ def _orders_of_constraint(
             for reference in resource_set.iterfind("resource_ref")
         ]
         if not _is_false(resource_set, "sequential"):
-            yield from _orders_between(stages, is_mandatory=is_mandatory)
+            yield from _orders_between(stages, chains, is_mandatory=is_mandatory)
         whole_sets.append(_Stage([id for stage in stages for id in stage.ids], action))
     for resource_set, neighbours in zip(resource_sets, pairwise(whole_sets), strict=False):
         # With require-all=false, the next set goes on running without one member of this one.
         needs_all = not _is_false(resource_set, "require-all")
-        yield from _orders_between(neighbours, is_mandatory=is_mandatory and needs_all)
+        yield from _orders_between(neighbours, chains, is_mandatory=is_mandatory and needs_all)
 
 
-def _orders_between(stages: Iterable[_Stage], *, is_mandatory: bool) -> Iterator[StopOrder]:
+def _orders_between(
+    stages: Iterable[_Stage], chains: _Chains = (), *, is_mandatory: bool
+) -> Iterator[StopOrder]:
     """Yield the stop orders between neighbouring *stages*, whose actions run one after another."""
     for first, then in pairwise(stages):
         first_ends, then_ends = first.action in _ENDING_ACTIONS, then.action in _ENDING_ACTIONS
@@ -122,7 +133,13 @@ def _orders_between(stages: Iterable[_Stage], *, is_mandatory: bool) -> Iterator
         # If one resource stops so that the other can start, neither needs the other.
         is_needed = is_mandatory and first_ends == then_ends
         needs_primary = dependencies.action in ("promote", "demote")
-        for dependent, dependency in product(dependents.ids, dependencies.ids):
+        heads, tails = dependents.ids, dependencies.ids
+        # A group's own chain orders only stops, so each member keeps an order of its promoted role.
+        if task == "stop":
+            heads = [id for previous, id in pairwise(["", *heads]) if (previous, id) not in chains]
+        if not needs_primary:
+            tails = [id for id, later in pairwise([*tails, ""]) if (id, later) not in chains]
+        for dependent, dependency in product(heads, tails):
             if dependent != dependency:
                 yield StopOrder(dependent, dependency, is_needed, task, needs_primary)
 

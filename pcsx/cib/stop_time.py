@@ -85,9 +85,20 @@ def with_removed(rules: StopRules, removals: Iterable[Removal]) -> StopRules:
         for primitive in definitions.iter("primitive"):
             if (id := primitive.get("id", "")) in removed:
                 limits[id] = _stop_timeout_ms(primitive, definitions, DEFAULT_STOP_MS)
-        links = ((order.dependent, order.dependency) for order in removal.orders)
-        before.update(link for link in links if not removed.isdisjoint(link))
+        before.update(link for link in _links_of(removal) if not removed.isdisjoint(link))
     return replace(rules, limits=tuple(sorted(limits.items())), before=tuple(sorted(before)))
+
+
+def _links_of(removal: Removal) -> Iterator[tuple[str, str]]:
+    """Yield (a, b) for each a that stops before b according to *removal*."""
+    needs = removal.needs
+    needing = {dependent for dependent, _ in needs}
+    for order in removal.orders:
+        yield order.dependent, order.dependency
+        # An order names only the last member of a group. If it is optional, that member may be
+        # stopped, and the wait would leave out the stops of the others.
+        if not order.is_mandatory and order.dependency in needing:
+            yield from ((order.dependent, id) for id in reachable([order.dependency], needs))
 
 
 @by_sections("nodes")

@@ -14,18 +14,16 @@ resource out of its group, that order still holds for the stops that the change 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
-from itertools import product
+from collections.abc import Collection, Sequence
 from typing import Final
 
 from pcsx.cib.removals import Removal
-from pcsx.cib.stop_order import StopOrder, reachable
+from pcsx.cib.stop_order import reachable
 from pcsx.pe.actions.probes import nodes_written_by_pcsx
-from pcsx.pe.constraints.stored import order
-from pcsx.pe.flags import FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, THEN_IMPLIES_FIRST
+from pcsx.pe.flags import OPTIONAL
+from pcsx.pe.former_orders import FormerOrders, ResourceStates
 from pcsx.pe.model import Action, Primitive, ResourceDiscovery, Role, WorkingSet
 from pcsx.pe.notes import note
-from pcsx.pe.optional_orders import REMOVAL_ORIGIN
 from pcsx.pe.reasons import Why
 
 REMOVAL_STUCK: Final = (
@@ -44,20 +42,28 @@ def apply_removals(work: WorkingSet) -> Waiting:
     removals = work.cib.removals
     if not removals or not work.options.stop_removed_resources:
         return {}
-    state = _ResourceStates(work)
+    state = ResourceStates(work)
     # A resource that was removed twice has the orders of the last time.
     newest = {id: removal for removal in removals for id in removal.removed}
     waiting: dict[str, str] = {}
     for removal in removals:
         stopping = [id for id in removal.removed if newest[id] is removal and state.is_leftover(id)]
         _stop_dependents(work, state, removal, stopping)
-        _order_stops(work, state, removal.orders)
+        FormerOrders(work, state, removal.orders).order_stops()
         # If a waiting resource was renamed again, the next name waits in its place.
         awaited = [*stopping, *(waiting[id] for id in removal.removed if id in waiting)]
         if awaited:
             waiting |= dict.fromkeys(removal.added, awaited[0])
         waiting |= _possible_replacements(work, state, stopping)
     return _withhold_probes(work, state, waiting)
+
+
+def order_restarts(work: WorkingSet) -> None:
+    """Add the earlier orders that depend on which resources stop in this transition."""
+    if work.cib.removals and work.options.stop_removed_resources:
+        state = ResourceStates(work)
+        for removal in work.cib.removals:
+            FormerOrders(work, state, removal.orders).order_restarts()
 
 
 def postpone_starts(waiting: Collection[Primitive]) -> None:
@@ -84,7 +90,7 @@ def stuck_resources(work: WorkingSet, waiting: Waiting) -> tuple[tuple[str, str]
     """Return the entries for `Transition.blocked`: those *waiting* for a stop that cannot run."""
     if not waiting:
         return ()
-    state = _ResourceStates(work)
+    state = ResourceStates(work)
     ids = (
         rsc.base_id
         for rsc, awaited in waiting.items()
@@ -111,38 +117,8 @@ def _keep_needed_connections(work: WorkingSet) -> None:
                 rsc.managed, rsc.blocked = False, True
 
 
-class _ResourceStates:
-    """Finds the instances that an id in a `Removal` stands for, and tells which may be running."""
-
-    def __init__(self, work: WorkingSet) -> None:
-        self._unprobed = {rsc for rsc, _ in work.unprobed}
-        self._instances: dict[str, list[Primitive]] = {}
-        for top in work.resources:
-            for rsc in top.primitives():
-                # An instance of a unique clone that has no definition keeps its number.
-                names = {rsc.base_id.partition(":")[0], *([top.id] if rsc.in_bundle else [])}
-                for name in names:
-                    self._instances.setdefault(name, []).append(rsc)
-
-    def instances(self, id: str) -> list[Primitive]:
-        """Return the instances of the primitive *id*, or the parts of the bundle *id*."""
-        return self._instances.get(id, [])
-
-    def may_run(self, rsc: Primitive) -> bool:
-        """Return whether *rsc* is active or starting, or has been left running and not probed."""
-        return bool(rsc.active) or rsc.start_pending or rsc in self._unprobed
-
-    def running(self, id: str) -> list[Primitive]:
-        """Return the instances of *id* that may be running."""
-        return [rsc for rsc in self.instances(id) if self.may_run(rsc)]
-
-    def is_leftover(self, id: str) -> bool:
-        """Return whether *id* may be running, although it is no longer configured."""
-        return any(rsc.topmost.removed for rsc in self.running(id))
-
-
 def _stop_dependents(
-    work: WorkingSet, state: _ResourceStates, removal: Removal, stopping: Sequence[str]
+    work: WorkingSet, state: ResourceStates, removal: Removal, stopping: Sequence[str]
 ) -> None:
     """Stop or demote the resources that need one in *stopping*, directly or in a chain."""
     needs = removal.needs
@@ -164,64 +140,8 @@ def _stop_dependents(
                 note(work, Why.AWAITS_REMOVAL, rsc, None, causes[0])
 
 
-def _order_stops(work: WorkingSet, state: _ResourceStates, orders: Sequence[StopOrder]) -> None:
-    """Add the earlier *orders* that lead to a resource that may be running."""
-    for entry in _with_chains(state, orders):
-        for dependent, dependency in product(
-            state.instances(entry.dependent), state.running(entry.dependency)
-        ):
-            # Within one group, the present order applies. The reverse would be a loop that the
-            # scheduler cannot resolve, as it does between groups (`optional_orders.py`).
-            if dependent.topmost is dependency.topmost:
-                continue
-            task = entry.task if dependent.promotable else "stop"
-            is_forced = entry.is_mandatory and _forces_stop(dependency, dependent)
-            kind = THEN_IMPLIES_FIRST if is_forced else ORDERED
-            if state.may_run(dependent):
-                order(work, dependent, task, dependency, "stop", kind, origin=REMOVAL_ORIGIN)
-                order(work, dependent, task, dependency, "demote", ORDERED, origin=REMOVAL_ORIGIN)
-            if is_forced and not dependent.removed:
-                # This restarts the dependent, and only after the stop: unmounting a file system
-                # would kill an application that has started again.
-                resume, kind = "promote" if task == "demote" else "start", FIRST_IMPLIES_THEN
-                order(work, dependency, "stop", dependent, resume, kind, origin=REMOVAL_ORIGIN)
-
-
-def _forces_stop(dependency: Primitive, dependent: Primitive) -> bool:
-    """Return whether *dependency* must not stop unless *dependent* does, by an earlier order."""
-    if dependent.removed:  # it is stopping already, if it can
-        return not dependent.managed
-    # The order is kept only for the stops that a change causes. A failure is not one of them, and
-    # neither a live migration nor the stop of one instance of a clone ends the service.
-    is_planned = not dependency.failed and all(node.online for node in dependency.active)
-    is_elsewhere = dependency.instance is not None and dependent.active not in (
-        [],
-        dependency.active,
-    )
-    return is_planned and (dependency.removed or not (dependency.allow_migrate or is_elsewhere))
-
-
-def _with_chains(state: _ResourceStates, orders: Sequence[StopOrder]) -> Iterator[StopOrder]:
-    """Yield *orders*, and those that follow from a chain.
-
-    A removed resource passes the order on by its own stop. Any other may have no stop to wait for,
-    and would break the chain.
-    """
-    broken = [
-        (entry.dependent, entry.dependency)
-        for entry in orders
-        if not any(rsc.removed for rsc in state.running(entry.dependent))
-    ]
-    bridged = {dependent for dependent, _ in broken}
-    for entry in orders:
-        yield entry
-        if entry.dependency in bridged:
-            for id in sorted(reachable([entry.dependency], broken)):
-                yield entry._replace(dependency=id)
-
-
 def _possible_replacements(
-    work: WorkingSet, state: _ResourceStates, stopping: Sequence[str]
+    work: WorkingSet, state: ResourceStates, stopping: Sequence[str]
 ) -> dict[str, str]:
     """Return the resources that were never probed and have the agent of one in *stopping*.
 
@@ -238,7 +158,7 @@ def _possible_replacements(
     }
 
 
-def _withhold_probes(work: WorkingSet, state: _ResourceStates, waiting: dict[str, str]) -> Waiting:
+def _withhold_probes(work: WorkingSet, state: ResourceStates, waiting: dict[str, str]) -> Waiting:
     """Turn off the probes of the *waiting* resources, and return their stopped instances."""
     instances = {
         rsc: awaited

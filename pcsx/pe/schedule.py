@@ -86,6 +86,7 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     remote.order_remote_actions(work)
     fencing_orders.fence_and_shut_down(work)
     apply.apply_orderings(work)
+    removals.order_restarts(work)
     waiting = (
         *busy,
         *reprobes.as_busy(reprobe_targets),
