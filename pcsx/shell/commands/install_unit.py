@@ -15,7 +15,7 @@ from pcsx.corosync.lockspaces import holds_locks
 from pcsx.errors import Failed
 from pcsx.shell.commands import compat
 from pcsx.shell.core.run import Run
-from pcsx.shell.install import installing, restarting
+from pcsx.shell.install import installing, restarting, trust
 from pcsx.shell.sources.live import LiveSource
 
 INTENT = Intent.LOCAL
@@ -69,7 +69,7 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
             "this installation does not include unit files",
             "The units were already installed by the package. Run: systemctl enable --now pcsx",
         )
-    is_this_machine, program = root == "/", installing.program()
+    is_this_machine, program = os.path.realpath(root) == "/", installing.program()
     if is_this_machine and os.geteuid() != 0:
         raise Failed("only root can install units", f"sudo {shlex.join(program)} install-unit")
     try:
@@ -81,6 +81,8 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
                 shutil.rmtree("/var/lib/pcsx-tools", ignore_errors=True)
             paths = installing.remove(files, Path(root), program)
         else:
+            if is_this_machine:
+                _check_location(run, program[0], files)
             paths = installing.install(files, Path(root), program)
             if is_this_machine:
                 _add_accounts()
@@ -97,6 +99,18 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
         return
     if not is_this_machine or not _restart(run):
         run.print("To start the daemon now and at every boot, run: systemctl enable --now pcsx")
+
+
+def _check_location(run: Run, program: str, files: list[installing.File]) -> None:
+    """Refuse a program that others can replace, and warn about one that they cannot run."""
+    paths = trust.code_paths(program)
+    hint = "To install pcsx in /opt/pcsx, run this in the source directory: sudo make install"
+    trust.require_root_only([*paths, *(file.source for file in files)], hint)
+    if private := trust.find_private_directory(paths):
+        run.warn(
+            f"only root can enter {private}, so the exporter, the web UI and the witness cannot "
+            f"start. {hint}"
+        )
 
 
 def _add_accounts() -> None:
