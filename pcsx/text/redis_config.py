@@ -8,10 +8,11 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 Settings = dict[str, list[str]]
-"""The arguments of the last line of each directive. `include` has those of all its lines."""
+"""The arguments of the last line of each directive. `_REPEATED` have those of all lines."""
 
 _WORD: Final = re.compile(r""""((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|(\S+)""")
 _ESCAPES: Final = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"b": b"\b", b"a": b"\a"}
+_REPEATED: Final = ("include", "rename-command")
 _ALIASES: Final = {
     "primaryauth": "masterauth", "primaryuser": "masteruser", "slaveof": "replicaof",
     "min-slaves-to-write": "min-replicas-to-write",
@@ -25,12 +26,12 @@ def parse_settings(path: str, lines_of: Callable[[str], Iterable[str]], depth: i
         if line.startswith("#"):
             continue
         name, *words = map(_unquote, _WORD.finditer(line))
+        additions = [(_ALIASES.get(name.lower(), name.lower()), words)]
         if name.lower() == "include" and words and depth < 5:
-            earlier = settings.get("include", [])
-            included = parse_settings(words[0], lines_of, depth + 1)
-            settings |= included | {"include": [*earlier, *words, *included.get("include", [])]}
-        else:
-            settings[_ALIASES.get(name.lower(), name.lower())] = words
+            additions += parse_settings(words[0], lines_of, depth + 1).items()
+        for directive, arguments in additions:
+            earlier = settings.get(directive, []) if directive in _REPEATED else []
+            settings[directive] = [*earlier, *arguments]
     return settings
 
 
@@ -46,3 +47,9 @@ def _unquote(word: re.Match[str]) -> str:
 def value_of(settings: Settings, name: str, default: str = "") -> str:
     """Return the first argument of the directive *name*."""
     return next(iter(settings.get(name, ())), default)
+
+
+def renamed_commands(settings: Settings) -> dict[str, str]:
+    """Return the new name of each renamed command; an empty one if it is disabled."""
+    words = settings.get("rename-command", [])
+    return dict(zip(map(str.upper, words[::2]), words[1::2], strict=False))

@@ -73,6 +73,7 @@ def test_server_that_applies_none_of_its_queued_commits_does_not_serve(server: S
     assert not observe()["serves"]
     server.status["wsrep_local_recv_queue"] = "0"  # it only waits for a server that has failed
     assert observe()["serves"]
+    assert galera.observe(ObservedInstance({}, True, 0)).severity == "critical"
 
 
 def test_server_that_refuses_new_clients_is_critical_but_keeps_the_old_ones(server: Server):
@@ -144,5 +145,27 @@ def test_other_logins_are_tried_and_no_error_quotes_a_password(monkeypatch, erro
 
     monkeypatch.setattr(subprocess, "run", run)
     with pytest.raises(raised) as caught:
-        GaleraClient({"user": "root", "check_passwd": "s3cret"}, 1).read_state()
+        GaleraClient({"user": "root", "socket": "/s", "check_passwd": "s3cret"}, 1).read_state()
     assert len(commands) == logins and "s3cret" not in f"{caught.value} {commands}"
+
+
+def test_default_socket_is_the_one_in_the_agents_metadata(monkeypatch, tmp_path):
+    (tmp_path / "resource.d/heartbeat").mkdir(parents=True)
+    (agent := tmp_path / "resource.d/heartbeat/galera").write_text(
+        """#!/bin/sh
+        echo '<parameter name="pid"><content default="/pid"/></parameter>
+        <parameter name="socket" unique="0">
+        <content type="string" default="/var/lib/mysql/mysql.sock"/></parameter>'"""
+    )
+    agent.chmod(0o755)
+    for name in ("OCF_ROOT", "PCSX_RUN_DIR"):
+        monkeypatch.setenv(name, str(tmp_path))
+    real_run = subprocess.run
+
+    def run(command, **options):
+        if "meta-data" in command:
+            return real_run(command, **options)
+        return subprocess.CompletedProcess(command, 0, " ".join(command))
+
+    monkeypatch.setattr(subprocess, "run", run)
+    assert "--socket=/var/lib/mysql/mysql.sock " in GaleraClient({}, 60).query("SELECT 1")

@@ -304,3 +304,31 @@ def test_server_of_the_last_release_gets_settings_without_a_restart(node, tmp_pa
         == "warning: primary, timeline 2; no replica is guaranteed to have all commits"
     )
     assert node.sql("SHOW work_mem", "SELECT pg_postmaster_start_time()") == f"7MB\n{started}"
+
+
+def test_socket_directory_may_be_relative(node):
+    node.create_database(f"unix_socket_directories = '., {node.place}'")
+    node.bring_up()
+    assert node.sql("SELECT pg_is_in_recovery()") == "f"
+
+
+def test_disk_test_covers_tablespaces_and_leaves_no_file_there(primary):
+    (place := primary.place / "fast").mkdir()
+    os.chown(place, primary.account.pw_uid, primary.account.pw_gid)
+    primary.sql(f"CREATE TABLESPACE fast LOCATION '{place}'")
+    assert "cannot write" not in primary.health() and len(os.listdir(place)) == 1
+    place.chmod(0o500)
+    assert "cannot write" in primary.health()
+    place.chmod(0o700)
+
+
+def test_timeline_that_the_archive_could_not_be_asked_about_is_reported(node):
+    node.create_database("archive_mode = on", "archive_command = 'false'")
+    node.parameters["settings"] = "restore_command='exit 124'"
+    node.bring_up()
+    assert "may already have another 00000002.history" in node.health()
+
+
+def test_settings_that_a_running_server_cannot_try_are_not_accepted(primary):
+    primary.sql(f'ALTER ROLE "{primary.account.pw_name}" NOLOGIN')
+    assert "could not try" in primary.call("validate-all", settings="work_mem=8MB").stderr

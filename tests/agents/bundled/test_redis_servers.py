@@ -521,3 +521,58 @@ def test_servers_left_without_aof_warn_and_keep_data_and_position(nodes: Nodes, 
         "",
     )
     assert (primary.history()["copy"]["term"], primary.history()["copy"]["offset"]) == (1, offset)
+
+
+@pytest.mark.sample(4)
+@pytest.mark.parametrize(
+    ("setting", "command", "text"),
+    [
+        ("maxmemory-policy volatile-lru", "CONFIG SET maxmemory 1", "maxmemory"),
+        ("maxmemory-policy allkeys-lru", "CONFIG SET maxmemory 1", "maxmemory"),
+        (
+            'rename-command SETRANGE ""\nmaxmemory-policy volatile-ttl',
+            "CONFIG SET maxmemory 1",
+            "maxmemory",
+        ),
+        ("", "CLIENT PAUSE 600000 WRITE", "does not complete writes"),
+    ],
+)
+def test_primary_that_accepts_no_write_does_not_serve(nodes, setting, command, text):
+    primary = nodes[0]
+    primary.configure(setting)
+    bring_up([primary])
+    assert primary.health().replica["serves"] and primary.ask("DBSIZE") == "1"
+    primary.ask(*command.split())
+    health = primary.health()
+    assert text in health.text and health.replica["serves"] is False
+
+
+@slow
+@pytest.mark.parametrize(
+    ("settings", "text"),
+    [
+        (["replica-read-only no"], "replica-read-only"),
+        (['rename-command REPLICAOF ""'], "REPLICAOF"),
+        (['rename-command REPLICAOF ""', 'rename-command MULTI ""'], "REPLICAOF"),
+        (['requirepass ""', "protected-mode no"], "masterauth"),
+    ],
+)
+def test_unfit_replica_is_reported(nodes, settings, text):
+    node = nodes[0]
+    node.configure(*settings, f"unixsocket {node.data}/redis.sock")
+    node.start_by_hand("--replicaof", "127.0.0.1", "0")
+    params = {"config": str(node.config), "rundir": str(node.data)}
+    assert text in observe(ObservedInstance(params, False, 5)).text
+
+
+@slow
+def test_renamed_commands_are_used(nodes: Nodes):
+    old, new = nodes = nodes[:2]
+    configure(
+        nodes, *(f"rename-command {name} x{name}" for name in ("replicaof", "CONFIG", "CLIENT"))
+    )
+    bring_up(nodes)
+    old.must("demote")
+    promote(new, [old])
+    settle([new, old], 100)
+    assert [node.health().line for node in nodes] == ["replica", "primary"]

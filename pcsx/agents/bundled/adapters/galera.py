@@ -47,24 +47,27 @@ def observe(instance: ObservedInstance) -> AgentHealth:
     if server["read_only"] != "OFF" or server["wsrep_reject_queries"] != "NONE":
         text = f"{summary}, but read_only or wsrep_reject_queries is set"
         return warning(text).with_replica(replica | {"serves": False})
-    if can_go_on_alone and size == 2 and not _can_read_causally(client):
+    is_flowing = _can_read_causally(client)
+    if can_go_on_alone and size == 2 and not is_flowing:
         text = "commits are waiting, because the other server is not responding"
         return AgentHealth(text, "critical", replica={})
-    if _is_stuck(client, server):
+    is_stalled = not is_flowing and not _has_committed_since(client, server)
+    if is_stalled and server["wsrep_local_recv_queue"] != "0":  # a deadlock, or a long DDL
         text = f"{summary}, but has stopped applying commits"
         return warning(text).with_replica(replica | {"serves": False})
     # The monitor's account may use one connection more than the limit. The open ones still work.
     if int(server["Threads_connected"]) > int(server["max_connections"]):
         text = f"{summary}, but refuses new clients, because max_connections is reached"
         return AgentHealth(text, "critical", replica=replica | {"serves": True})
+    if is_stalled:
+        # No other server commits either, so the virtual IP must not move.
+        text = f"{summary}, but commits are stalled, as during a schema change"
+        return AgentHealth(text, "critical", replica=replica | {"serves": True})
     return AgentHealth(summary, replica=replica | {"serves": True})
 
 
-def _is_stuck(client: GaleraClient, server: ServerState) -> bool:
-    """Return whether commits are queued and none is applied, as in a deadlock or a long DDL."""
-    if server["wsrep_local_recv_queue"] == "0" or _can_read_causally(client):
-        return False
-    return client.read_state()["wsrep_last_committed"] == server["wsrep_last_committed"]
+def _has_committed_since(client: GaleraClient, earlier: ServerState) -> bool:
+    return client.read_state()["wsrep_last_committed"] != earlier["wsrep_last_committed"]
 
 
 def _can_read_causally(client: GaleraClient) -> bool:

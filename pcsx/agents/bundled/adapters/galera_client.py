@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
 import pwd
 import re
 import shutil
 import subprocess
 from collections.abc import Mapping
 from typing import Final
+
+from ..postgresql.parameters import read, remove, write
 
 ServerState = Mapping[str, str]
 """Status variables, settings and the provider's options, by name."""
@@ -40,7 +44,7 @@ class GaleraClient:
 
     def __init__(self, params: Mapping[str, str], timeout_s: float) -> None:
         self._timeout_s = timeout_s
-        self._socket = params.get("socket") or "/var/run/mysqld/mysqld.sock"
+        self._socket = params.get("socket")
         self._user = params.get("user") or "mysql"
 
     def read_state(self) -> ServerState:
@@ -56,6 +60,7 @@ class GaleraClient:
         If the agent's login is refused, MariaDB's own accounts for the socket are tried.
         """
         client = shutil.which("mariadb") or "mysql"
+        socket = self._socket or _read_default_socket(self._timeout_s)
         logins = (
             ("root", ["/bin/sh", "-c", _AS_AGENT, client]),
             *((user, [client, "--no-defaults", f"--user={user}"]) for user in (self._user, "root")),
@@ -63,7 +68,7 @@ class GaleraClient:
         for user, command in logins:
             account = pwd.getpwnam(user)
             result = subprocess.run(
-                [*command, f"--socket={self._socket}", "--batch", "--skip-column-names"],
+                [*command, f"--socket={socket}", "--batch", "--skip-column-names"],
                 input=sql, capture_output=True, text=True, errors="replace", check=False,
                 timeout=timeout_s or self._timeout_s, user=account.pw_uid, group=account.pw_gid,
             )  # fmt: skip
@@ -73,7 +78,27 @@ class GaleraClient:
             match = re.search(r"ERROR (\d+)", result.stderr)
             code = match[1] if match else "unknown"
             if code == _CANNOT_CONNECT:
+                if not self._socket:
+                    remove(_socket_cache())  # an upgrade of the agent may have changed its default
                 raise ServerDown
             if code not in _ACCESS_DENIED:
                 break
         raise OSError(f"the query failed with error {code}")
+
+
+def _socket_cache() -> str:
+    return f"{os.environ['PCSX_RUN_DIR']}/galera-socket"
+
+
+def _read_default_socket(timeout_s: float) -> str:
+    """Return the socket in the agent's metadata. Distributions patch that default."""
+    if cached := read(_socket_cache()):
+        return cached
+    argv = (f"{os.environ['OCF_ROOT']}/resource.d/heartbeat/galera", "meta-data")
+    metadata = subprocess.run(argv, capture_output=True, text=True, timeout=timeout_s, check=False)
+    match = re.search(r'<parameter name="socket".*?default="([^"]+)"', metadata.stdout, re.S)
+    if not match:
+        raise OSError("the agent's metadata has no default for the socket")
+    with contextlib.suppress(OSError):  # on a full /run, it only asks more often
+        write(_socket_cache(), match[1])
+    return match[1]

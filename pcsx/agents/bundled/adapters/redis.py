@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 from typing import Final
 
-from pcsx.common.health import AgentHealth, warning
+from pcsx.common.health import AgentHealth, critical, warning
 from pcsx.text.redis_config import Settings, value_of
 
 from .instance import ObservedInstance
@@ -18,6 +19,11 @@ _CHANGEABLE: Final = (
     "masterauth", "requirepass",
 )  # fmt: skip
 """The settings that the health depends on, and that `CONFIG SET` changes without the file."""
+_FULL: Final = "has reached maxmemory"
+_FEW_REPLICAS: Final = "has fewer replicas than min-replicas-to-write"
+_REFUSALS: Final = {
+    "OOM": _FULL, "NOREPLICAS": _FEW_REPLICAS, "MISCONF": "cannot write its AOF or its snapshot",
+}  # fmt: skip
 
 
 def observe(instance: ObservedInstance) -> AgentHealth:
@@ -49,12 +55,44 @@ def observe(instance: ObservedInstance) -> AgentHealth:
 def describe_server(info: Info, client: LocalClient) -> AgentHealth:
     """Return the health of the server that has answered *info* to *client*."""
     running = client.settings | client.running_settings(*_CHANGEABLE)
-    health = _describe_present(info, running).plus(_compare_storage(info, running, client.settings))
-    if not _can_log_in_as_replica(client, running):
+    is_primary = info["role"] == "master"
+    faults = _try_write(client) if is_primary and info["loading"] == "0" else None
+    if faults is None:
+        faults = _predict_refusals(info, running)
+    health = _describe_present(info, running, faults)
+    health = health.plus(_compare_storage(info, running, client.settings))
+    if (can_log_in := _can_log_in_as_replica(client, running)) is None:
+        health = health.plus(warning("has a masterauth that cannot be checked"))
+    elif not can_log_in:
         health = health.plus(warning("has a masterauth that does not match its password"))
-    if info["role"] != "master" and not client.is_allowed("REPLICAOF", "nobody", "nowhere"):
-        text = "cannot be promoted, because its ACL forbids REPLICAOF"
-        health = health.plus(warning(text)).with_replica({"serves": False})
+    return health if is_primary else health.plus(_check_replica(info, client))
+
+
+def _try_write(client: LocalClient) -> list[str] | None:
+    """Return why the primary does not accept a write; None if the agent may not try one."""
+    try:
+        # This passes every check that a client's write does, but creates and replicates nothing.
+        client.call("SETRANGE", "pcsx:probe", "0", "")
+    except NoAnswer:
+        return ["does not complete writes, as during a CLIENT PAUSE"]
+    except Rejected as error:
+        if error.is_forbidden:
+            return None
+        if error.kind != "WRONGTYPE":
+            return [_REFUSALS.get(error.kind, f"refuses writes with the error {error.kind}")]
+    return []
+
+
+def _check_replica(info: Info, client: LocalClient) -> AgentHealth:
+    health = AgentHealth()
+    if info.get("slave_read_only") == "0":
+        health = warning("accepts writes that will be lost; set replica-read-only to yes")
+    if (is_allowed := client.is_allowed("REPLICAOF", "nobody", "nowhere")) is None:
+        text = "may not be promotable, because REPLICAOF cannot be checked"
+        return health.plus(warning(text)).with_replica({"serves": None})
+    if not is_allowed:
+        text = "cannot be promoted, because REPLICAOF is disabled or forbidden"
+        return health.plus(warning(text)).with_replica({"serves": False})
     return health
 
 
@@ -75,7 +113,7 @@ def _compare_storage(info: Info, running: Settings, file: Settings) -> AgentHeal
     return AgentHealth()
 
 
-def _can_log_in_as_replica(client: LocalClient, running: Settings) -> bool:
+def _can_log_in_as_replica(client: LocalClient, running: Settings) -> bool | None:
     """Return whether the other servers, which have the same passwords, would accept this one.
 
     An open link survives a wrong `masterauth`, so it would show only after the next promotion.
@@ -83,30 +121,43 @@ def _can_log_in_as_replica(client: LocalClient, running: Settings) -> bool:
     user, password = value_of(running, "masteruser"), value_of(running, "masterauth")
     if user:
         return client.accepts(user, password)
-    return value_of(running, "requirepass") in ("", password) or client.accepts(password)
+    return value_of(running, "requirepass") == password or client.accepts(password)
 
 
-def _describe_present(info: Info, settings: Settings) -> AgentHealth:
-    """Return the health that *info* shows. The texts have no figures that change all the time."""
+def _count_needed_copies(settings: Settings) -> int:
     minimum = value_of(settings, "min-replicas-to-write", "0")
-    needs = 1 + (int(minimum) if minimum.isdecimal() else 0)
-    is_primary, is_linked = info["role"] == "master", info.get("master_link_status") == "up"
-    is_loading, is_syncing = info["loading"] == "1", info.get("master_sync_in_progress") == "1"
-    limit, used = int(info["maxmemory"]), int(info["used_memory"])
-    used -= int(info["mem_not_counted_for_evict"])
-    is_full = 0 < limit <= used
-    is_too_small = not is_primary and 0 < limit * _MEMORY_MARGIN < used
+    return 1 + (int(minimum) if minimum.isdecimal() else 0)
+
+
+def _memory_share(info: Info) -> float:
+    """Return the used share of `maxmemory`; 0 if there is no limit."""
+    used = int(info["used_memory"]) - int(info["mem_not_counted_for_evict"])
+    return used / limit if (limit := int(info["maxmemory"])) else 0
+
+
+def _predict_refusals(info: Info, settings: Settings) -> list[str]:
+    """Return why a server on which no write can be tried would refuse one as the primary."""
+    needs, policy = _count_needed_copies(settings), info["maxmemory_policy"]
+    has_expiring_keys = re.search(",expires=[1-9]", " ".join(info.values()))
+    can_evict = policy.startswith("allkeys") or (policy != "noeviction" and has_expiring_keys)
     stops_writes = value_of(settings, "stop-writes-on-bgsave-error", "yes") == "yes"
     obstacles = {
-        "is loading its data": is_loading,
-        "has reached maxmemory": is_full and info["maxmemory_policy"] == "noeviction",
+        "is loading its data": info["loading"] == "1",
+        _FULL: _memory_share(info) >= 1 and not can_evict,
         "cannot write its AOF": info["aof_last_write_status"] != "ok",
         "cannot save its snapshot": info["rdb_last_bgsave_status"] != "ok"
         and stops_writes and settings.get("save") != [""],
-        "has fewer replicas than min-replicas-to-write": is_primary
+        _FEW_REPLICAS: info["role"] == "master"
         and int(info.get("min_slaves_good_slaves", needs)) < needs - 1,
     }  # fmt: skip
-    faults = [text for text, applies in obstacles.items() if applies]
+    return [text for text, applies in obstacles.items() if applies]
+
+
+def _describe_present(info: Info, settings: Settings, faults: list[str]) -> AgentHealth:
+    """Return the health that *info* shows. The texts have no figures that change all the time."""
+    is_primary, is_linked = info["role"] == "master", info.get("master_link_status") == "up"
+    is_loading, is_syncing = info["loading"] == "1", info.get("master_sync_in_progress") == "1"
+    is_too_small = not is_primary and _memory_share(info) > _MEMORY_MARGIN
     role = AgentHealth("primary" if is_primary else "replica")
     if not (is_primary or is_linked or is_loading):
         link = "is synchronizing with" if is_syncing else "is not connected to"
@@ -117,7 +168,7 @@ def _describe_present(info: Info, settings: Settings) -> AgentHealth:
         # A replica's memory is full whenever the primary's is, and it must still take over.
         "serves": not (faults if is_primary else is_loading),
         "is_current": is_primary or (is_linked and not is_too_small),
-        "needs": needs,
+        "needs": _count_needed_copies(settings),
         "is_excluded": info.get("slave_priority") == "0",
     })  # fmt: skip
 
@@ -128,6 +179,8 @@ def describe_error(error: NoAnswer | Rejected, config: str) -> AgentHealth:
         return warning("is busy or does not respond").with_replica({"serves": False})
     if error.kind == "BUSY":
         return warning("is busy with a script").with_replica({"serves": False})
+    if "max number of clients" in str(error):  # the open connections still work
+        return critical("refuses new clients (max number of clients reached)").with_replica({})
     is_login = error.kind == "NOAUTH"
     reason = f"it rejects the password in {config}" if is_login else f"it replies '{error}'"
     return warning(f"is running, but cannot be monitored because {reason}").with_replica({})

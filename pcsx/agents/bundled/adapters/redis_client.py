@@ -9,7 +9,7 @@ import socket
 from collections.abc import Iterator
 from typing import BinaryIO
 
-from pcsx.text.redis_config import Settings, parse_settings, value_of
+from pcsx.text.redis_config import Settings, parse_settings, renamed_commands, value_of
 
 from ..postgresql.parameters import ActionFailed
 
@@ -28,6 +28,8 @@ class Rejected(ActionFailed):
         # The error for a disabled command repeats its arguments, which may be a password.
         super().__init__(reply.partition(", with args")[0])
         self.kind = reply.partition(" ")[0]
+        self.is_unknown_command = reply.startswith("ERR unknown command")
+        self.is_forbidden = self.is_unknown_command or self.kind == "NOPERM"
 
 
 def read_settings(path: str) -> Settings:
@@ -60,28 +62,49 @@ class LocalClient:
             return {name: [value] for name, _, value in replies if name}
         return {}
 
-    def is_allowed(self, *words: str) -> bool:
-        """Return whether the ACL allows a command. It is only queued, and then discarded."""
-        with contextlib.suppress(Rejected):
-            self.call("MULTI")
-            try:
-                self.call(*words)
-            except Rejected as error:
-                return error.kind != "NOPERM"
-            finally:
-                self.call("DISCARD")
+    def is_allowed(self, *words: str) -> bool | None:
+        """Return whether a command is available, or None. Its arguments must make it harmless."""
+        try:
+            self._try(words)
+        except Rejected as error:
+            # The server looks up the command and its ACL before it gives any of these replies.
+            is_past_acl = error.kind in ("ERR", "OOM", "LOADING", "MASTERDOWN", "BUSY")
+            return False if error.is_forbidden else is_past_acl or None
         return True
 
-    def accepts(self, *login: str) -> bool:
-        """Return whether the server accepts *login*, a password with or without a user."""
+    def _try(self, words: tuple[str, ...]) -> None:
+        """Queue a command and discard it, which keeps it out of the server's error statistics."""
+        try:
+            self.call("MULTI")
+        except Rejected:
+            self.call(*words)
+            return
+        try:
+            self.call(*words)
+        finally:
+            self._socket = None  # this ends the transaction even if DISCARD is disabled
+
+    def accepts(self, *login: str) -> bool | None:
+        """Return whether the server accepts *login*, a password with or without a user; or None."""
         other = LocalClient({"bind": self.settings.get("bind", [])}, self._port, self._path)
         try:
             return bool(other.call("AUTH", *login))
         except Rejected as error:
-            return error.kind != "WRONGPASS"
+            is_refused = error.kind == "WRONGPASS" or "without any password" in str(error)
+            return False if is_refused else None
 
-    def call(self, *words: str) -> str:
+    def call(self, command: str, *arguments: str) -> str:
         """Return the reply to a command. The elements of an array are separated by NUL."""
+        if renamed := renamed_commands(self.settings).get(command):
+            try:
+                return self._send((renamed, *arguments))
+            except Rejected as error:
+                # The new name is a secret, and applies only from the server's next start on.
+                if not error.is_unknown_command:
+                    raise
+        return self._send((command, *arguments))
+
+    def _send(self, words: tuple[str, ...]) -> str:
         try:
             return self._exchange(self._socket or self._connect(), words)
         except OSError as error:

@@ -20,7 +20,7 @@ from .cluster import Cluster
 from .commits import CommitWatch
 from .evidence import DataEvidence
 from .founding import awaits_adoption, check_node, create_first_database, stop_for_adoption
-from .health import Report, check_disks, explain_busy
+from .health import NO_SPACE_BYTES, Report, check_disks, explain_busy
 from .hooks import deferred_recovery_end
 from .inspection import Inspection
 from .parameters import (
@@ -201,6 +201,8 @@ class Agent:
         elif not self.rebuild.is_running():
             disks = [] if Condition.LOW_SPACE in health.conditions else check_disks(self.server)
             health = health.plus(warning(*disks), self.inspection.health())
+            if disks and self._is_primary() and check_disks(self.server, NO_SPACE_BYTES):
+                health = health.plus(critical("is refusing writes that need more space"))
         # Its promotion would destroy the slot on every node, so a switchover must be forced, and a
         # failover prefers a replica that has the slot.
         if score == SCORE and UserSlots(self.server, self.cluster).missing():

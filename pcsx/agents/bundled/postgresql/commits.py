@@ -23,7 +23,7 @@ from pcsx.common.health import AgentHealth, critical, warning
 from . import rules
 from .background import BackgroundJob
 from .cluster import Cluster
-from .health import explain_busy
+from .health import explain_busy, list_tablespaces
 from .parameters import FAILED_PROMOTED, ActionFailed, as_caller, read, write
 from .server import LocalServer, quoted, reason_in, rows_of, wait
 
@@ -104,11 +104,15 @@ class CommitWatch:
     def _write_to_disks(self) -> str:
         self._server.parameters.drop_privileges()
         os.setresuid(*[os.geteuid()] * 3)
-        for directory in (f"{self._server.data}/pg_wal", self._server.data):
+        data, tablespaces = self._server.data, list_tablespaces(self._server.data)
+        for directory in (f"{data}/pg_wal", data, *tablespaces):
             try:
                 # Like a commit, this overwrites a block, so it does not wait for other files' data.
                 flags = os.O_WRONLY | os.O_CREAT | os.O_DSYNC
-                os.write(os.open(f"{directory}/{_TEST_FILE}", flags, 0o600), bytes(512))
+                file = os.open(path := f"{directory}/{_TEST_FILE}", flags, 0o600)
+                if directory in tablespaces:
+                    os.unlink(path)  # a base backup needs an empty directory there
+                os.write(file, bytes(512))
             except OSError as error:
                 if error.errno not in (errno.ENOSPC, errno.EDQUOT):  # `check_disks` reports these
                     return f"cannot write to {directory} ({error.strerror})"

@@ -29,6 +29,8 @@ STALL_S: Final = 60
 """A crash recovery that makes no progress for this long counts as a failure."""
 LOW_SPACE_BYTES: Final = 32 << 20
 """With less free space, writes are failing or about to."""
+NO_SPACE_BYTES: Final = 1 << 20
+"""With less, no table can grow."""
 _DATA_FILE: Final = re.compile(r"/([0-9A-F]{24}|[0-9]+(_[a-z]+)?(\.[0-9]+)?)$")
 """The name of a WAL segment or of a relation's file."""
 
@@ -41,19 +43,23 @@ def age_of(path: str) -> float:
         return float("inf")
 
 
-def check_disks(server: LocalServer) -> list[str]:
+def list_tablespaces(data: str) -> list[str]:
+    """Return the links to the tablespaces of the data directory *data*."""
+    return sorted(glob.glob(f"{glob.escape(data)}/pg_tblspc/*"))
+
+
+def check_disks(server: LocalServer, free_min: int = LOW_SPACE_BYTES) -> list[str]:
     """Return a warning for each full file system that holds the data, the WAL or a tablespace.
 
     A server whose disk is full still passes the monitor, while its clients' writes fail.
     """
-    tablespaces = sorted(glob.glob(f"{glob.escape(server.data)}/pg_tblspc/*"))
     warnings: dict[int, str] = {}
-    for path in (server.data, f"{server.data}/pg_wal", *tablespaces):
+    for path in (server.data, f"{server.data}/pg_wal", *list_tablespaces(server.data)):
         with contextlib.suppress(OSError):
             disk = os.statvfs(path)
             # A file system without a fixed number of inodes reports none at all.
             free = disk.f_bavail * disk.f_frsize if disk.f_favail or not disk.f_files else 0
-            if free < LOW_SPACE_BYTES:
+            if free < free_min:
                 text = f"the file system of {os.path.realpath(path)} has only {free >> 20} MB free"
                 warnings.setdefault(os.stat(path).st_dev, text)
     return list(warnings.values())

@@ -35,6 +35,7 @@ from .server_report import (
 from .settings import RESERVED, STANDBY_LIMITS, limit_in, parse_file
 from .slots import UserSlots
 from .startup import recorded_limits
+from .wal_commands import check_timeline
 
 INTERVAL_S: Final = 10
 """The time between two inspections, unless the server or its files change."""
@@ -174,9 +175,10 @@ class Inspection:
             except ActionFailed as error:
                 warnings.append(f"cannot check the role {ROLE} ({error})")
             health = health.plus(self._check_subscriptions())
+            warnings += check_timeline(server)
             others = decode_reports(self._cluster.published(self._attribute))
             for node, other in sorted(others.items()):
                 names = _format_names(differences(report, other))
                 if names and node not in read_policy().nofailover:  # its settings never take over
                     warnings.append(f"these settings are different on {node}: {names}")
-        return health.plus(warning(*warnings, *self._slots.maintain()))
+        return health.plus(warning(*warnings, *self._slots.maintain(), *self._slots.find_idle()))

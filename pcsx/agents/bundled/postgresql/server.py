@@ -162,7 +162,9 @@ class LocalServer:
         lines = read(f"{self.data}/postmaster.pid").split("\n")
         if len(lines) < 5 or not lines[4]:
             raise ActionFailed("the server is not listening on a local socket")
-        return f"host={quoted(lines[4])} port={quoted(lines[3])} dbname=postgres"
+        # A relative directory would be taken for a host name. `@` begins an abstract socket.
+        host = lines[4] if lines[4][0] == "@" else os.path.join(self.data, lines[4])
+        return f"host={quoted(host)} port={quoted(lines[3])} dbname=postgres"
 
     def connection(self) -> str:
         """Return the connection string for the agent's own sessions."""
@@ -479,6 +481,7 @@ class LocalServer:
     def _launch(self, options: Mapping[str, str], seconds: float) -> None:
         if not self.processes():  # after a reboot, another process may have the old PID
             remove(f"{self.data}/postmaster.pid")
+            remove(f"{self.data}/.s.PGSQL.{self.parameters.port}.lock")  # a base backup copies it
         arguments = ["-D", self.data, f"--config-file={self.settings}"]
         arguments += [f"--{name}={value}" for name, value in options.items()]
         environment = self._server_environment | {TIMELINE_MAX: str(self._timeline_max)}

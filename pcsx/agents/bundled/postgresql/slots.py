@@ -34,6 +34,11 @@ WHERE NOT temporary AND NOT coalesce({_IS_UNUSABLE}, false)"""
 _FREE_SLOTS: Final = (
     "SELECT current_setting('max_replication_slots')::int - count(*) FROM pg_replication_slots"
 )
+_IDLE_SLOTS: Final = """
+SELECT slot_name, xmin IS NOT NULL FROM pg_replication_slots
+WHERE slot_type = 'physical' AND NOT active AND (xmin IS NOT NULL OR 2 ^ 30 <
+    CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END
+    - restart_lsn) ORDER BY 1"""
 _SHORTAGE: Final = (
     "has {} free replication slots, but needs {} as the primary; raise max_replication_slots"
 )
@@ -173,6 +178,20 @@ class UserSlots:
         if free < needed and me not in read_policy().nofailover:
             return [*self._follow_primary(published, local), _SHORTAGE.format(free, needed)]
         return self._follow_primary(published, local)
+
+    def find_idle(self) -> list[str]:
+        """Warn about unused physical slots that do harm, such as those of a former manager."""
+        # The primary reports the slots of which a replica has only a copy.
+        copies = read_exactly(self._mirrored_file).split() if self._server.is_replica() else []
+        names = os.listdir(f"{self._server.data}/pg_replslot")
+        suspects = {name for name in names if not _is_own(name) and name not in copies}
+        return [
+            f"the inactive slot {name} "
+            f"{'holds back vacuum' if has_xmin == 't' else 'retains over 1 GB of WAL'} "
+            f"(if it is abandoned, run SELECT pg_drop_replication_slot('{name}'))"
+            for name, has_xmin in (self._server.sql(_IDLE_SLOTS) if suspects else ())
+            if name in suspects
+        ]
 
     def _find_lost(self, local: Slots) -> list[str]:
         lost = [name for name in self.missing() if name not in local]

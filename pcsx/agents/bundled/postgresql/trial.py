@@ -27,10 +27,12 @@ def try_settings(server: LocalServer) -> str:
     changes = server.configuration.given_changes()
     if is_fatal(server, changes.get("restore_command", "")):
         return "restore_command cannot be run, so every replica would exit"
+    if not changes or not server.is_open():
+        return ""  # the change may repair it, and the command warns if no server is running
     try:
-        names = {name for (name,) in server.sql(_SESSION_PARAMETERS)} if changes else set()
-    except ActionFailed:
-        return ""  # a stopped or overloaded server must not block a change that may repair it
+        names = {name for (name,) in server.sql(_SESSION_PARAMETERS)}
+    except ActionFailed as failure:
+        return f"the running server could not try the settings ({failure})"
     session = {name: value for name, value in changes.items() if name in names}
     error = _connect(server, session) if session else ""
     # An error that exists without this change is reported by status, and must not block it.

@@ -14,6 +14,10 @@ from .server import LocalServer
 
 LOOKUP_S: Final = 10
 """How long an action waits for the archive to answer whether it has a file."""
+TIMED_OUT: Final = 124
+"""The status of a command that did not finish in time, as from `timeout`."""
+_UNCHECKED: Final = "timeline-unchecked"
+"""The marker with a timeline about which the archive could not be asked."""
 _STRAY_TIMELINES_MAX: Final = 100
 _FATAL_STATUS_MIN: Final = 126
 """If `restore_command` exits with such a status, as for an unknown program, the server exits."""
@@ -33,7 +37,7 @@ def run_command(
         with contextlib.suppress(subprocess.TimeoutExpired):
             return process.wait(seconds)
         os.killpg(process.pid, signal.SIGKILL)
-    return 1
+    return TIMED_OUT
 
 
 def _fetch_history(server: LocalServer, command: str, timeline: int) -> tuple[int, str]:
@@ -44,12 +48,12 @@ def _fetch_history(server: LocalServer, command: str, timeline: int) -> tuple[in
         remove(path)
 
 
-def is_in_archive(server: LocalServer, timeline: int) -> bool:
-    """Return whether `restore_command` finds the history file of *timeline*."""
+def is_in_archive(server: LocalServer, timeline: int) -> bool | None:
+    """Return whether `restore_command` finds the history file of *timeline*; None if unknown."""
     if not (command := server.configuration.values().get("restore_command")):
         return False
     status, history = _fetch_history(server, command, timeline)
-    return status == 0 and bool(history)
+    return (status == 0 and bool(history)) if 0 <= status < TIMED_OUT else None
 
 
 def find_unused_timeline(server: LocalServer, first: int) -> int:
@@ -57,10 +61,24 @@ def find_unused_timeline(server: LocalServer, first: int) -> int:
 
     The history file of any other could not be archived, and would block the archiver.
     """
-    with contextlib.suppress(OSError):  # this must not fail a promotion
-        candidates = range(first, first + _STRAY_TIMELINES_MAX)
-        return next((number for number in candidates if not is_in_archive(server, number)), first)
-    return first
+    timeline = first
+    with contextlib.suppress(OSError):  # neither this nor a silent archive may fail a promotion
+        for timeline in range(first, first + _STRAY_TIMELINES_MAX):
+            if (is_used := is_in_archive(server, timeline)) is None:
+                break
+            if not is_used:
+                return timeline
+    with contextlib.suppress(OSError):
+        server.mark(_UNCHECKED, f"{timeline:08X}")
+    return timeline
+
+
+def check_timeline(server: LocalServer) -> list[str]:
+    """Warn about a timeline that was chosen without the archive, until the archive accepts it."""
+    name = f"{read(f'{server.state_dir}/{_UNCHECKED}')}.history"
+    if not os.path.exists(f"{server.data}/pg_wal/archive_status/{name}.ready"):
+        return []
+    return [f"the archive did not answer at the promotion, and may already have another {name}"]
 
 
 def is_fatal(server: LocalServer, restore_command: str) -> bool:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import sys
 import time
 from typing import Final
 
 from pcsx.common.health import AgentHealth, warning
+from pcsx.text.redis_config import renamed_commands
 
 from ..adapters.redis import describe_error, describe_server
 from ..adapters.redis_client import Info, LocalClient, NoAnswer, Rejected
@@ -23,6 +25,8 @@ from .snapshot import save_snapshot
 _ACTIONS: Final = ("validate-all", "start", "stop", "monitor", "promote", "demote", "notify")
 _HANG_S: Final = 30
 """A server that neither responds nor uses the CPU for this long has failed."""
+_ACKNOWLEDGE_S: Final = 3
+"""A replica reports its offset every second."""
 _PRIMARY_SCORE: Final = 1000
 
 
@@ -147,7 +151,8 @@ class RedisAgent:
                 history.must_convert = False
                 self._observe()
         # Where CONFIG works, an administrator has turned the AOF off, perhaps to spare the disk.
-        if self._lacks_aof() and not self.client.running_settings("appendonly"):
+        is_renamed = "CONFIG" in renamed_commands(self.server.settings)
+        if self._lacks_aof() and (is_renamed or not self.client.running_settings("appendonly")):
             pause_s = 10 * max(0.5, int(self.info["rdb_last_bgsave_time_sec"]))
             is_due = time.monotonic() - history.saved_s > pause_s
             if is_due and self.info["rdb_changes_since_last_save"] != "0":
@@ -334,6 +339,9 @@ class RedisAgent:
             return self.stop()  # a failure would hide the crash, which the monitor reports
         try:
             wait(lambda: self._is_hung() or self._is_responding(), self.timeout_s / 5)
+            drops_replicas = self.info.get("redis_version", "").startswith("6.")
+            if drops_replicas:
+                self._feed_replicas()
             self.client.call("REPLICAOF", *NOBODY)
             self._observe()
         except (NoAnswer, Rejected):
@@ -344,7 +352,29 @@ class RedisAgent:
             self._detach()
             for kind in ("normal", "pubsub"):  # so that they reconnect, to the next primary
                 self.client.call("CLIENT", "KILL", "TYPE", kind)
+        if drops_replicas:
+            with contextlib.suppress(ActionFailed):  # the pause also ends at its timeout
+                self.client.call("CLIENT", "UNPAUSE")
         return ocf.OK
+
+    def _feed_replicas(self) -> None:
+        """Hold back writes until the replicas have all, or have stopped making progress.
+
+        Redis 6 disconnects them at the demotion, and one that is behind could not be promoted.
+        """
+
+        def read_lags() -> list[int]:
+            info = self._observe()
+            offsets = re.findall(r"state=online,offset=(\d+)", " ".join(info.values()))
+            return [int(info["master_repl_offset"]) - int(offset) for offset in offsets]
+
+        def catches_up() -> bool:
+            lag = sum(read_lags())
+            return lag > 0 and wait(lambda: sum(read_lags()) < lag, _ACKNOWLEDGE_S)
+
+        with contextlib.suppress(Rejected):  # the election still protects the last writes
+            self.client.call("CLIENT", "PAUSE", f"{self.timeout_s * 500:.0f}", "WRITE")
+            wait(lambda: not catches_up(), self.timeout_s / 3)
 
 
 def main(action: str) -> int:

@@ -146,6 +146,8 @@ class ServerProcess:
                 with as_caller(), contextlib.suppress(OSError):
                     os.mkdir(directory, 0o755)
                     os.chown(directory, self._account.pw_uid, self._account.pw_gid)
+                    # Without its label, SELinux would deny the server a socket there.
+                    subprocess.run(("restorecon", directory), capture_output=True, check=False)
         options = ("--daemonize", "no", "--dir", self.data, "--port", self.port)
         state = ("--appendonly", YES_NO[is_aof], "--replicaof", *NOBODY)
         child = subprocess.Popen(

@@ -91,6 +91,9 @@ def _validate(run: Run, database: Database, candidate: Cib) -> Iterator[Finding]
         except PcsxError as error:
             message = f"the change was not validated on {node['name']}: {error}"
             yield Finding.warning("not-checked", database.id, message)
+    if not read_reports(run, database):
+        message = "no server is running, so it is unknown whether clients could still connect"
+        yield Finding.warning("not-checked", database.id, message)
     yield from validation_findings(database, answers)
 
 
