@@ -371,13 +371,14 @@ class ReadKey:
 class OpenStream:
     """Connect to (*host*, *port*) by TCP within *timeout_ms*.
 
-    `StreamOpened` or `StreamClosed` answers.
+    `StreamOpened` or `StreamClosed` answers. A probe only tests whether the port is open.
     """
 
     stream: int
     host: str
     port: int
     timeout_ms: int = 3000
+    is_probe: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -40,7 +40,7 @@ def find_endpoints(
         except ValueError:
             continue
         ports = {p for user in users[id] for p in _ports(user, address, listeners[user.resource])}
-        if ports:
+        if ports and "ports" not in vip.skipped:
             resources = frozenset(user.resource for user in users[id])
             endpoints[id] = Endpoint(address, tuple(sorted(ports)), resources)
     return endpoints

@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import errno
 import socket
+import struct
 from collections import Counter
 from collections.abc import Callable
 from itertools import count
@@ -112,7 +113,7 @@ class Streams:
     async def _open(self, order: OpenStream) -> None:
         try:
             async with asyncio.timeout(order.timeout_ms / 1000):
-                reader, writer = await _connect(order.host, order.port)
+                connection = await (_probe if order.is_probe else _connect)(order.host, order.port)
         except TimeoutError:
             self._feed(StreamClosed(order.stream, "ETIMEDOUT"))
             return
@@ -123,7 +124,11 @@ class Streams:
         except (OverflowError, ValueError):  # a port above 65535, an invalid name
             self._feed(StreamClosed(order.stream, "EINVAL"))
             return
-        await self._serve(order.stream, reader, writer, incoming=False)
+        if connection:
+            await self._serve(order.stream, *connection, incoming=False)
+        else:
+            self._feed(StreamOpened(order.stream, order.host, False))
+            self._feed(StreamClosed(order.stream))
 
     async def _on_accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if len(self._strangers) >= STRANGERS_MAX:
@@ -178,6 +183,19 @@ class Streams:
             writer.close()
             with contextlib.suppress(RuntimeError):
                 self._feed(StreamClosed(stream, reason))
+
+
+async def _probe(address: str, port: int) -> None:
+    """Begin a handshake, and reset it in place of its last ACK; raise if *port* is not open.
+
+    The server never sees such a connection. It would log a complete one, and MariaDB blocks a host
+    after 100 of them.
+    """
+    with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as probe:
+        probe.setblocking(False)
+        probe.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 1)  # delays that ACK
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        await asyncio.get_running_loop().sock_connect(probe, (address, port))
 
 
 async def _connect(host: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:

@@ -137,3 +137,15 @@ def test_name_with_two_addresses_is_refused_only_if_neither_listens(monkeypatch,
         assert server.events[0] == (opened if is_listening else refused)
 
     serve(act)
+
+
+def test_probe_tells_an_open_port_from_a_closed_one_and_always_ends():
+    async def act(server: Server) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as listening, socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            for stream, target in ((2, listening), (4, closed)):
+                server.streams.perform(OpenStream(stream, *target.getsockname(), 20_000, True))
+            await server.until(lambda: len(server.of(StreamClosed)) == 2)
+        assert [event.stream for event in server.of(StreamOpened)] == [2]
+
+    serve(act)

@@ -127,3 +127,30 @@ def test_virtual_ip_without_a_carrier_is_critical_and_stays_where_it_is(typed):
         assert checked.out.startswith(is_cut_off) == (unplugged == home)
         assert (made.reserve()["state"] == "lost") == (unplugged == home)
         assert made.active("vip") == [home]
+
+
+def is_reported_as_closed(typed, made: Site, port: int) -> bool:
+    made.run(35_000)
+    text = typed(made, 1, "status --check").out
+    return text.startswith("CRITICAL") and f"{ADDRESS} does not answer on port {port}" in text
+
+
+def test_port_that_stops_answering_is_critical_and_moves_nothing(typed):
+    made = site()
+    (home,) = made.active("vip")
+    assert not is_reported_as_closed(typed, made, 443)
+    for blocked in ({(home, 443)}, set(), {(home, 443)}):
+        made.blocked = frozenset(blocked)
+        assert is_reported_as_closed(typed, made, 443) == bool(blocked)
+        assert made.active("vip") == [home]
+    assert not typed(made, 1, "resource meta vip pcsx-skip-checks=ports").status
+    assert not is_reported_as_closed(typed, made, 443)
+
+
+@pytest.mark.parametrize(("agent", "is_reported"), [("dummy", False), ("redis", True)])
+def test_port_that_never_answered_is_critical_unless_it_is_a_guess(
+    monkeypatch, typed, agent, is_reported
+):
+    monkeypatch.setattr(Site, "listeners", (("0.0.0.0", 8081),))
+    made = site(f'<group id="g">{VIP}{WEB.replace("dummy", agent)}</group>')
+    assert is_reported_as_closed(typed, made, 8081) == is_reported
