@@ -33,6 +33,8 @@ from pcsx.daemon.controller.scheduler_faults import HANG_MS
 from pcsx.daemon.io import panic
 from pcsx.daemon.node import Brain
 from pcsx.daemon.ports.dialogue import LocalEndpoint
+from pcsx.daemon.remote.credentials import RemoteCredentials
+from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError
 from pcsx.pe.brief import brief
@@ -41,6 +43,7 @@ from pcsx.pe.reprobes import unmanaged_scopes
 from pcsx.pe.schedule import decide
 from pcsx.pe.trial import try_plan
 from pcsx.protocol import HEADER, GroupSend
+from pcsx.readiness.partial_forecast import update_forecast
 from pcsx.readiness.reports import empty_report
 from pcsx.readiness.start_checks import RoundResult
 from pcsx.ring.config import Address, RingConfig, RingNode
@@ -55,15 +58,20 @@ from pcsx.status.build import state_of
 from pcsx.values import NodeName, Tick
 from tests.sim import moves
 from tests.sim.addresses import Machines, is_trial, trial, with_errors
+from tests.sim.agents import FAILED, AgentCall, AgentModel, ScriptedAgents
 from tests.sim.clock import Clock
+from tests.sim.containers import Containers, is_engine_call
 from tests.sim.faults import Faults
 from tests.sim.judge import SYNCS_AT_REST, Judge
-from tests.sim.machine import Disk, Machine
+from tests.sim.machine import Disk, Machine, identity_of
 from tests.sim.network import Network
+from tests.sim.provisioning import Provisioning
+from tests.sim.remotes.judge import RemoteJudge
 from tests.sim.sealing import CHEAP
 from tests.sim.storage import Storage
 from tests.sim.streams import Streams
-from tests.sim.switch import LATE_S, Switch, is_of_switch
+from tests.sim.switch import BOOT_MS, LATE_S, Switch, is_of_switch
+from tests.sim.witness import SimulatedWitness
 
 PSK: Final = bytes(range(32))
 NEVER_MS: Final = 1 << 62
@@ -110,13 +118,15 @@ def configuration(count: int, profile: str = "standard", links: int = 1) -> Ring
     return RingConfig("c" * 32, "sim", 7, nodes, profile)
 
 
-def identity_of(id: int) -> bytes:
-    """Return the private key of node *id*."""
-    return hashlib.sha256(b"sim%d" % id).digest()
+class Cluster(Provisioning):
+    """Cluster nodes, and any remote nodes, guests, containers and witness that are added."""
 
-
-class Cluster:
-    """See the module's paragraph."""
+    remote_node: type[RemoteNode] = RemoteNode
+    bootstrap_key: bytes | None = None
+    keeps_start_records = False
+    """Whether a daemon that starts finds the records of what its predecessor had started."""
+    makes_forecasts = False
+    """Whether the DC gets its forecasts, which cost a scheduler run for each node."""
 
     def __init__(
         self,
@@ -158,6 +168,18 @@ class Cluster:
         """The machines whose worker does not answer its next plan."""
         self.calls: dict[tuple[int, int], Call] = {}
         self.judge = Judge(self)
+        self.remote_judge = RemoteJudge(self)
+        self.containers = Containers(self)
+        self.scripted_agents = ScriptedAgents()
+        self.delays_ms = self.scripted_agents.delays_ms
+        self.agent_models: list[AgentModel] = [self.scripted_agents, self.containers]
+        self.witness: SimulatedWitness | None = None
+        self.credentials: dict[int, bytes] = {}
+        """What the disk of each remote node says of its place."""
+        self.dark: set[int] = set()
+        """Machines that have no power, whatever a switch does."""
+        self.guests: dict[str, Machine] = {}
+        """Machines that have power while a resource with this id runs."""
         self.moved = 0
         """How many services were migrated."""
         self.migrating: dict[str, tuple[int, int]] = {}
@@ -304,7 +326,7 @@ class Cluster:
         if machine.disk.failing:
             self._later_start(machine, 1000)
             return
-        if self.upgrading is not None:
+        if self.upgrading is not None and machine.id not in self.credentials:
             releases = (RELEASE_0_5, NEW)
             machine.features = self.upgrading.choice(releases)
         machine.hung_ms.clear()
@@ -314,6 +336,9 @@ class Cluster:
             self._ticks[who].pop(machine.id, None)
         chance = Random(self.random.getrandbits(64))
         machine.heart = Heart(chance.randbytes, suites=CHEAP, features=machine.features)
+        if machine.id in self.credentials:
+            self._start_remote(machine, chance)
+            return
         machine.direct = DirectPath(CHEAP)
         id = machine.copies or machine.id
         identity = machine.disk.identity or identity_of(id)
@@ -338,8 +363,33 @@ class Cluster:
         if self.watchdog_ms:
             self._pulse(machine)
 
+    def _start_remote(self, machine: Machine, chance: Random) -> None:
+        credentials = RemoteCredentials.from_bytes(self.credentials[machine.id]).next_boot
+        self.credentials[machine.id] = credentials.to_bytes()
+        machine.disk.hard = replace(machine.disk.hard, boot_counter=credentials.boot)
+        me = LocalEndpoint(
+            machine.name, f"10.0.0.{machine.id}", 5450, identity_of(machine.id), "sim"
+        )
+        host = self._host(machine)
+        nonce = chance.getrandbits(56)
+        node = self.remote_node(me, credentials, nonce, host=host, entropy=chance.randbytes)
+        machine.node = node  # type: ignore[assignment]
+        self.tell(machine, "sim", f"remote daemon starts, boot {credentials.boot}")
+        self._perform(machine, node.begin(machine.clock.now(self.now_ms)))
+
+    def _store_credentials(self, machine: Machine, data: bytes) -> None:
+        if not data:
+            self.credentials.pop(machine.id, None)
+            machine.disk.blank = True  # a released remote node waits to join a cluster again
+            return
+        old = RemoteCredentials.from_bytes(self.credentials.get(machine.id, data))
+        new = RemoteCredentials.from_bytes(data)
+        self.credentials[machine.id] = replace(new, boot=max(old.boot, new.boot)).to_bytes()
+
     def _host(self, machine: Machine) -> Host:
-        return replace(HOST, node=machine.name, saved_attributes=machine.saved_attributes)
+        started = tuple(sorted(machine.start_records.items())) if self.keeps_start_records else ()
+        attributes = machine.saved_attributes
+        return replace(HOST, node=machine.name, saved_attributes=attributes, started=started)
 
     def _born(self, machine: Machine) -> None:
         self.judge.born(machine)
@@ -379,7 +429,47 @@ class Cluster:
         machine.bites_ms = None
         machine.services.clear()
         machine.saved_attributes = ""
+        machine.start_records.clear()
         self._end(machine)
+        for resource, guest in self.guests.items():
+            if guest.id == id:  # what ran as the resource has ended
+                for machine in self.machines.values():
+                    machine.services.pop(resource, None)
+        self._follow_hosts()
+
+    def switch_off(self, machine: Machine) -> None:
+        """Cut the power of *machine*; a fencing that reboots it leaves it without power."""
+        self.power_off(machine.id)
+        self.dark.add(machine.id)
+
+    def switch_on(self, machine: Machine) -> None:
+        """Give *machine* power again."""
+        self.dark.discard(machine.id)
+        self.power_on(machine.id)
+
+    def end_container(self, name: str) -> None:
+        """Have the first process of a container end."""
+        for machine in self.machines.values():
+            machine.services.pop(name, None)
+        self._follow_hosts()
+
+    def _follow_hosts(self) -> None:
+        """Give each guest power while the resource that is its machine runs."""
+        self.containers.follow_hosts()
+        for resource, guest in self.guests.items():
+            runs = bool(self.active(resource))
+            if guest.powered and not runs:
+                self.power_off(guest.id)
+            elif runs and not guest.powered:
+                self.at(BOOT_MS, partial(self._boot_guest, resource, guest))
+
+    def _boot_guest(self, resource: str, guest: Machine) -> None:
+        if self.active(resource):
+            self.power_on(guest.id)
+
+    def terminate(self, id: int) -> None:
+        """Send SIGTERM to the daemon of machine *id*."""
+        self.hand(self.machines[id], events.Terminate())
 
     def panic(self, id: int) -> None:
         """Have the kernel panic: all ends as without power, and the crash kernel tells of it."""
@@ -475,8 +565,11 @@ class Cluster:
                 self._perform_one(machine, effect)
         self._mind(machine, "node")
         self.judge.after(machine)
+        self.remote_judge.after(machine, effects)
 
     def _perform_one(self, machine: Machine, effect: out.Effect) -> None:
+        if self.witness is not None and self.witness.serve(machine, effect):
+            return
         match effect:
             case Persist():
                 self._persist(machine, effect)
@@ -495,17 +588,23 @@ class Cluster:
                 | out.RememberStopped()
             ):
                 self._storage.act(machine, effect)
+            case out.StoreRemote(ticket, credentials):
+                self._store_credentials(machine, credentials)
+                self._give(machine, 2, self._node, events.Stored(ticket))
+            case out.ServeContainer(ticket) if machine.id not in self.containers.hung:
+                failure = self.containers.no_tools.get(machine.id, "")
+                self._give(machine, 2, self._node, events.Stored(ticket, failure=failure))
+            case out.ReadKey(ticket) if self.bootstrap_key is not None:
+                self.hand(machine, events.KeyRead(ticket, self.bootstrap_key))
             case out.ReadKey(ticket):
                 self.hand(machine, events.KeyRead(ticket, None, "there is no key"))
             case out.Spawn(child, invocation) if is_trial(invocation):
                 ended = events.ChildExited(child, trial(machine, invocation))
                 self._give(machine, self.trial_ms, self._node, ended)
             case out.Spawn(child, invocation):
-                self.judge.spawned(machine, invocation)
-                self.switch.begin(machine, child, invocation)
-                machine.children[child] = invocation
-                self._spawn(machine, child, invocation)
-                self.snares = [each for each in self.snares if not each(machine, invocation)]
+                self._begin_call(AgentCall(machine, child, invocation))
+            case out.ForgetStart(file):
+                machine.forget_start(file)
             case out.LoadAgent():
                 self.switch.load(machine, effect)
             case out.Kill(child):
@@ -537,6 +636,12 @@ class Cluster:
                 self._give(
                     machine, 5, self._node, events.StatusComputed(job, state_of(cib, live, wall))
                 )
+            case out.Forecast(job) if self.makes_forecasts:
+                result = update_forecast(effect.read(), effect.wall, effect.unfit, effect.previous)
+                self._give(machine, 50, self._node, events.LossesSimulated(job, result))
+            case out.CheckStarts(job) if self.makes_forecasts:
+                result = self.check_starts(machine, effect)
+                self._give(machine, 50, self._node, events.StartsChecked(job, result))
             case out.CheckStarts(job, resources=resources) if resources:
                 result = RoundResult(empty_report(), effect.cache)
                 self._give(machine, 2, self._node, events.StartsChecked(job, result))
@@ -581,6 +686,10 @@ class Cluster:
                 self.at(0, lambda: self._end(machine) if machine.boots == boots else None)
                 if status:
                     self.at(500, lambda: self._again(machine, boots + 1))
+
+    def check_starts(self, machine: Machine, order: out.CheckStarts) -> RoundResult:
+        """Return what the readiness checks find on *machine*."""
+        return RoundResult(empty_report(), order.cache)
 
     def _again(self, machine: Machine, boots: int) -> None:
         if machine.powered and machine.boots == boots:
@@ -797,6 +906,23 @@ class Cluster:
         delay_ms = self.random.randint(*self.faults.sync_ms) + machine.disk.slow_ms
         self._later(machine, delay_ms, synced, "disk")
 
+    def _begin_call(self, call: AgentCall) -> None:
+        machine, child, invocation = call.machine, call.child, call.invocation
+        if is_engine_call(invocation):
+            machine.children[child] = invocation
+            if not self.containers.watch(call):
+                self._spawn(machine, child, invocation)
+            return
+        self.judge.spawned(machine, invocation)
+        self.judge.services.check_call(call)
+        for model in self.agent_models:
+            model.begin(call)
+        self.switch.begin(machine, child, invocation)
+        machine.record_begin(invocation.recorded)
+        machine.children[child] = invocation
+        self._spawn(machine, child, invocation)
+        self.snares = [each for each in self.snares if not each(machine, invocation)]
+
     def _spawn(
         self, machine: Machine, child: int, invocation: Invocation, *, is_connected: bool = False
     ) -> None:
@@ -840,29 +966,53 @@ class Cluster:
         invocation = machine.children.get(child)
         if invocation is None:
             return
+        call = AgentCall(machine, child, invocation)
+        if delay_ms := sum(model.delay_ms(call) for model in self.agent_models):
+            self._later(machine, delay_ms, partial(self._finish_call, call))
+        else:
+            self._finish_call(call)
+
+    def _finish_call(self, call: AgentCall) -> None:
+        machine, child, invocation = call.machine, call.child, call.invocation
+        if child not in machine.children:
+            return
         if is_of_switch(invocation):
             exit = self.switch.run(machine, invocation)
             if self.faults.fence_lingers_ms and self.switch.is_switching(invocation):
                 end = partial(self._ended, machine, child, exit)
                 self._later(machine, self.faults.fence_lingers_ms, end)
                 return
-        elif self.faults.agent_fails and self.random.random() < self.faults.agent_fails:
-            exit = Exit(code=1, stderr=b"it failed", took_ms=5)
-        elif moves.is_move(invocation):
-            exit = moves.move(self, machine, invocation)
         else:
-            exit = machine.run_agent(invocation)
+            exit = self._run_agent(call)
         self._ended(machine, child, exit)
+        self._follow_hosts()
+
+    def _run_agent(self, call: AgentCall) -> Exit:
+        for model in self.agent_models:
+            if (exit := model.result(call)) is not None:
+                return exit
+        if self.faults.agent_fails and self.random.random() < self.faults.agent_fails:
+            return FAILED
+        if moves.is_move(call.invocation):
+            return moves.move(self, call.machine, call.invocation)
+        return call.machine.run_agent(call.invocation)
 
     def _ended(self, machine: Machine, child: int, exit: Exit) -> None:
-        if machine.children.pop(child, None) is not None and machine.is_up:
+        invocation = machine.children.pop(child, None)
+        if invocation is not None and machine.is_up:
+            machine.record_result(invocation.recorded, exit)
             self.judge.acted(machine)
             self._node(machine, events.ChildExited(child, exit))
+
+    def can_have_power(self, id: int) -> bool:
+        """Return whether machine *id* can run. A guest can only while its resource is running."""
+        resources = (name for name, guest in self.guests.items() if guest.id == id)
+        return id not in self.dark and all(map(self.active, resources))
 
     def power_on(self, id: int) -> None:
         """Boot machine *id*, if it is off."""
         machine = self.machines[id]
-        if not machine.powered:
+        if not machine.powered and self.can_have_power(id):
             machine.powered = True
             self._start(machine)
 
@@ -911,9 +1061,18 @@ class Cluster:
         found = [m for m in self.machines.values() if m.node_id == node and not m.disk.blank]
         return found[0]
 
+    def ring_machines(self) -> list[Machine]:
+        """Return all machines except those of remote nodes and guest nodes."""
+        machines = self.machines.values()
+        return [m for m in machines if m.id not in self.credentials and not m.is_outside_ring]
+
     def members(self) -> list[Machine]:
-        """Return the machines whose daemon lives."""
-        return [machine for machine in self.machines.values() if machine.is_up]
+        """Return those of `ring_machines` whose daemon is running."""
+        return [machine for machine in self.ring_machines() if machine.is_up]
+
+    def promoted(self, resource: str = "store") -> list[Machine]:
+        """Return the machines on which *resource* is promoted, in truth."""
+        return [m for m in self.machines.values() if m.services.get(resource) == "promoted"]
 
     def active(self, resource: str) -> list[str]:
         """Return where *resource* runs, in truth."""

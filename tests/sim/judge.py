@@ -26,6 +26,7 @@ from pcsx.ring.transport.frames import (
 )
 from pcsx.ring.transport.session import Attempt
 from tests.sim.chronicle import Chronicle
+from tests.sim.service_judge import ServiceJudge
 from tests.sim.switch import is_of_switch
 
 if TYPE_CHECKING:
@@ -53,6 +54,7 @@ class Judge:
         self.cluster = cluster
         self.exclusive: set[str] = set()
         """Resources that may be active on one machine at most."""
+        self.services = ServiceJudge(cluster)
         self._leaders: dict[tuple[int, int], int] = {}
         """By lineage and term, for whoever begins a cluster anew knows no term of those lost."""
         self._leader_boots: dict[tuple[int, int], Boots] = {}
@@ -296,10 +298,8 @@ class Judge:
 
     def acted(self, machine: Machine) -> None:
         """Judge the services after an agent ran on *machine*."""
+        self.services.check_copies()
         for resource in self.exclusive:
-            where = self.cluster.active(resource)
-            if len(where) > 1:
-                self.fail("S1 one active copy", f"{resource} on {' and '.join(where)}")
             held = self._held.get(resource)
             if resource in machine.services:
                 member = _member(machine)

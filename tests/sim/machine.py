@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections import deque
 from dataclasses import dataclass, field, replace
+from pathlib import PurePath
 
-from pcsx.agents.types import Exit, Invocation
+from pcsx.agents.types import Exit, Invocation, RecordedOperation, StartRecord
 from pcsx.daemon.effects import PrepareLoss
 from pcsx.daemon.events import BootRecord
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.node import Brain
 from pcsx.ring.config import RingConfig
 from pcsx.ring.feature_levels import FEATURES, Range
@@ -18,6 +21,11 @@ from pcsx.ring.transport.frames import Boot
 from pcsx.ring.transport.heart import Heart
 from pcsx.ring.transport.heart_port import StoreDeathNotices
 from tests.sim.clock import Clock
+
+
+def identity_of(id: int) -> bytes:
+    """Return the private key of node *id*."""
+    return hashlib.sha256(b"sim%d" % id).digest()
 
 
 @dataclass
@@ -146,6 +154,10 @@ class Machine:
     """Resource -> `started` or `promoted`."""
     saved_attributes: str = ""
     """The file in /run with the transient attributes for the daemon's next run."""
+    start_records: dict[str, StartRecord] = field(default_factory=dict)
+    """The files in /run that `daemon/io/started.py` keeps."""
+    is_outside_ring: bool = False
+    """It never counts as a cluster node, even once it is no longer a remote node."""
     pending: deque[Persist] = field(default_factory=deque)
     """Asked for and not synced yet: lost when the power goes."""
     children: dict[int, Invocation] = field(default_factory=dict)
@@ -175,6 +187,31 @@ class Machine:
     def is_up(self) -> bool:
         """Return whether its daemon lives."""
         return self.powered and self.node is not None
+
+    @property
+    def member(self) -> Member | None:
+        """Return its daemon's cluster member, if it is running and has joined."""
+        return self.node.member if self.node is not None else None
+
+    def record_begin(self, operation: RecordedOperation | None) -> None:
+        """Mark the start record of a resource that is about to start or stop."""
+        if operation is not None and operation.task in ("start", "stop"):
+            record = replace(operation.started, in_progress=True, tracked=True)
+            self.start_records[PurePath(operation.file).stem] = record
+
+    def record_result(self, operation: RecordedOperation | None, exit: Exit) -> None:
+        """Update or delete the start record after a successful *operation*."""
+        if operation is None or exit.code not in (0, 8):
+            return
+        if operation.task == "stop":
+            self.forget_start(operation.file)
+        else:
+            record = replace(operation.started, in_progress=False, tracked=True)
+            self.start_records[PurePath(operation.file).stem] = record
+
+    def forget_start(self, file: str) -> None:
+        """Delete the start record in *file*."""
+        self.start_records.pop(PurePath(file).stem, None)
 
     def has(self, host: str) -> bool:
         """Return whether it has the address *host*."""

@@ -1,24 +1,16 @@
-"""Clusters with a promotable clone and orders, and trouble that strikes while an operation runs.
-
-Their machines also keep the files by which a new boot knows what an earlier one started.
-"""
+"""Clusters with a promotable clone and orders, and trouble that strikes while an operation runs."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
-from pathlib import PurePath
 from random import Random
 from typing import Any, Final
 
 from lxml import etree
 
-from pcsx.agents import Host
-from pcsx.agents.types import Exit, Invocation, StartRecord
-from pcsx.daemon import effects as out
+from pcsx.agents.types import Invocation
 from tests.sim.cluster import Cluster
 from tests.sim.machine import Machine
-from tests.sim.role_judge import RoleJudge
 from tests.sim.trouble import Scene, Trouble, set_standby
 
 ROLES_FROM: Final = 21_000_000
@@ -42,6 +34,23 @@ CONSTRAINTS: Final = """
 <rsc_order id="store-app" first="stores" first-action="promote" then="app" then-action="start"/>
 <rsc_order id="all-spare" first="all" then="spare"/>
 """
+RUNS_AFTER: Final = {
+    ("app", "start"): (("store", "promote"),),
+    ("spare", "start"): (("sentry", "start"),),
+    ("web", "start"): (("vip", "start"),),
+    ("store", "promote"): (("store", "start"), ("store", "demote"), ("store", "stop")),
+}
+NEEDED_BY: Final = {
+    ("store", "demote"): ("promoted", "app"),
+    ("vip", "stop"): ("started", "web"),
+}
+
+
+def judge_roles(cluster: Cluster) -> None:
+    """Have the service judge check the role and the orders of `RESOURCES`."""
+    judge = cluster.judge.services
+    judge.promotable.add("store")
+    judge.runs_after, judge.needed_by = dict(RUNS_AFTER), dict(NEEDED_BY)
 
 
 def is_drawn(seed: int) -> bool:
@@ -55,6 +64,8 @@ class RoleCluster(Cluster):
     `spare` starts after the clone `all`.
     """
 
+    keeps_start_records = True
+
     def __init__(
         self, seed: int, count: int = 3, *, resources: str, notify: bool | None = None, **more: Any
     ) -> None:
@@ -63,15 +74,7 @@ class RoleCluster(Cluster):
         resources += RESOURCES.format(notify=str(notify).lower())
         constraints = CONSTRAINTS + more.pop("constraints", "")
         super().__init__(seed, count, resources=resources, constraints=constraints, **more)
-        self.role_judge = RoleJudge(self)
-        self._started: dict[int, dict[str, StartRecord]] = {}
-        """The files of `daemon/io/started.py` on each machine."""
-        self.delays_ms: dict[tuple[int, str, str], int] = {}
-        """How much longer the next operation takes, by machine, resource and task."""
-
-    def promoted(self) -> list[Machine]:
-        """Return the machines on which `store` is promoted, in truth."""
-        return [each for each in self.machines.values() if each.services.get("store") == "promoted"]
+        judge_roles(self)
 
     def is_placed(self) -> bool:
         """Return whether `store` and `app` run, and `spare` does if it is configured."""
@@ -79,45 +82,6 @@ class RoleCluster(Cluster):
         spares = len(cib.tree.findall(".//primitive[@id='spare']"))
         counts = (len(self.promoted()), len(self.active("app")), len(self.active("spare")))
         return counts == (1, 1, spares)
-
-    def _files(self, machine: Machine) -> dict[str, StartRecord]:
-        return self._started.setdefault(machine.id, {})
-
-    def _host(self, machine: Machine) -> Host:
-        return replace(super()._host(machine), started=tuple(sorted(self._files(machine).items())))
-
-    def power_off(self, id: int) -> None:
-        super().power_off(id)
-        self._started.pop(id, None)
-
-    def _perform_one(self, machine: Machine, effect: out.Effect) -> None:
-        match effect:
-            case out.ForgetStart(file):
-                self._files(machine).pop(PurePath(file).stem, None)
-            case out.Spawn(child, invocation):
-                self.role_judge.spawned(machine, child)
-                if (kept := invocation.recorded) is not None and kept.task != "monitor":
-                    started = replace(kept.started, in_progress=True, tracked=True)
-                    self._files(machine)[PurePath(kept.file).stem] = started
-        super()._perform_one(machine, effect)
-
-    def _child(self, machine: Machine, child: int) -> None:
-        invocation = machine.children.get(child)
-        delay_ms = invocation and self.delays_ms.pop(_name_of(machine, invocation), 0)
-        if delay_ms:
-            self._later(machine, delay_ms, lambda: self._child(machine, child))
-        else:
-            super()._child(machine, child)
-
-    def _ended(self, machine: Machine, child: int, exit: Exit) -> None:
-        invocation = machine.children.get(child)
-        if invocation is not None and (kept := invocation.recorded) and exit.code in (0, 8):
-            files, name = self._files(machine), PurePath(kept.file).stem
-            files[name] = replace(kept.started, in_progress=False, tracked=True)
-            if kept.task == "stop":
-                del files[name]
-        self.role_judge.acted()
-        super()._ended(machine, child, exit)
 
 
 def _name_of(machine: Machine, invocation: Invocation) -> tuple[int, str, str]:

@@ -160,8 +160,8 @@ class BundleChaos:
                 hang(made, host.id, chance)
             case "split":
                 made.partition((host.id,), tuple({1, 2, 3} - {host.id}))
-            case "container ends" if made.processes:
-                made.end_container(chance.choice(sorted(made.processes))[1])
+            case "container ends" if made.containers.processes:
+                made.end_container(chance.choice(sorted(made.containers.processes))[1])
 
 
 class NestedChaos(RemoteChaos):
@@ -181,8 +181,10 @@ class NestedChaos(RemoteChaos):
         return made
 
     def _trouble(self, kind: str) -> None:
-        if kind == "container ends" and self.cluster.processes:
-            self.cluster.end_container(self.chance.choice(sorted(self.cluster.processes))[1])
+        if kind == "container ends" and self.cluster.containers.processes:
+            self.cluster.end_container(
+                self.chance.choice(sorted(self.cluster.containers.processes))[1]
+            )
         super()._trouble(kind)
 
 

@@ -8,14 +8,14 @@ from pcsx.daemon import effects as out
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 
 if TYPE_CHECKING:
+    from tests.sim.cluster import Cluster
     from tests.sim.machine import Machine
-    from tests.sim.remotes.world import RemoteCluster
 
 
 class RemoteJudge:
     """Keeps what each remote node obeyed and carried out, and compares it with what comes next."""
 
-    def __init__(self, cluster: RemoteCluster) -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._claims: dict[tuple[int, int], tuple[int, int, int]] = {}
         """The last claim that each remote node obeyed, by machine and boot."""

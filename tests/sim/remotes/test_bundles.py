@@ -81,9 +81,9 @@ def test_a_container_without_tools_fails_to_start_and_its_node_stays(hangs: bool
     made.boot()
     made.until(made.at_rest, 20_000)
     if hangs:
-        made.hung.add(2)
+        made.containers.hung.add(2)
     else:
-        made.no_tools[2] = "no space left on device"
+        made.containers.no_tools[2] = "no space left on device"
     made.add_bundle(3)
     made.until(lambda: len(made.inside()) == 2 and bool(promoted(made)), 60_000)
     made.until(made.at_rest, 90_000)

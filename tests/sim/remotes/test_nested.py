@@ -47,7 +47,7 @@ def test_another_replica_is_promoted_when_the_remote_node_is_cut_off(properties)
 def test_trouble_of_the_connection_touches_no_service_in_a_container(what: str):
     made, id = nested()
     member, since = made.host_of(f"n{id}").id, len(made.story)
-    before = made.inside(), dict(made.processes)
+    before = made.inside(), dict(made.containers.processes)
     if what == "path":
         made.partition((member,), (id,))
     elif what == "move":
@@ -64,7 +64,7 @@ def test_trouble_of_the_connection_touches_no_service_in_a_container(what: str):
     touched = [
         line for line in logged if "executor sql stop" in line or "executor sql demo" in line
     ]
-    assert not touched and (made.inside(), made.processes) == before, "\n".join(logged)
+    assert not touched and (made.inside(), made.containers.processes) == before, "\n".join(logged)
     made.until(made.at_rest, 2000)
     assert made.online("box-0") and made.online("box-1")
 

@@ -44,13 +44,13 @@ class Slow(RoleCluster):
         return self.machine_of(self.members()[0].node.member.cluster_state.dc)
 
     def calls_of(self, resource: str, task: str) -> list[str]:
-        calls = self.role_judge.calls
+        calls = self.judge.services.calls
         return [name for name, each in calls if (each.resource, each.task) == (resource, task)]
 
     def move_role(self, resource: str, task: str) -> Machine:
         """Put the promoted node into standby; return the machine that has begun the operation."""
         (old,) = self.promoted()
-        self.role_judge.calls.clear()
+        self.judge.services.calls.clear()
         self.commit(self.dc.id, lambda tree: set_standby(tree, old.name, "on"))
         self.until(lambda: bool(self.calls_of(resource, task)), 20_000, 10)
         return next(m for m in self.members() if m.name == self.calls_of(resource, task)[0])
@@ -187,13 +187,13 @@ def test_a_new_dc_sends_the_notifications_that_the_old_one_owed_once(ends: str):
     made.slow = {("", "store", "promote")}
     new = made.move_role("store", "promote")
     made.run(0 if ends == "afterwards" else SLOW_MS - 1000)
-    made.role_judge.calls.clear()
+    made.judge.services.calls.clear()
     made.power_off(1)
     made.until(lambda: bool(made.judge.fencings), 8000)
     made.settle()
     calls = [
         (name, each.task, dict(each.meta).get("notify_operation"))
-        for name, each in made.role_judge.calls
+        for name, each in made.judge.services.calls
         if each.task != "monitor" and each.resource in ("store", "app")
     ]
     assert calls[:2] == [(new.name, "notify", "promote"), (new.name, "start", None)]
@@ -204,11 +204,11 @@ def test_the_notifications_of_an_operation_follow_it_across_a_change_of_the_view
     made = Slow(notify=True, constraints=FAR.format("stores", "n3"))
     made.slow = {("", "store", "promote")}
     new = made.move_role("store", "promote")
-    made.role_judge.calls.clear()
+    made.judge.services.calls.clear()
     made.power_off(3)
     made.until(lambda: bool(made.judge.fencings), SLOW_MS - 2000)
     made.settle()
-    calls = [(name, each) for name, each in made.role_judge.calls if each.task != "monitor"]
+    calls = [(name, each) for name, each in made.judge.services.calls if each.task != "monitor"]
     (name, first), *_ = (each for each in calls if each[1].resource in ("store", "app"))
     meta = dict(first.meta)
     assert (name, meta["notify_type"], meta["notify_operation"]) == (new.name, "post", "promote")

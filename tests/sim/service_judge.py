@@ -1,0 +1,95 @@
+"""Judges services by what really runs on the machines: S1 (never twice) and S16 (orders hold).
+
+It treats cluster nodes, remote nodes, guest nodes and containers alike, and asks no daemon where a
+service is running.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from pcsx.daemon.state.records import ActionOrder
+from tests.sim.agents import AgentCall, running_calls
+
+if TYPE_CHECKING:
+    from tests.sim.cluster import Cluster
+    from tests.sim.machine import Machine
+
+Operation = tuple[str, str]
+"""A resource and an action."""
+
+
+class ServiceJudge:
+    """Judges each operation as it begins, and all services when one ends."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self.promotable: set[str] = set()
+        """Resources that may be promoted on one machine at most. See also `Judge.exclusive`."""
+        self.runs_after: dict[Operation, tuple[Operation, ...]] = {}
+        """The operations that must have ended before each, if they were ordered no later."""
+        self.needed_by: dict[Operation, tuple[str, str]] = {}
+        """The state that each operation ends, and the resource that needs this state."""
+        self.calls: list[tuple[str, ActionOrder]] = []
+        """Each operation that a DC has ordered on a cluster node, with the machine's name."""
+
+    def check_call(self, call: AgentCall) -> None:
+        """Judge *call* as it begins. A service may touch its data before its start has ended."""
+        cluster, resource, here = self._cluster, call.resource, call.machine.name
+        if call.action == "start" and resource in cluster.judge.exclusive:
+            self._require_one("S1 one active copy", resource, {here, *cluster.active(resource)})
+        if call.action == "promote" and resource in self.promotable:
+            self._require_one("S1 promoted-max", resource, {here, *self._primaries(resource)})
+        order = _order_of(call)
+        # Without a DC, a node can keep the order only among its own resources.
+        if self.runs_after and order is not None and order.transition >= 0:
+            self.calls.append((here, order))
+            self._check_orders(call.machine, order)
+
+    def check_copies(self) -> None:
+        """Judge that nothing is running or promoted more often than it may be."""
+        cluster = self._cluster
+        for resource in sorted(cluster.judge.exclusive):
+            self._require_one("S1 one active copy", resource, set(cluster.active(resource)))
+        for resource in sorted(self.promotable):
+            self._require_one("S1 promoted-max", resource, self._primaries(resource))
+        replicas = {
+            f"{machine.name} ({name})"
+            for machine in cluster.machines.values()
+            for name, state in machine.services.items()
+            if "/" in name and state == "promoted"
+        }
+        self._require_one("S1 one promoted replica", "a bundle's primary", replicas)
+
+    def _primaries(self, resource: str) -> set[str]:
+        return {machine.name for machine in self._cluster.promoted(resource)}
+
+    def _require_one(self, invariant: str, what: str, places: set[str]) -> None:
+        if len(places) > 1:
+            self._cluster.judge.fail(invariant, f"{what} on {' and '.join(sorted(places))}")
+
+    def _check_orders(self, machine: Machine, order: ActionOrder) -> None:
+        """Judge the mandatory orders among the members of the view of *machine*."""
+        operation, fail = (order.resource, order.task), self._cluster.judge.fail
+        what = f"{order.task} of {order.resource} on {machine.name}"
+        state, dependent = self.needed_by.get(operation, ("", ""))
+        predecessors = self.runs_after.get(operation, ())
+        for other in self._in_view_with(machine):
+            if dependent in other.services and machine.services.get(order.resource) == state:
+                fail("S16 orders hold", f"{what} while {dependent} runs on {other.name}")
+            for first in filter(None, map(_order_of, running_calls(other))):
+                is_earlier = (first.term, first.transition) <= (order.term, order.transition)
+                if is_earlier and (first.resource, first.task) in predecessors:
+                    fail("S16 orders hold", f"{what} during {first.key} on {other.name}")
+
+    def _in_view_with(self, machine: Machine) -> Iterator[Machine]:
+        view = machine.member.cluster_state.view
+        for other in self._cluster.members():
+            if other.member is not None and other.member.cluster_state.view == view:
+                yield other
+
+
+def _order_of(call: AgentCall) -> ActionOrder | None:
+    member = call.machine.member
+    return member.local.executor.order_of(call.child) if member is not None else None
