@@ -1,95 +1,155 @@
-"""Run seeds by hand: `python -m tests.sim FIRST [LAST] [--jobs N]` names each that fails.
-
-A range goes on after a failure; it ends with a count, and with status 1 if anything failed. One
-seed alone tells its whole story. `python -m tests.sim --shrink SEED` leaves out rounds and faults
-as long as it still fails, and prints what is left as a file for `tests/sim/corpus/`.
-`python -m tests.sim --soak HOURS [NODES] [--profile NAME]` lets a cluster at rest live with 5 % of
-loss and stalls of 200 ms for so long.
-"""
+"""The simulator's command line. tests/sim/README.md has examples."""
 
 from __future__ import annotations
 
 import argparse
-import multiprocessing
 import sys
 import time
-from concurrent.futures import ProcessPoolExecutor
+from collections import Counter
+from fnmatch import fnmatch
+from itertools import combinations
+from pathlib import Path
+from random import Random
+from typing import Final
 
-from tests.sim.chaos import Chaos
-from tests.sim.shrink import shrunk
+from tests.sim.batches import MODELS, Job, Results, run_job, run_jobs
 from tests.sim.soak import soaked
+from tests.sim.swarm.coverage import aim_at, feasible_pairs, missing_pairs
+from tests.sim.swarm.enumeration import enumerated
+from tests.sim.swarm.generator import TRAITS, complete, draw
+from tests.sim.swarm.scenario import Scenario
+from tests.sim.swarm.shrink import shrink
 
-REASON_MAX = 300
-PROGRESS_EVERY = 100
+PROGRESS_EVERY: Final = 100
+PAIRS_SHOWN: Final = 20
+FILL_BATCH: Final = 50
 
 
-def main() -> int:
-    """Do what the arguments say; return 1 if anything breaks an invariant."""
-    parser = argparse.ArgumentParser(prog="python -m tests.sim")
-    parser.add_argument("first", type=int, nargs="?", help="the seed to run, or the first of many")
-    parser.add_argument("last", type=int, nargs="?", help="the last seed")
-    parser.add_argument("--jobs", type=int, default=1, help="how many processes run seeds")
-    parser.add_argument("--nodes", type=int, help="of a range, only the seeds with so many nodes")
-    parser.add_argument("--shrink", type=int, metavar="SEED", help="make a failing seed small")
-    parser.add_argument("--soak", nargs="+", metavar=("HOURS", "NODES"), help="long quiet trouble")
-    parser.add_argument("--profile", default="standard", help="the timers of a soak")
-    given = parser.parse_args()
-    if given.shrink is not None:
-        found = shrunk(given.shrink)
-        print("it does not fail" if found is None else found.to_json())
-        return 0
+def build_parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="python -m tests.sim", description=__doc__)
+    add = parser.add_argument
+    add("first", type=int, nargs="?", help="one seed, whose events are shown, or the first of many")
+    add("last", type=int, nargs="?", help="the last seed")
+    add("--with", dest="wanted", nargs="+", default=[], choices=TRAITS, metavar="TRAIT",
+        help="give every seed these features, faults or commands")  # fmt: skip
+    add("--model", choices=MODELS, help="check the seeds against this model instead")
+    add("--enumerate", nargs="?", const="*", metavar="PATTERN", help="run the enumerated cases")
+    add("--replay", nargs="+", default=[], metavar="RUN", help="scenario files, or recorded runs")
+    add("--results", type=Path, metavar="FILE", help="record results, and skip recorded runs")
+    add("--failed", action="store_true", help="repeat the recorded runs that failed")
+    add("--fill", type=int, default=0, metavar="N", help="aim up to N runs at the missing pairs")
+    add("--pairs", action="store_true", help="list all missing pairs, and fail if there is one")
+    add("--shrink", action="store_true", help="print the smallest form of one failing run")
+    add("--jobs", type=int, default=1, help="the number of processes")
+    add("--soak", nargs="+", metavar=("HOURS", "NODES"), help="idle under packet loss and stalls")
+    add("--profile", default="standard", help="the timers of a soak")
+    return parser
+
+
+def main(words: list[str] | None = None) -> int:
+    """Do what the arguments say; return 1 if any run fails, including a recorded one."""
+    parser = build_parser()
+    given = parser.parse_args(words)
     if given.soak is not None:
-        return soak(
-            float(given.soak[0]), int(given.soak[1]) if len(given.soak) > 1 else 3, given.profile
-        )
-    if given.first is None:
-        parser.error("name a seed, or the first and the last of a range")
-    if given.last is None:
-        return run_one(given.first)
-    seeds = range(given.first, given.last + 1)
-    chosen = [s for s in seeds if not given.nodes or len(Chaos(s).cluster.machines) == given.nodes]
-    if not chosen:
-        parser.error("the range has no such seed")
-    return run_all(chosen, given.jobs)
-
-
-def run_one(seed: int) -> int:
-    """Run *seed* and tell its story."""
-    began, chaos = time.process_time(), Chaos(seed)
+        hours, count = [*given.soak, 3][:2]
+        return soak(float(hours), int(count), given.profile)
+    if complete(given.wanted) is None:
+        parser.error(f"no scenario can have all of {', '.join(given.wanted)}")
+    results = Results(given.results)
+    new = _new_jobs(given)
     try:
-        cluster = chaos.run()
-    except AssertionError as error:
-        print(f"seed {seed} fails: {error}")
+        repeated = [_replayed(name, results) for name in given.replay]
+    except OSError as error:
+        parser.error(f"{error.filename} is neither a recorded run nor a readable file")
+    jobs = new + repeated
+    if not jobs and not results.by_name:
+        parser.error("nothing to run; give a seed, a range of seeds, --enumerate or --replay")
+    if given.shrink:
+        if len(jobs) != 1 or jobs[0].model:
+            parser.error("--shrink needs exactly one scenario")
+        return _shrink(jobs[0])
+    if len(jobs) == 1 and given.last is None:
+        results.add(result := run_job(jobs[0], is_verbose=True))
+        print(f"{jobs[0].name}: {result.failure or 'passed'} ({result.cpu_s} s)")
+        return int(bool(result.failure))
+    if given.failed:
+        repeated += [result.job for result in results.failed]
+    _run([*repeated, *(job for job in new if job.name not in results.by_name)], results, given.jobs)
+    _fill(given.fill, results, given.jobs)
+    return _summarize(results, needs_all_pairs=given.pairs)
+
+
+def _new_jobs(given: argparse.Namespace) -> list[Job]:
+    jobs = []
+    if given.first is not None:
+        for seed in range(given.first, (given.first if given.last is None else given.last) + 1):
+            if given.model:
+                jobs.append(Job(f"{given.model}/{seed}", model=given.model, seed=seed))
+            else:
+                name = "+".join((str(seed), *sorted(given.wanted)))
+                jobs.append(Job(name, draw(seed, given.wanted).to_json()))
+    if given.enumerate is not None:
+        cases = enumerated().items()
+        jobs += [Job(name, s.to_json()) for name, s in cases if fnmatch(name, given.enumerate)]
+    return jobs
+
+
+def _replayed(name: str, results: Results) -> Job:
+    if name in results.by_name:
+        return results.by_name[name].job
+    return Job(Path(name).stem, Path(name).read_text().strip())
+
+
+def _run(jobs: list[Job], results: Results, processes: int) -> None:
+    for done, result in enumerate(run_jobs(jobs, processes), 1):
+        results.add(result)
+        if result.failure:
+            print(f"{result.job.name} fails: {result.failure}", flush=True)
+        if done % PROGRESS_EVERY == 0:
+            print(f"{done} of {len(jobs)} done", file=sys.stderr, flush=True)
+
+
+def _fill(most: int, results: Results, processes: int) -> None:
+    """Run up to *most* scenarios that are drawn to have pairs which have not occurred."""
+    while most and (missing := missing_pairs(results.covered)):
+        jobs: list[Job] = []
+        while missing and len(jobs) < min(most, FILL_BATCH):
+            seed = len(results.by_name) + len(jobs)
+            wanted = aim_at(missing, Random(seed))
+            missing.difference_update(combinations(sorted(wanted), 2))
+            jobs.append(Job(f"fill/{seed}", draw(seed, wanted).to_json()))
+        _run(jobs, results, processes)
+        most -= len(jobs)
+
+
+def _summarize(results: Results, *, needs_all_pairs: bool) -> int:
+    runs, failed = results.by_name.values(), [result.job.name for result in results.failed]
+    cpu_s = sum(result.cpu_s for result in runs) / len(runs)
+    print(f"{len(runs)} runs, {cpu_s:.1f} s of processor time each, {len(failed)} failed", *failed)
+    if counts := sum((Counter(result.counts) for result in runs), Counter()):
+        print(", ".join(f"{number} {name}" for name, number in counts.most_common()))
+    if not results.covered and not needs_all_pairs:
+        return int(bool(failed))
+    missing, feasible = sorted(missing_pairs(results.covered)), len(feasible_pairs())
+    print(f"{feasible - len(missing)} of {feasible} feasible pairs occurred")
+    if needs_all_pairs or len(missing) <= PAIRS_SHOWN:
+        for pair in missing:
+            print("missing:", *pair)
+    else:
+        print("--pairs lists the others, and --fill aims at them")
+    return int(bool(failed or (needs_all_pairs and missing)))
+
+
+def _shrink(job: Job) -> int:
+    def broken_invariant(scenario: Scenario) -> str:
+        return run_job(Job(job.name, scenario.to_json())).failure.partition(":")[0]
+
+    scenario = Scenario.from_json(job.scenario)
+    if not (invariant := broken_invariant(scenario)):
+        print(f"{job.name} does not fail", file=sys.stderr)
         return 1
-    spent = time.process_time() - began
-    print("\n".join(cluster.story))
-    print(f"seed {seed}: {len(cluster.machines)} nodes, {cluster.now_ms / 1000:.0f} s of "
-          f"cluster time in {spent:.2f} s")  # fmt: skip
+    print(shrink(scenario, lambda smaller: broken_invariant(smaller) == invariant).to_json())
     return 0
-
-
-def reason_of(seed: int) -> str:
-    """Run *seed*; return in one line which invariant it breaks, or nothing."""
-    try:
-        Chaos(seed).run()
-    except AssertionError as error:
-        return (str(error).partition("\n")[0] or type(error).__name__)[:REASON_MAX]
-    return ""
-
-
-def run_all(seeds: list[int], jobs: int) -> int:
-    """Run all *seeds* in *jobs* processes; name those that fail, each in one line."""
-    failed = 0
-    with ProcessPoolExecutor(max(1, jobs), multiprocessing.get_context("fork")) as pool:
-        reasons = pool.map(reason_of, seeds) if jobs > 1 else map(reason_of, seeds)
-        for seed, reason in zip(seeds, reasons, strict=True):
-            if reason:
-                failed += 1
-                print(f"seed {seed} fails: {reason}", flush=True)
-            if (seed + 1) % PROGRESS_EVERY == 0:
-                print(f"up to {seed}: {failed} fail", file=sys.stderr, flush=True)
-    print(f"{len(seeds)} seeds from {seeds[0]} to {seeds[-1]}: {failed} fail")
-    return 1 if failed else 0
 
 
 def soak(hours: float, count: int, profile: str) -> int:

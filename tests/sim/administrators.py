@@ -63,8 +63,8 @@ class _Asked:
 class Administrators:
     """Administrators who change the cluster of *scene*, with their own random numbers."""
 
-    def __init__(self, scene: Scene, chance: Random, *, unfenced: bool = False) -> None:
-        self.scene, self.chance, self.unfenced = scene, chance, unfenced
+    def __init__(self, scene: Scene, chance: Random) -> None:
+        self.scene, self.chance = scene, chance
         self.cluster = scene.cluster
         self._asked: list[_Asked] = []
         self._olds: list[Any] = []
@@ -89,17 +89,17 @@ class Administrators:
     @property
     def _waiting_machines(self) -> list[Machine]:
         """Return the machines that are in no cluster."""
-        return [machine for machine in self.cluster.machines.values() if machine.disk.blank]
+        return [machine for machine in self.cluster.ring_machines() if machine.disk.blank]
 
     def _node(self) -> Machine | None:
         """Return the machine of some node of the cluster, up or not."""
-        inside = [m for m in self.cluster.machines.values() if not m.disk.blank]
+        inside = [m for m in self.cluster.ring_machines() if not m.disk.blank]
         return self.chance.choice(inside) if inside else None
 
     def rename_machines(self) -> None:
         """Have each machine called what the cluster calls its node, as `pcsx.toml` there says."""
         config = self.config
-        for machine in self.cluster.machines.values():
+        for machine in self.cluster.ring_machines():
             if config is not None and not machine.disk.blank:
                 names = [str(node.name) for node in config.nodes if node.id == machine.node_id]
                 machine.name = names[0] if names else machine.name
@@ -164,7 +164,7 @@ class Administrators:
         if machine is None and waiting and chance.random() < 0.7:
             machine = chance.choice(waiting)
         if machine is None:
-            if len(self.cluster.machines) >= MACHINES_MAX:
+            if len(self.cluster.ring_machines()) >= MACHINES_MAX:
                 return
             machine = self._new()
         newcomer = machine
@@ -201,7 +201,7 @@ class Administrators:
 
     def _join_copies(self) -> None:
         """Have two machines join that were copied from one, with its key."""
-        if len(self.cluster.machines) + 2 > MACHINES_MAX:
+        if len(self.cluster.ring_machines()) + 2 > MACHINES_MAX:
             return
         first = self._new()
         second = self._new(identity_of(first.id))
@@ -210,7 +210,7 @@ class Administrators:
 
     def _is_copy(self, machine: Machine) -> bool:
         """Return whether another machine has the own key of *machine*."""
-        others = [m for m in self.cluster.machines.values() if m is not machine]
+        others = [m for m in self.cluster.ring_machines() if m is not machine]
         own = machine.disk.identity or identity_of(machine.id)
         return own in {other.disk.identity or identity_of(other.id) for other in others}
 
@@ -366,7 +366,7 @@ class Administrators:
         """Empty a node or give it work again, or take all out of the cluster's hands and back."""
         chance = self.chance
         if chance.random() < 0.5:
-            name = chance.choice([machine.name for machine in self.cluster.machines.values()])
+            name = chance.choice([machine.name for machine in self.cluster.ring_machines()])
             value = chance.choice(("on", "off"))
             call = self.scene.edit(lambda tree: set_standby(tree, name, value))
         else:
@@ -398,7 +398,7 @@ class Administrators:
         machine = self._node()
         if machine is None:
             return
-        inside = [m for m in self.cluster.machines.values() if not m.disk.blank]
+        inside = [m for m in self.cluster.ring_machines() if not m.disk.blank]
         some = inside if self.chance.random() < 0.3 else [machine]
         for each in some:
             self.ask(NodeStop(each.name))
@@ -432,7 +432,7 @@ class Administrators:
         """Have all machines run as nodes of the cluster, those too that were removed."""
         self._separate_copies()
         self.rename_machines()
-        for machine in self.cluster.machines.values():
+        for machine in self.cluster.ring_machines():
             node = machine.node
             if machine.disk.blank:
                 continue
@@ -469,7 +469,7 @@ class Administrators:
     def _separate_copies(self) -> None:
         """Of machines that are the same node, have all but one begin anew, with empty disks."""
         nodes: set[int] = set()
-        for machine in self.cluster.machines.values():
+        for machine in self.cluster.ring_machines():
             if not machine.disk.blank and machine.node_id in nodes:
                 if machine.powered:
                     self.cluster.power_off(machine.id)
@@ -491,6 +491,13 @@ class Administrators:
             looked = not machine.services  # who has looked at the machine may say so
             remove = NodeRemove(machine.name, force=looked)
             self._when_done(self.ask(remove), lambda _: self.join(machine))
+
+
+def administrators_of(scene: Scene) -> Administrators:
+    """Return the administrators of *scene*, who also put the membership in order at the end."""
+    if scene.administrators is None:
+        scene.administrators = Administrators(scene, Random(f"administrators {scene.seed}"))
+    return scene.administrators
 
 
 DEEDS: Final[tuple[Callable[[Administrators], None], ...]] = (

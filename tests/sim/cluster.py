@@ -180,6 +180,10 @@ class Cluster(Provisioning):
         """Machines that have no power, whatever a switch does."""
         self.guests: dict[str, Machine] = {}
         """Machines that have power while a resource with this id runs."""
+        self.observers: list[Callable[[Machine], None]] = []
+        """Called after each step of a daemon."""
+        self.observed: set[str] = set()
+        """The actions that agents were called with, and the random faults that have struck."""
         self.moved = 0
         """How many services were migrated."""
         self.migrating: dict[str, tuple[int, int]] = {}
@@ -258,6 +262,11 @@ class Cluster(Provisioning):
             assert self.now_ms - began < within_ms, f"not within {within_ms} ms\n{self.tail()}"
             self.run(step_ms)
         return self.now_ms - began
+
+    @property
+    def activity(self) -> int:
+        """Return a number that rises whenever anything is done or scheduled."""
+        return self._order + len(self.story)
 
     def tail(self, lines: int = 60) -> str:
         """Return the end of the story."""
@@ -566,6 +575,8 @@ class Cluster(Provisioning):
         self._mind(machine, "node")
         self.judge.after(machine)
         self.remote_judge.after(machine, effects)
+        for observe in self.observers:
+            observe(machine)
 
     def _perform_one(self, machine: Machine, effect: out.Effect) -> None:
         if self.witness is not None and self.witness.serve(machine, effect):
@@ -915,6 +926,7 @@ class Cluster(Provisioning):
             return
         self.judge.spawned(machine, invocation)
         self.judge.services.check_call(call)
+        self.observed.add(call.action)
         for model in self.agent_models:
             model.begin(call)
         self.switch.begin(machine, child, invocation)
@@ -940,6 +952,7 @@ class Cluster(Provisioning):
         delay_ms = chance.randint(*(faults.fence_ms if switch else faults.agent_ms))
         hangs = faults.fence_hangs if switch else faults.agent_hangs
         if hangs and chance.random() < hangs:
+            self.observed.add("fence_hangs" if switch else "agent_hangs")
             exit = Exit(timed_out=True, took_ms=invocation.timeout_ms)
             hung_ms = invocation.timeout_ms
             self._later(machine, hung_ms, lambda: self._ended(machine, child, exit))
@@ -992,6 +1005,7 @@ class Cluster(Provisioning):
             if (exit := model.result(call)) is not None:
                 return exit
         if self.faults.agent_fails and self.random.random() < self.faults.agent_fails:
+            self.observed.add("agent_fails")
             return FAILED
         if moves.is_move(call.invocation):
             return moves.move(self, call.machine, call.invocation)

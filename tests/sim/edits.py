@@ -1,8 +1,5 @@
 """Random edits of a running configuration, with slow stops and changes of the DC.
 
-python -m tests.sim.edits 2000 --jobs 2     so many seeds; status 1 if one fails
-python -m tests.sim.edits --trace SEED      the configurations and the events of one seed
-
 A *service* is what really runs. It keeps its number when the resource that manages it is renamed.
 The agents' calls are checked against a model that does not use the scheduler's code:
 
@@ -16,9 +13,7 @@ The agents' calls are checked against a model that does not use the scheduler's 
 
 from __future__ import annotations
 
-import argparse
-import multiprocessing
-import sys
+from collections import Counter
 from dataclasses import dataclass, replace
 from itertools import combinations, count, pairwise
 from random import Random
@@ -26,8 +21,8 @@ from random import Random
 from lxml import etree
 
 from pcsx.agents.types import Invocation
+from tests.sim.agents import AgentCall, AgentModel
 from tests.sim.cluster import Cluster
-from tests.sim.judge import Violation
 from tests.sim.machine import Machine
 
 SERVICES = range(8)
@@ -102,20 +97,20 @@ def service_of(name: str) -> int:
     return int(name[1])
 
 
-class EditedCluster(Cluster):
+class Edits(AgentModel):
     """Three nodes whose agents stop slowly, and check each call."""
 
     def __init__(self, seed: int) -> None:
-        super().__init__(seed, 3, resources=DEVICE)
+        self.cluster = Cluster(seed, 3, resources=DEVICE)
+        self.cluster.agent_models.append(self)
+        self.cluster.observers.append(self._end_dropped_orders)
         self.chance, self._numbers = Random(f"edits {seed}"), count()
         self.layouts = [Layout({}, (), (), {})]
         self.in_force: set[tuple[str, str]] = set()
-        self._stopping: set[tuple[int, int, int]] = set()
         self._dropped: set[tuple[str, str]] = set()
         self._is_edit_seen = False
 
-    def _node(self, machine: Machine, event) -> None:
-        super()._node(machine, event)
+    def _end_dropped_orders(self, machine: Machine) -> None:
         member = machine.node.member if self._dropped and machine.node else None
         if member is not None and member.cluster_state.in_charge:
             self._is_edit_seen |= not member.controller.at_rest
@@ -123,60 +118,58 @@ class EditedCluster(Cluster):
                 self.in_force -= self._dropped
                 self._dropped = set()
 
-    def _child(self, machine: Machine, child: int) -> None:
-        invocation, key = machine.children.get(child), (machine.id, machine.boots, child)
-        if invocation is not None and _name_of(invocation) and key not in self._stopping:
-            self._check(machine, _name_of(invocation), invocation)
-            if invocation.argv[-1] == "stop":
-                self._stopping.add(key)
-                delay_ms = self.chance.choice((0, 300, 1500, 4000))
-                self._later(machine, delay_ms, lambda: self._child(machine, child))
-                return
-        super()._child(machine, child)
+    def delay_ms(self, call: AgentCall) -> int:
+        if not call.resource:
+            return 0
+        self._check(call.machine, call.resource, call.invocation)
+        return self.chance.choice((0, 300, 1500, 4000)) if call.action == "stop" else 0
 
     def _check(self, machine: Machine, name: str, invocation: Invocation) -> None:
         action = invocation.argv[-1]
         if action == "stop" and name in machine.services:
             if invocation.timeout_ms != STOP_TIMEOUT_MS:
-                self.judge.fail("timeout", f"{name} has {invocation.timeout_ms} ms to stop")
+                self.cluster.judge.fail("timeout", f"{name} has {invocation.timeout_ms} ms to stop")
             for dependent, dependency in sorted(self.in_force):
-                where = self.active(dependent)
+                where = self.cluster.active(dependent)
                 if service_of(dependent) in CLONED and service_of(name) in CLONED:
                     where = [node for node in where if node == machine.name]
                 if dependency == name and where:
-                    self.judge.fail("order", f"{name} stops while {dependent} runs on {where}")
+                    self.cluster.judge.fail(
+                        "order", f"{name} stops while {dependent} runs on {where}"
+                    )
         # A node that has just booted probes by its last configuration, until it has quorum.
         is_current = machine.node.member.cluster_state.quorum.quorate
         if action == "start" or (action == "monitor" and is_current):
             for other in self.members_with_power():
                 for running in other.services:
-                    is_copy = action == "start" and other is not machine
-                    is_twice = running != name or (is_copy and service_of(name) not in CLONED)
-                    if service_of(running) == service_of(name) and is_twice:
+                    if service_of(running) == service_of(name) and running != name:
                         text = f"{action} of {name} while {running} runs on {other.name}"
-                        self.judge.fail("twice", text)
+                        self.cluster.judge.fail("twice", text)
         if action == "start":
             self.in_force -= {link for link in self._dropped if link[0] == name}
             self.in_force |= {link for link in self.layouts[-1].links if link[0] == name}
 
     def members_with_power(self) -> list[Machine]:
-        return [machine for machine in self.machines.values() if machine.powered]
+        return [machine for machine in self.cluster.machines.values() if machine.powered]
 
     def apply(self, layout: Layout) -> None:
         """Commit *layout*, and wait until it is committed."""
         names, links = set(layout.names.values()), layout.links
+        self.cluster.judge.exclusive |= {name for name in names if service_of(name) not in CLONED}
         self._dropped -= links
         self._dropped |= {link for link in self.in_force - links if names.issuperset(link)}
         self._is_edit_seen = False
         self.layouts.append(layout)
-        self.story.append(f"{self.now_ms:>8} edit {layout}")
+        self.cluster.story.append(f"{self.cluster.now_ms:>8} edit {layout}")
         for _ in range(20):
-            member = self.chance.choice([m for m in self.members() if m.node.member is not None])
-            call = self.commit(member.id, layout.write)
-            self.until(lambda: call.done or not member.is_up, 120_000)  # noqa: B023
+            member = self.chance.choice(
+                [m for m in self.cluster.members() if m.node.member is not None]
+            )
+            call = self.cluster.commit(member.id, layout.write)
+            self.cluster.until(lambda: call.done or not member.is_up, 120_000)  # noqa: B023
             if call.ok is not None:
                 return
-            self.run(1000)
+            self.cluster.run(1000)
         raise AssertionError(call.replies)
 
     # --- edits ---
@@ -227,18 +220,22 @@ class EditedCluster(Cluster):
 
     def change_dc(self) -> None:
         """Cut the DC's power or kill its daemon, unless another node is missing."""
-        states = [m.node.member.cluster_state for m in self.members() if m.node.member is not None]
+        states = [
+            m.node.member.cluster_state for m in self.cluster.members() if m.node.member is not None
+        ]
         if len(states) < 3 or not all(state.is_online(id) for state in states for id in (1, 2, 3)):
             return
         if dc := states[0].dc:
-            self.chance.choice((self.power_off, self.kill))(dc)
-            self.at(15_000, lambda: self.power_on(dc))
+            self.chance.choice((self.cluster.power_off, self.cluster.kill))(dc)
+            self.cluster.at(15_000, lambda: self.cluster.power_on(dc))
 
     def settle(self) -> None:
-        self.until(lambda: len(self.members()) == 3 and self.at_rest(), 300_000, 200)
+        self.cluster.until(
+            lambda: len(self.cluster.members()) == 3 and self.cluster.at_rest(), 300_000, 200
+        )
 
     def play(self) -> None:
-        self.boot()
+        self.cluster.boot()
         self.settle()
         self.apply(self.load(self.layouts[-1]))
         self.settle()
@@ -253,62 +250,32 @@ class EditedCluster(Cluster):
         )
         for _ in range(5):
             self.apply(self.chance.choice(edits)(self.layouts[-1]))
-            self.run(self.chance.choice((0, 100, 700, 2000)))
+            self.cluster.run(self.chance.choice((0, 100, 700, 2000)))
             if self.chance.random() < 0.25:
                 self.change_dc()
             if self.chance.random() < 0.4:
                 self.settle()
-        self.run(200)
+        self.cluster.run(200)
         self.settle()
         self._check_result()
 
     def _check_result(self) -> None:
         names = self.layouts[-1].names
         wanted = {name: 3 if service in CLONED else 1 for service, name in names.items()}
-        running = {name for machine in self.members() for name in machine.services}
-        if (copies := {name: len(self.active(name)) for name in running}) != wanted:
-            self.judge.fail("result", f"{copies} are running instead of {wanted}")
-        for machine in self.members():
+        running = {name for machine in self.cluster.members() for name in machine.services}
+        if (copies := {name: len(self.cluster.active(name)) for name in running}) != wanted:
+            self.cluster.judge.fail("result", f"{copies} are running instead of {wanted}")
+        for machine in self.cluster.members():
             if left := set(machine.node.member.local.history.resources) - {"power", *wanted}:
-                self.judge.fail("history", f"{machine.name} remembers {sorted(left)}")
+                self.cluster.judge.fail("history", f"{machine.name} remembers {sorted(left)}")
 
 
-def _name_of(invocation: Invocation) -> str:
-    return dict(invocation.env).get("OCF_RESOURCE_INSTANCE", "")
-
-
-def failure_of(seed: int) -> str:
-    """Run *seed*; return what went wrong, or ""."""
+def check(seed: int, *, is_verbose: bool = False) -> Counter[str]:
+    """Run *seed*, and count its edits. A violation is raised."""
+    workload = Edits(seed)
     try:
-        EditedCluster(seed).play()
-    except (AssertionError, Violation) as error:
-        return f"seed {seed}: {str(error).splitlines()[0]}"
-    return ""
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.sim.edits")
-    parser.add_argument("seeds", type=int, nargs="?", default=2000, help="how many seeds to run")
-    parser.add_argument("--first", type=int, default=0, help="the first seed")
-    parser.add_argument("--jobs", type=int, default=1, help="how many processes run seeds")
-    parser.add_argument("--trace", type=int, metavar="SEED", help="show the events of one seed")
-    given = parser.parse_args()
-    if given.trace is not None:
-        cluster = EditedCluster(given.trace)
-        try:
-            cluster.play()
-        finally:
-            print(*cluster.story, sep="\n")
-        return 0
-    failed = 0
-    with multiprocessing.get_context("fork").Pool(given.jobs, maxtasksperchild=50) as pool:
-        seeds = range(given.first, given.first + given.seeds)
-        for failure in filter(None, pool.imap(failure_of, seeds)):
-            failed += 1
-            print(failure, flush=True)
-    print(f"{given.seeds - failed} passed, {failed} failed")
-    return int(bool(failed))
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+        workload.play()
+    finally:
+        if is_verbose:
+            print(*workload.cluster.story, sep="\n")
+    return Counter(edits=len(workload.layouts) - 1)

@@ -1,4 +1,4 @@
-"""Two-node clusters with slow fence devices: which seeds draw them, and the invariant S17.
+"""Two-node clusters with slow fence devices: their faults, and the invariant S17.
 
 S17 says that a broken link never leaves both nodes without power. It is promised only if both
 nodes notice the loss at about the same time, so it is judged in seeds whose only faults are cuts,
@@ -10,26 +10,17 @@ from __future__ import annotations
 from random import Random
 from typing import Final
 
-from tests.sim.faults import Faults
 from tests.sim.trouble import Scene
 
-SLOW_DEVICES_FROM: Final = 30_000_000
-"""From this seed on, half of the two-node clusters have a slow device; one seed in 8 is a race."""
-MENU_NAMES: Final = ("cut_link", "cut_link", "reboot_switch", "reboot_switch", "flap", "standby")
+DEVICE_MS: Final = ((3000, 3000), (200, 10_000), (9500, 10_000))
+"""How long a device takes to cut the power. S17 allows 10 s."""
 
 
-def is_race(seed: int) -> bool:
-    """Return whether *seed* is a two-node cluster whose link breaks again and again."""
-    return seed >= SLOW_DEVICES_FROM and seed % 8 == 7
-
-
-def slow_down_devices(faults: Faults, seed: int) -> None:
-    """Give the devices of a two-node cluster up to 10 s to cut the power, if *seed* draws that."""
-    chance = Random(f"slow devices {seed}")
-    if seed >= SLOW_DEVICES_FROM and (is_race(seed) or chance.random() < 0.5):
-        faults.fence_late_ms = chance.choice(((3000, 3000), (200, 10_000), (9500, 10_000)))
-        if is_race(seed) and chance.random() < 0.5:
-            faults.fence_late_ms, faults.fence_unverified_ms = None, faults.fence_late_ms
+def judge_survival(run: Scene) -> None:
+    """Have the devices report power, and the judge check S17."""
+    run.cluster.switch.report({})
+    run.cluster.faults.fence_ms = Random(f"race {run.seed}").choice(((20, 200), (20, 1000)))
+    run.cluster.judge.one_survives = True
 
 
 def with_foreign_agent(resources: str) -> str:
@@ -37,26 +28,11 @@ def with_foreign_agent(resources: str) -> str:
     return resources.replace("fence_pcsx_demo", "fence_bmc")
 
 
-def race_resources(resources: str, seed: int) -> str:
-    """Return *resources* for a race. Without a host list, a `list` call may precede the order."""
-    if Random(f"host list {seed}").random() < 0.75:
-        hosts = '<nvpair id="p-hosts" name="pcmk_host_list" value="n1 n2"/>'
-        params = f'<instance_attributes id="p">{hosts}</instance_attributes>'
-        resources = resources.replace(
-            '"fence_pcsx_demo"/>', f'"fence_pcsx_demo">{params}</primitive>'
-        )
-    return with_foreign_agent(resources)
-
-
-def race_faults(seed: int) -> Faults:
-    """Return the faults of a race: none that would keep one node from noticing the cut in time."""
-    chance = Random(f"race {seed}")
-    return Faults(
-        delay_ms=chance.choice(((0, 2), (0, 80))),
-        sync_ms=chance.choice(((1, 4), (1, 40))),
-        fence_ms=chance.choice(((20, 200), (20, 1000))),
-        drift=chance.choice((0.0, 1e-3)),
-    )
+def with_host_list(resources: str) -> str:
+    """Return *resources* with a host list. Without it, a `list` call may precede the order."""
+    hosts = '<nvpair id="p-hosts" name="pcmk_host_list" value="n1 n2"/>'
+    params = f'<instance_attributes id="p">{hosts}</instance_attributes>'
+    return resources.replace('"fence_pcsx_demo"/>', f'"fence_pcsx_demo">{params}</primitive>')
 
 
 def cut_link(run: Scene) -> None:
@@ -76,6 +52,3 @@ def reboot_switch(run: Scene) -> None:
     cluster.run(outage_ms + run.chance.choice((0, 0, 3000, 30_000)))
     cluster.partition()
     cluster.run(run.chance.choice((1500, 12_000)))
-
-
-MENU: Final = {"cut_link": cut_link, "reboot_switch": reboot_switch}

@@ -157,6 +157,3 @@ def _judge_pair(run: Scene, sick: Machine) -> None:
             value = str(cluster.now_ms)
             calls.append(cluster.commit(sound.id, lambda t, v=value: set_property(t, "disk", v)))
         cluster.run(500)
-
-
-MENU: Final = {each.__name__: each for each in (copy, move, fail_disk, hang_disk)}

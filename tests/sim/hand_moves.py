@@ -9,17 +9,10 @@ from lxml import etree
 
 from tests.sim.cluster import set_property
 from tests.sim.machine import Machine
-from tests.sim.trouble import Scene, Trouble
+from tests.sim.trouble import Scene
 
-HAND_MOVES_FROM: Final = 31_000_000
-"""Of sixteen seeds from here on, one has only this trouble if it has fencing and no old nodes."""
 PATIENCE_MS: Final = 60_000
 SCOPES: Final = ("cluster", "node", "resource", "unmanaged", "defaults")
-
-
-def is_drawn(seed: int) -> bool:
-    """Return whether *seed* moves services by hand."""
-    return seed >= HAND_MOVES_FROM and seed % 16 == 3
 
 
 def _set_scope(tree: etree._Element, scope: str, node: Machine, *, on: bool) -> None:
@@ -31,7 +24,9 @@ def _set_scope(tree: etree._Element, scope: str, node: Machine, *, on: bool) -> 
         old.getparent().remove(old)
     if on:
         paths = {"node": f"nodes/node[@uname='{node.name}']", "defaults": "rsc_defaults"}
-        owner = tree.find("configuration").find(paths.get(scope, "resources/primitive[@id='db']"))
+        owner = tree.find("configuration").find(paths.get(scope, ".//primitive[@id='db']"))
+        if owner is None:
+            return
         block = etree.Element("instance_attributes" if scope == "node" else "meta_attributes")
         block.set("id", "by-hand")
         is_maintenance = scope in ("node", "resource")
@@ -53,7 +48,7 @@ def _commit(run: Scene, change: Callable[[etree._Element], None]) -> bool:
     return call is not None and _wait(run, lambda: call.done) and call.ok is not None
 
 
-def move_by_hand(run: Scene) -> None:
+def move_by_hand(run: Scene) -> bool:
     """Move `db` by hand while the cluster leaves it alone, and strike the DC right afterwards."""
     cluster, scope = run.cluster, run.chance.choice(SCOPES)
 
@@ -61,14 +56,17 @@ def move_by_hand(run: Scene) -> None:
         return len(run.within()) == len(run.ids) and cluster.at_rest()
 
     def hosts() -> list[Machine]:
-        return [machine for machine in cluster.members() if "db" in machine.services]
+        return [machine for machine in cluster.machines.values() if "db" in machine.services]
 
-    if not _wait(run, is_whole) or not hosts():
-        return
+    if not cluster.network.whole or not _wait(run, is_whole) or not hosts():
+        return False
     source = hosts()[0]
+    if scope == "node" and source.is_outside_ring:
+        scope = "resource"  # such a node has no entry in the configuration
     is_on = _commit(run, lambda tree: _set_scope(tree, scope, source, on=True))
     cluster.run(100)
-    if is_on and _wait(run, is_whole) and hosts() == [source]:
+    can_move = is_on and _wait(run, is_whole) and hosts() == [source]
+    if can_move:
         target = run.chance.choice([other for other in cluster.members() if other is not source])
         run.note(f"operator: moves db by hand from {source.name} to {target.name} ({scope})")
         target.services["db"] = source.services.pop("db")
@@ -86,6 +84,4 @@ def move_by_hand(run: Scene) -> None:
         machine = cluster.machine_of(dc)
         strike(machine.id)
         run.boot_later(machine.id, 50, 8000)
-
-
-MENU: Final[dict[str, Trouble]] = {"move_by_hand": move_by_hand}
+    return can_move

@@ -46,10 +46,12 @@ KEY_MS: Final = ISOLATION_DELAY_MS + 5_000
 class Liveness:
     """Looks at a cluster at peace, again and again; fails where a law's time is over."""
 
-    def __init__(self, cluster: Cluster, *, fencing_hung: bool = False) -> None:
+    def __init__(self, cluster: Cluster, *, fencing_hung: bool = False, extra_ms: int = 0) -> None:
         """Look from now on; *fencing_hung*: an agent that fences may hang from before."""
         self.cluster = cluster
         self._fencing_hung = fencing_hung
+        self._extra_ms = extra_ms
+        """How much longer L4 may take."""
         self._since_ms = self._began_ms = cluster.now_ms
         self._disturbed = cluster.disturbed
         self._views: dict[int, set[object]] = {}
@@ -92,15 +94,15 @@ class Liveness:
         equal = len({member.ledger.replica.cib.digest for member in known}) == 1
         self._judge("L3 equal documents", equal, limit_ms + EQUAL_MS)
 
-    def placed(self, *, well: bool) -> None:
+    def placed(self, *, well: bool, why: str = "") -> None:
         """Judge L4: whether all that should run does, and the policy engine wishes for no more."""
         limit_ms = self.cluster.config.timers.down_ms + VIEW_MS + LEADER_MS + EQUAL_MS + PLACED_MS
         if self._fencing_hung:
             limit_ms += FENCING_MS
         took_ms = self.cluster.now_ms - self._since_ms
         whole_ms = self.cluster.now_ms - self._began_ms
-        if not well and (took_ms > limit_ms or whole_ms > FOR_EVER_MS):
-            text = f"not {took_ms} ms after the last fault"
+        if not well and (took_ms > limit_ms + self._extra_ms or whole_ms > FOR_EVER_MS):
+            text = f"{why or 'not so'}, {took_ms} ms after the last fault"
             self.cluster.judge.fail("L4 all that should run does", text)
 
     def stays(self) -> bool:

@@ -1,19 +1,10 @@
-"""Compares failover readiness with what really happens when a node of a random cluster is lost.
-
-python -m tests.sim.losses 5000 --jobs 2        so many losses; status 1 after a false green
-python -m tests.sim.losses --trace SEED NODE    the configuration and the story of one loss
-"""
+"""Compares failover readiness with what really happens when a node of a random cluster is lost."""
 
 from __future__ import annotations
 
-import argparse
-import gc
 import multiprocessing
 import os
-import sys
 from collections import Counter
-from collections.abc import Iterator
-from itertools import count
 from typing import NamedTuple
 
 from pcsx.readiness.verdict import assess_readiness
@@ -92,24 +83,20 @@ def _report(sender, cluster: RandomCluster, node: str, *, is_expected: bool) -> 
         os._exit(0)
 
 
-def _try_seed(seed: int) -> list[LossOutcome] | str:
-    # A collection in a forked process touches every object, so the kernel copies every page.
-    gc.disable()
-    gc.collect()
-    try:
-        return losses_of(seed)
-    except AssertionError as error:
-        return f"seed {seed}: {str(error).splitlines()[0][:200]}"
+def check(seed: int, *, is_verbose: bool = False) -> Counter[str]:
+    """Count the verdicts on the losses of *seed*. A false green is raised."""
+    outcomes = losses_of(seed)
+    for outcome in outcomes:
+        is_wrong = outcome.verdict == "false green"
+        if is_verbose:
+            print(f"{outcome.verdict}: {outcome}")
+        if is_verbose and outcome.verdict.startswith("false"):
+            _trace(seed, outcome.node)
+        assert not is_wrong, f"false green: {outcome}"
+    return Counter(outcome.verdict for outcome in outcomes)
 
 
-def _results(first: int, jobs: int) -> Iterator[list[LossOutcome] | str]:
-    gc.freeze()
-    with _FORK.Pool(jobs) as pool:
-        for start in count(first, 8 * jobs):
-            yield from pool.imap(_try_seed, range(start, start + 8 * jobs))
-
-
-def trace(seed: int, node: str) -> int:
+def _trace(seed: int, node: str) -> None:
     cluster = RandomCluster(seed)
     print(cluster.members()[0].node.member.ledger.replica.cib.to_bytes().decode())
     print(f"failing starts: {cluster.unfit}; survives: {forecasts(cluster)}")
@@ -117,35 +104,3 @@ def trace(seed: int, node: str) -> int:
     lines = len(cluster.story)
     down = stays_down(cluster, node, is_expected=False)
     print(*cluster.story[lines:], f"down: {down}", sep="\n")
-    return 0
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.sim.losses")
-    parser.add_argument("losses", type=int, nargs="?", default=5000, help="how many losses to try")
-    parser.add_argument("--first", type=int, default=0, help="the first seed")
-    parser.add_argument("--jobs", type=int, default=1, help="how many processes run seeds")
-    parser.add_argument("--trace", nargs=2, metavar=("SEED", "NODE"), help="show one loss")
-    parser.add_argument("--verbose", action="store_true", help="print the outcome of every loss")
-    given = parser.parse_args()
-    if given.trace:
-        return trace(int(given.trace[0]), given.trace[1])
-    verdicts: Counter[str] = Counter()
-    errors = 0
-    for result in _results(given.first, given.jobs):
-        if isinstance(result, str):
-            errors += 1
-            print(result, flush=True)
-            continue
-        for outcome in result:
-            verdicts[outcome.verdict] += 1
-            if given.verbose or outcome.verdict == "false green":
-                print(f"{outcome.verdict}: {outcome}", flush=True)
-        if verdicts.total() >= given.losses:
-            break
-    print(f"{verdicts.total()} losses: {dict(verdicts)}; {errors} seeds ended with an error")
-    return int(bool(verdicts["false green"] or errors))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -31,6 +31,8 @@ def begin(cluster: Cluster, machine: Machine, invocation: Invocation) -> None:
         fails = faults.migration_fails and chance.random() < faults.migration_fails
         failure = chance.choice(faults.migration_failures or FAILURES) if fails else ""
         cluster.migration_failures[_resource(invocation)] = failure
+        if failure:
+            cluster.observed.add("migration_fails")
         if chance.random() < 0.5 and failure not in ("refused", "timeout"):
             _carry_out(cluster, machine, invocation)
 

@@ -1,8 +1,5 @@
 """Compares the guard's verdicts with what planned operations really do to random clusters.
 
-python -m tests.sim.operations 5000 --jobs 2      so many operations; status 1 after a wrong verdict
-python -m tests.sim.operations --trace SEED N     the configuration and the course of one operation
-
 Each operation runs through the real shell, without `--force`. A service that is down afterwards
 must have been named in a warning. An operation that is refused must change nothing, and must really
 go wrong when it is repeated with `--force`.
@@ -10,22 +7,15 @@ go wrong when it is repeated with `--force`.
 
 from __future__ import annotations
 
-import argparse
 import contextlib
-import gc
 import io
 import json
 import multiprocessing
 import os
 import re
 import shlex
-import sys
-import tempfile
 import traceback
 from collections import Counter
-from collections.abc import Iterator
-from itertools import count
-from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
@@ -33,14 +23,12 @@ import pytest
 
 from pcsx import cli
 from pcsx.readiness.start_checks import start_checks
-from tests.shell.support import AGENTS
 from tests.sim.conftest import Terminal
-from tests.sim.random_clusters import RandomCluster
+from tests.sim.random_clusters import TYPO, RandomCluster
+from tests.sim.swarm.commands import shell_environment
 
 OPERATIONS_OF_A_CLUSTER = 20
 WRONG = ("unannounced", "wrongly refused", "error")
-TYPO = "/typo"
-"""With this `state` parameter, a resource starts nowhere."""
 _GUARD_CODES = {"causes-outage", "cannot-start"}
 _FORK = multiprocessing.get_context("fork")
 
@@ -50,8 +38,6 @@ class FaultyCluster(RandomCluster):
 
     def _add_faults(self) -> None:
         plan = self.configuration
-        self.failed_starts: set[str] = set()
-        """The nodes on which a start has failed."""
         share = plan.random.choice([0, 0.1, 0.3, 0.6])
         for id in plan.primitives:
             for node in plan.nodes:
@@ -69,17 +55,6 @@ class FaultyCluster(RandomCluster):
                 result.report["faults"][check.resource] = "no such file"
                 result.report["severities"][check.resource] = "failed"
         return result
-
-    def _child(self, machine, child: int) -> None:
-        call = machine.children.get(child)
-        if call and call.argv[-1] == "start":
-            environment = dict(call.env)
-            place = environment.get("OCF_RESOURCE_INSTANCE"), machine.name
-            if environment.get("OCF_RESKEY_state") == TYPO:
-                self.unfit.setdefault(place, 1)
-            if place in self.unfit and hasattr(self, "failed_starts"):
-                self.failed_starts.add(machine.name)
-        return super()._child(machine, child)
 
 
 def draw_operation(cluster: RandomCluster, random: Random) -> str:
@@ -206,16 +181,6 @@ def judge(cluster: FaultyCluster, command: str, *, is_verbose: bool = False) -> 
     return "harmless" if result["ok"] or result["changed"] else "invalid", ""
 
 
-@contextlib.contextmanager
-def _shell_environment() -> Iterator[None]:
-    agent = {**AGENTS["ocf:test:Stateful"], "parameters": {"state": {"type": "string"}}}
-    with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
-        Path(folder, "agents.json").write_text(json.dumps({"ocf:pcsx:dummy": agent}))
-        patch.setenv("PCSX_AGENT_METADATA", f"{folder}/agents.json")
-        patch.setenv("PCSX_STATE", folder)
-        yield
-
-
 def _operation(cluster: FaultyCluster, seed: int, number: int) -> str:
     return draw_operation(cluster, Random(f"operation {seed} {number}"))
 
@@ -223,7 +188,7 @@ def _operation(cluster: FaultyCluster, seed: int, number: int) -> str:
 def operations_of(seed: int, most: int = OPERATIONS_OF_A_CLUSTER) -> list[OperationOutcome]:
     """Return the outcomes for the cluster of *seed*. Each operation gets a copy of the process."""
     outcomes = []
-    with _shell_environment():
+    with shell_environment():
         cluster = FaultyCluster(seed)
         # Load the shell's modules once, and not in each copy.
         _run(cluster, f"node drain {cluster.members()[0].name} --dry-run", is_verbose=False)
@@ -247,26 +212,20 @@ def _report(sender, cluster: FaultyCluster, command: str) -> None:
         os._exit(0)
 
 
-def _try_seed(seed: int) -> list[OperationOutcome]:
-    # A collection in a forked process touches every object, so the kernel copies every page.
-    gc.disable()
-    gc.collect()
-    try:
-        return operations_of(seed)
-    except AssertionError as error:
-        return [OperationOutcome(seed, 0, "(set-up)", "error", str(error).splitlines()[0][:200])]
+def check(seed: int, *, is_verbose: bool = False) -> Counter[str]:
+    """Count the verdicts on the operations of *seed*. The wrong ones are raised."""
+    outcomes = operations_of(seed)
+    wrong = [outcome for outcome in outcomes if outcome.verdict in WRONG]
+    if is_verbose:
+        print(*outcomes, sep="\n")
+        for outcome in wrong:
+            _trace(seed, outcome.number)
+    assert not wrong, "; ".join(f"{o.verdict}: {o.command}: {o.details}" for o in wrong)
+    return Counter(outcome.verdict for outcome in outcomes)
 
 
-def _outcomes(first: int, jobs: int) -> Iterator[OperationOutcome]:
-    gc.freeze()
-    with _FORK.Pool(jobs) as pool:
-        for start in count(first, 8 * jobs):
-            for outcomes in pool.imap(_try_seed, range(start, start + 8 * jobs)):
-                yield from outcomes
-
-
-def trace(seed: int, number: int) -> int:
-    with _shell_environment():
+def _trace(seed: int, number: int) -> None:
+    with shell_environment():
         cluster = FaultyCluster(seed)
         _run(cluster, f"node drain {cluster.members()[0].name} --dry-run", is_verbose=False)
         print(_run(cluster, "configure show", is_verbose=False)["text"])
@@ -274,29 +233,3 @@ def trace(seed: int, number: int) -> int:
         lines = len(cluster.story)
         verdict = judge(cluster, _operation(cluster, seed, number), is_verbose=True)
     print(*cluster.story[lines:], verdict, sep="\n")
-    return 0
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.sim.operations")
-    parser.add_argument("count", type=int, nargs="?", default=5000, help="how many to try")
-    parser.add_argument("--first", type=int, default=0, help="the first seed")
-    parser.add_argument("--jobs", type=int, default=1, help="how many processes run seeds")
-    parser.add_argument("--trace", type=int, nargs=2, metavar=("SEED", "N"), help="show one")
-    given = parser.parse_args()
-    if given.trace:
-        return trace(*given.trace)
-    verdicts: Counter[str] = Counter()
-    for outcome in _outcomes(given.first, given.jobs):
-        verdicts[outcome.verdict] += 1
-        if outcome.verdict in WRONG:
-            print(*outcome, sep=" | ", flush=True)
-        # An operation that is refused for another reason, such as a wrong name, proves nothing.
-        if verdicts.total() - verdicts["invalid"] >= given.count:
-            break
-    print(", ".join(f"{number} {verdict}" for verdict, number in verdicts.most_common()))
-    return int(any(verdicts[verdict] for verdict in WRONG))
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -11,9 +11,12 @@ from pcsx.agents.types import Exit
 from pcsx.protocol import FailResource, TicketSet
 from pcsx.readiness.reports import empty_report
 from pcsx.readiness.start_checks import RoundResult, start_checks
+from tests.sim.agents import AgentCall, AgentModel
 from tests.sim.planning import Planning
 
 SETTLE_MS = 120_000
+TYPO = "/typo"
+"""With this `state` parameter, a resource starts nowhere."""
 
 
 class RandomConfiguration:
@@ -170,6 +173,24 @@ class RandomConfiguration:
             self.levels += [(node, 2, "pdu") for node in nodes]
 
 
+class UnfitStarts(AgentModel):
+    """Fails the starts in the cluster's `unfit`, and those with a `TYPO`."""
+
+    def __init__(self, cluster: RandomCluster) -> None:
+        self._cluster = cluster
+
+    def result(self, call: AgentCall) -> Exit | None:
+        unfit, place = self._cluster.unfit, (call.resource, call.machine.name)
+        if call.action != "start":
+            return None
+        if call.env.get("OCF_RESKEY_state") == TYPO:
+            unfit.setdefault(place, 1)
+        if place not in unfit:
+            return None
+        self._cluster.failed_starts.add(call.machine.name)
+        return Exit(code=unfit[place], stderr=b"it is broken", took_ms=5)
+
+
 class RandomCluster(Planning):
     """A running cluster of one seed. The starts in `unfit` fail, as the nodes' checks predict."""
 
@@ -177,7 +198,8 @@ class RandomCluster(Planning):
         self.configuration = plan = RandomConfiguration(seed)
         self.unfit: dict[tuple[str, str], int] = {}
         """The exit code of each start that fails, by resource and node."""
-        self._lost: set[int] = set()
+        self.failed_starts: set[str] = set()
+        """The nodes on which a start has failed."""
         super().__init__(
             seed,
             len(plan.nodes),
@@ -185,6 +207,7 @@ class RandomCluster(Planning):
             constraints="".join(plan.constraints),
             properties=tuple(plan.properties.items()),
         )
+        self.agent_models.append(UnfitStarts(self))
         self.switch.report({})
         self.boot()
         self.settle()
@@ -243,12 +266,7 @@ class RandomCluster(Planning):
 
     def lose(self, name: str) -> None:
         """Cut the power of the node *name* for good."""
-        self._lost.add(id := int(name[1:]))
-        self.power_off(id)
-
-    def power_on(self, id: int) -> None:
-        if id not in self._lost:
-            super().power_on(id)
+        self.switch_off(self.machines[int(name[1:])])
 
     def running(self) -> set[str]:
         """Return what really runs: each primitive, and `ID promoted` for a primary."""
@@ -268,11 +286,3 @@ class RandomCluster(Planning):
             "validated": [id for id in ids if id not in codes],
         }
         return RoundResult(empty_report() | report, order.cache)
-
-    def _child(self, machine, child: int) -> None:
-        call = machine.children.get(child)
-        resource = dict(call.env).get("OCF_RESOURCE_INSTANCE") if call else None
-        code = self.unfit.get((resource, machine.name))
-        if code and call.argv[-1] == "start":
-            return self._ended(machine, child, Exit(code=code, stderr=b"it is broken", took_ms=5))
-        return super()._child(machine, child)

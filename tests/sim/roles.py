@@ -11,10 +11,7 @@ from lxml import etree
 from pcsx.agents.types import Invocation
 from tests.sim.cluster import Cluster
 from tests.sim.machine import Machine
-from tests.sim.trouble import Scene, Trouble, set_standby
-
-ROLES_FROM: Final = 21_000_000
-"""Every other seed from here on has such a cluster."""
+from tests.sim.trouble import Scene, set_standby
 
 RESOURCES: Final = """
 <clone id="stores"><meta_attributes id="stores-meta">
@@ -51,11 +48,6 @@ def judge_roles(cluster: Cluster) -> None:
     judge = cluster.judge.services
     judge.promotable.add("store")
     judge.runs_after, judge.needed_by = dict(RUNS_AFTER), dict(NEEDED_BY)
-
-
-def is_drawn(seed: int) -> bool:
-    """Return whether *seed* has a `RoleCluster`."""
-    return seed >= ROLES_FROM and Random(f"roles {seed}").random() < 0.5
 
 
 class RoleCluster(Cluster):
@@ -96,7 +88,6 @@ def delete_spare(tree: etree._Element) -> None:
 
 def _restart(run: Scene, machine: Machine) -> None:
     """Kill a daemon, which is mostly back before it is fenced. Its probe of `store` may be slow."""
-    assert isinstance(run.cluster, RoleCluster)
     if machine.is_up and not run.over:
         run.cluster.delays_ms[machine.id, "store", "monitor"] = run.chance.choice((0, 5000))
         run.cluster.kill(machine.id)
@@ -106,7 +97,6 @@ def _restart(run: Scene, machine: Machine) -> None:
 def _in_operation(run: Scene, tasks: tuple[str, ...], strike: Callable[[Machine], None]) -> None:
     """Have the promoted role move, and *strike* the machine of one of the operations."""
     cluster = run.cluster
-    assert isinstance(cluster, RoleCluster)
     task = run.chance.choice(tasks)
     after_ms = run.chance.choice((0, 3, 300))
 
@@ -175,14 +165,3 @@ def delete_in_restart(run: Scene) -> None:
             _restart(run, machine)
     run.note("operator: spare is deleted")
     run.edit(delete_spare)
-
-
-MENU: Final[dict[str, Trouble]] = {
-    each.__name__: each for each in (restart_in_operation, new_view_in_operation, delete_in_restart)
-}
-
-
-def menu(*, unfenced: bool) -> tuple[str, ...]:
-    """Return the trouble that such a cluster gets. Without fencing no daemon is killed."""
-    kills = () if unfenced else ("restart_in_operation",) * 2 + ("delete_in_restart",)
-    return ("standby", *("new_view_in_operation", "new_view_in_operation", *kills) * 2)

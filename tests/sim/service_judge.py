@@ -1,4 +1,4 @@
-"""Judges services by what really runs on the machines: S1 (never twice) and S16 (orders hold).
+"""Judges services by what really runs on the machines: never twice, in order, and not left down.
 
 It treats cluster nodes, remote nodes, guest nodes and containers alike, and asks no daemon where a
 service is running.
@@ -61,6 +61,30 @@ class ServiceJudge:
             if "/" in name and state == "promoted"
         }
         self._require_one("S1 one promoted replica", "a bundle's primary", replicas)
+
+    def shortfall(self) -> str:
+        """Return how the services of an idle cluster differ from its configuration, or "" (L4)."""
+        cluster = self._cluster
+        members = cluster.members()
+        resources = members[0].member.ledger.replica.cib.tree.find("configuration/resources")
+        remotes = resources.xpath(
+            ".//primitive[@type='remote']/@id | .//nvpair[@name='remote-node']/@value"
+        )
+        if offline := [name for name in remotes if not cluster.online(name)]:
+            return f"{offline[0]} is not connected"
+        nodes = {*remotes, *(machine.name for machine in members)}
+        for primitive in resources.iterfind(".//primitive[@type='dummy']"):
+            id = primitive.get("id")
+            wanted = len(nodes) if primitive.xpath("ancestor::clone") else 1
+            if len(nodes.intersection(cluster.active(id))) != wanted:
+                return f"{id} is running on {cluster.active(id)}"
+            if id in self.promotable and not self._primaries(id):
+                return f"{id} is not promoted"
+        for replicas in resources.xpath("bundle/podman/@replicas"):
+            states = list(cluster.inside().values())
+            if len(states) != int(replicas) or "promoted" not in states:
+                return f"the bundle is running {cluster.inside()}"
+        return ""
 
     def _primaries(self, resource: str) -> set[str]:
         return {machine.name for machine in self._cluster.promoted(resource)}

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from random import Random
 
-from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
+from tests.sim.configurations import EXCLUSIVE, RESOURCES
 from tests.sim.faults import Faults
 
 SLICE_MS = 600_000

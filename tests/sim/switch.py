@@ -137,6 +137,7 @@ class Switch:
             return Exit(code=1, stderr=b"not supported in present state", took_ms=50)
         if action in ("off", "reboot", "on") and target is not None:
             if cluster.random.random() < cluster.faults.fence_fails:
+                cluster.observed.add("fence_fails")
                 return Exit(code=1, stderr=b"power switch does not answer", took_ms=50)
             act = partial(self.act, machine, invocation, target, target.node_id)
             if action != "on" and cluster.faults.fence_unverified_ms is not None:
@@ -192,6 +193,7 @@ class Switch:
         action = self._asked(invocation)[0]
         if target.id in self.lies or target.id not in self._cluster.machines:
             return
+        self._cluster.observed.add("fencing")
         # Nobody can call back what a slow switch was told before its target joined anew.
         if node == target.node_id:
             self._cluster.judge.fenced(machine, target, action)

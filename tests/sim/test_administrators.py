@@ -12,25 +12,20 @@ from pcsx.protocol import ClusterJoin, ClusterToken, NodeRemove, NodeStop, Quoru
 from pcsx.ring.log import reconfiguration
 from pcsx.ring.log.elections import Elections
 from tests.sim.administrators import ANSWER_MS, Administrators
-from tests.sim.chaos import ADMINISTRATORS_FROM, RESOURCES, Chaos
+from tests.sim.chaos import RESOURCES, Chaos
 from tests.sim.cluster import Call, Cluster, set_property
 from tests.sim.faults import Faults
 from tests.sim.judge import Violation
+from tests.sim.swarm.generator import draw
 from tests.sim.trouble import Scene
 
 pytestmark = pytest.mark.gate
 
-SEEDS = 24
-BATCH = 4
 
-
-@pytest.mark.parametrize("first", range(ADMINISTRATORS_FROM, ADMINISTRATORS_FROM + SEEDS, BATCH))
-@pytest.mark.sample(3)
-def test_no_administrator_breaks_an_invariant(first: int):
-    for seed in range(first, first + BATCH, 2):
-        chaos = Chaos(seed)
-        assert chaos.administrators is not None
-        chaos.run()
+@pytest.mark.parametrize("seed", range(1, 13))
+@pytest.mark.sample(6)
+def test_no_administrator_breaks_an_invariant(seed: int):
+    Chaos(draw(seed, ["administrators"])).run()
 
 
 def cluster_of(count: int, **more: Any) -> Cluster:

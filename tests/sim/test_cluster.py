@@ -16,6 +16,9 @@ from tests.sim.chaos import EXCLUSIVE, RESOURCES, Chaos
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
 from tests.sim.judge import Judge, Violation
+from tests.sim.swarm.generator import draw
+from tests.sim.swarm.workloads import holds, write_note
+from tests.sim.trouble import Scene
 
 
 def cluster(seed: int = 1, count: int = 3, **more: object) -> Cluster:
@@ -97,19 +100,16 @@ def test_standard_recovers_within_five_seconds_and_fast_within_two():
 def test_acknowledged_writes_survive_the_loss_of_power_everywhere():
     made = cluster()
     made.until(made.at_rest, 10_000)
-    chaos = Chaos(7)
-    chaos.cluster_state.cluster = made
+    scene = Scene(made, Random(7))
     calls = []
-    for _ in range(30):
-        calls.append(chaos._write())
+    for number in range(30):
+        calls.append(write_note(scene, number))
         made.run(3)
     for id in made.machines:
         made.power_off(id)
     assert any(call is not None and call.ok for call in calls)
     made.boot()
     made.until(made.at_rest, 60_000)
-    from tests.sim.chaos import holds
-
     made.judge.final(holds)
 
 
@@ -217,7 +217,7 @@ def test_sigterm_in_maintenance_mode_stops_nothing():
 
 
 def test_the_same_seed_gives_the_same_run():
-    first, second = Chaos(11).run(), Chaos(11).run()
+    first, second = (Chaos(draw(11, ["2-nodes", "ban"])).run() for _ in range(2))
     assert first.digest() == second.digest()
 
 
@@ -249,17 +249,14 @@ def test_an_acknowledgement_before_the_disk_is_caught(monkeypatch: pytest.Monkey
         for seed in range(20):
             made = cluster(seed)
             made.until(made.at_rest, 10_000)
-            chaos = Chaos(seed)
-            chaos.cluster_state.cluster = made
-            for _ in range(10):
-                chaos._write()
+            scene = Scene(made, Random(seed))
+            for number in range(10):
+                write_note(scene, number)
                 made.run(3)
             for id in made.machines:
                 made.power_off(id)
             made.boot()
             made.until(made.at_rest, 60_000)
-            from tests.sim.chaos import holds
-
             made.judge.final(holds)
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from random import Random
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
@@ -18,10 +18,14 @@ from pcsx.ring.port import Damage, HardState
 from tests.sim.cluster import Call, Cluster, set_property
 from tests.sim.judge import voters_on
 from tests.sim.machine import Machine
+from tests.sim.registers import Registers
 from tests.sim.switch import is_of_switch
 
-Trouble = Callable[["Scene"], None]
+if TYPE_CHECKING:
+    from tests.sim.administrators import Administrators
 
+TARGETS: Final = ("any", "holder", "host", "dc")
+"""The *holder* runs the service. The *host* runs a guest, or is connected to a remote node."""
 FULL: Final = "no space left on device"
 BROKEN: Final = "input/output error"
 RESTART_MAX_MS: Final = 20_000
@@ -33,9 +37,20 @@ LOOKS: Final = 2
 class Scene:
     """A cluster in trouble: what is drawn from *chance*, and what may happen once only."""
 
-    def __init__(self, cluster: Cluster, chance: Random) -> None:
-        self.cluster, self.chance = cluster, chance
+    def __init__(self, cluster: Cluster, chance: Random, seed: int = 0) -> None:
+        self.cluster, self.chance, self.seed = cluster, chance, seed
         self.ids = list(cluster.machines)
+        """The machines that should be cluster nodes."""
+        self.remotes: list[Machine] = []
+        """The machines of remote nodes and guest nodes."""
+        self.target = "any"
+        self.reaches_remotes = False
+        """Whether the present step may strike one of `remotes`."""
+        self.service = "db"
+        """The resource that commands and `holder` refer to."""
+        self.administrators: Administrators | None = None
+        self.registers = Registers(cluster)
+        self.writes = 0
         self.lost_disk = False
         """One disk has lost what it had: of a second one nothing is promised."""
         self.removed: set[int] = set()
@@ -49,18 +64,48 @@ class Scene:
 
     @property
     def victim(self) -> Machine:
-        """Return one of the machines, by chance."""
-        return self.cluster.machines[self.chance.choice(self.ids)]
+        """Return the target of the present step, or some machine if there is no such target."""
+        machines = [self.cluster.machines[id] for id in self.ids]
+        if self.reaches_remotes:
+            machines += self.remotes
+        target = self.find(self.target)
+        if target is not None and target.is_outside_ring and not self.reaches_remotes:
+            target = self.find("host")
+        return target if any(target is m for m in machines) else self.chance.choice(machines)
+
+    def find(self, target: str) -> Machine | None:
+        """Return the machine that is now the *target*, which is one of `TARGETS`."""
+        cluster, machines = self.cluster, self.cluster.machines.values()
+        match target:
+            case "any":
+                matches = []
+            case "dc":
+                matches = [m for m in cluster.quorate() if m.member.cluster_state.leading]
+            case "host" if cluster.guests:
+                matches = [m for m in machines if "vm" in m.services]
+            case "host" if self.remotes:
+                matches = cluster.hosts_of_remote(self.remotes[0].name)
+            case _ if self.service == "db":
+                matches = [m for m in machines if "db" in m.services]
+            case _:
+                matches = [m for m in machines if "promoted" in m.services.values()]
+        return next(iter(matches), None)
+
+    def revive(self, machine: Machine) -> None:
+        """Start the daemon of *machine*, and power it on for that if necessary."""
+        is_wanted = machine.id not in self.removed and self.cluster.can_have_power(machine.id)
+        if is_wanted and not machine.is_up:
+            self.cluster.boot(machine.id)
 
     def boot_later(self, id: int, low_ms: int, high_ms: int) -> None:
         """Have machine *id* run again after a while, if it does not by then."""
-        machine = self.cluster.machines[id]
+        revive = partial(self.revive, self.cluster.machines[id])
+        self.cluster.at(self.chance.randint(low_ms, high_ms), revive)
 
-        def boot() -> None:
-            if not machine.is_up and id not in self.removed:
-                self.cluster.boot(id)
-
-        self.cluster.at(self.chance.randint(low_ms, high_ms), boot)
+    def crash(self, machine: Machine, for_ms: int) -> None:
+        """Kill the daemon of *machine*, and restart it unless more has happened to the machine."""
+        self.cluster.kill(machine.id)
+        self.cluster._later_start(machine, for_ms)
 
     def within(self) -> list[int]:
         """Return the machines whose daemons are in their cluster."""
@@ -387,7 +432,7 @@ def _is_known(run: Scene, machine: Machine, boot: int) -> bool:
     Other nodes cannot tell that its disk is an old copy (docs/internals/ring.md 3.4).
     """
     unaware = {machine.node_id}
-    for other in run.cluster.machines.values():
+    for other in run.cluster.ring_machines():
         if other is not machine and not other.disk.blank:
             nodes = voters_on(other)[-1].newest.nodes
             if not any(node.id == machine.node_id and node.boot > boot for node in nodes):
@@ -516,8 +561,8 @@ def restart(run: Scene) -> None:
         def come_back() -> None:
             if machine.is_up and len(machine.quits) == before:
                 run.cluster.at(1000, come_back)  # it has not left yet
-            elif not machine.is_up and machine.id not in run.removed:
-                run.cluster.boot(machine.id)
+            else:
+                run.revive(machine)
 
         run.cluster.at(run.chance.randint(3000, RESTART_MAX_MS), come_back)
 
@@ -604,27 +649,3 @@ def begin_anew(run: Scene) -> None:
             run.cluster.boot(machine.id)
 
     run.cluster.at(6000, ask)
-
-
-MENU: Final[dict[str, Trouble]] = {
-    each.__name__: each
-    for each in (
-        split, heal, oneway, bridge, flap, narrow, unplug, power, kill, pause, stand, blackout,
-        minority, hang_brain, hang_heart, wall, fill, slow_disk, rot, backup, standby, maintenance,
-        rotate, options, remove, fence, restart, panic, gather_garbage, starve, stall_between,
-        share_power, strike_fencer,
-    )
-}  # fmt: skip
-RARE: Final = (
-    "panic", "gather_garbage", "starve", "stall_between", "share_power", "strike_fencer",
-)  # fmt: skip
-"""What has swarms of its own, so that no seed of the others becomes another one."""
-DRAWN: Final = tuple(name for name in MENU if name not in RARE)
-"""What a swarm draws from."""
-NEEDS_FENCING: Final = (
-    "kill", "pause", "stand", "hang_brain", "hang_heart", "fill", "fence", "starve",
-    "stall_between", "gather_garbage",
-)  # fmt: skip
-"""What may leave a service behind that its daemon does not mind: no wait can promise anything."""
-EARLY: Final = ("split", "split", "heal", "power", "kill", "pause", "oneway", "blackout")
-"""The menu of the first seeds."""

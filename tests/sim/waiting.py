@@ -1,8 +1,5 @@
 """Random slow operations of every kind, beside services that must not wait for them.
 
-python -m tests.sim.waiting 1000 --jobs 2     so many seeds; status 1 if one fails
-python -m tests.sim.waiting --trace SEED      the events of one seed
-
 A *service* is a set of resources that constraints link, and no constraint links two services.
 Services crash, move and are created, and nodes fail, shut down or go into standby. The agents'
 calls are checked against a model that does not use the scheduler's code:
@@ -14,21 +11,16 @@ calls are checked against a model that does not use the scheduler's code:
 
 from __future__ import annotations
 
-import argparse
-import multiprocessing
-import sys
 from collections import Counter
 from dataclasses import dataclass
 from random import Random
 
 from lxml import etree
 
-from pcsx.agents.types import Invocation
 from pcsx.daemon.member.shutdown import PROBE_WAIT_MS
 from pcsx.protocol import NodeStop
+from tests.sim.agents import AgentCall, AgentModel, running_calls
 from tests.sim.cluster import Cluster, set_property
-from tests.sim.judge import Violation
-from tests.sim.machine import Machine
 from tests.sim.trouble import set_standby
 
 SLOW_TASKS = (
@@ -129,11 +121,12 @@ def _primitive(id: str, kind: str, *, has_capacity: bool = False) -> str:
     )
 
 
-class SlowCluster(Cluster):
+class SlowServices(AgentModel):
     """Three nodes whose agents are sometimes slow, and check each call."""
 
     def __init__(self, seed: int) -> None:
-        super().__init__(seed, 3, resources=DEVICE)
+        self.cluster = Cluster(seed, 3, resources=DEVICE)
+        self.cluster.agent_models.append(self)
         self.chance = Random(f"waiting {seed}")
         self.services: dict[str, Service] = {}
         self.slow_tasks = Counter[str]()
@@ -152,42 +145,37 @@ class SlowCluster(Cluster):
 
     # --- the agents ---
 
-    def _spawn(self, machine: Machine, child: int, invocation: Invocation, **more) -> None:
-        service, task = self._service_of(invocation), _task_of(invocation)
+    def begin(self, call: AgentCall) -> None:
+        service, machine = self.services.get(call.resource.partition("-")[0]), call.machine
         if service is None:
-            return super()._spawn(machine, child, invocation, **more)
-        self._check_call(machine, service, invocation)
-        if (service.name, task) not in self._wanted_slow:
-            return super()._spawn(machine, child, invocation, **more)
-        self._wanted_slow.remove((service.name, task))
-        self.slow_tasks[task] += 1
-        self._slow[machine.id, machine.boots, child] = service.name
-        self.tell(machine, "sim", f"the {task} of {_name_of(invocation)} is slow")
-        usual_ms, self.faults.agent_ms = self.faults.agent_ms, SLOW_MS
-        super()._spawn(machine, child, invocation, **more)
-        self.faults.agent_ms = usual_ms
-        return None
+            return
+        self._check_call(service, call)
+        if (service.name, call.task) in self._wanted_slow:
+            self._wanted_slow.remove((service.name, call.task))
+            self.slow_tasks[call.task] += 1
+            self._slow[machine.id, machine.boots, call.child] = service.name
+            self.cluster.tell(machine, "sim", f"the {call.task} of {call.resource} is slow")
 
-    def _service_of(self, invocation: Invocation) -> Service | None:
-        return self.services.get(_name_of(invocation).partition("-")[0])
+    def delay_ms(self, call: AgentCall) -> int:
+        is_slow = (call.machine.id, call.machine.boots, call.child) in self._slow
+        return self.cluster.random.randint(*SLOW_MS) if is_slow else 0
 
-    def _check_call(self, machine: Machine, service: Service, invocation: Invocation) -> None:
-        name, task, env = _name_of(invocation), _task_of(invocation), dict(invocation.env)
+    def _check_call(self, service: Service, call: AgentCall) -> None:
+        machine, name, task, env = call.machine, call.resource, call.task, call.env
         what = f"{task} of {name} on {machine.name}"
         if task != "monitor":
             self._excuse(PATIENCE_MS, service.name)
-        is_single = name == service.second or not service.is_cloned
-        if task == "start" and is_single and set(self.active(name)) - {machine.name}:
-            self.judge.fail("twice", f"{what} while it runs on {self.active(name)}")
-        if task == "promote" and set(self._promoted(name)) - {machine.name}:
-            self.judge.fail("twice", f"{what} while it is promoted on {self._promoted(name)}")
         needed = "promote" if service.is_promotable else "start"
         if name == service.second and task == "start" and self._is_running(service.first, needed):
-            self.judge.fail("order", f"{what} during the {needed} of {service.first}")
+            self.cluster.judge.fail("order", f"{what} during the {needed} of {service.first}")
         ending = "demote" if service.is_promotable else "stop"
         has_quorum = machine.node.member.cluster_state.quorum.quorate
-        if (name, task) == (service.first, ending) and has_quorum and self.active(service.second):
-            self.judge.fail("order", f"{what} while {service.second} runs")
+        if (
+            (name, task) == (service.first, ending)
+            and has_quorum
+            and self.cluster.active(service.second)
+        ):
+            self.cluster.judge.fail("order", f"{what} while {service.second} runs")
         if service.kind == "notified" and name == service.first:
             meta = "OCF_RESKEY_CRM_meta_notify_"
             is_post = (env.get(meta + "type"), env.get(meta + "operation")) == ("post", "promote")
@@ -196,46 +184,53 @@ class SlowCluster(Cluster):
             elif self._unnotified.get(name) == machine.id and is_post:
                 del self._unnotified[name]
             elif self._unnotified.get(name) == machine.id and task == "demote":
-                self.judge.fail("notification", f"{what} without news of its promotion")
+                self.cluster.judge.fail("notification", f"{what} without news of its promotion")
 
     def _is_running(self, name: str, task: str) -> bool:
-        calls = (call for machine in self.members() for call in machine.children.values())
-        return any((_name_of(call), _task_of(call)) == (name, task) for call in calls)
+        calls = (call for machine in self.cluster.members() for call in running_calls(machine))
+        return any((call.resource, call.task) == (name, task) for call in calls)
 
     def _promoted(self, name: str) -> list[str]:
-        return [m.name for m in self.machines.values() if m.services.get(name) == "promoted"]
+        return [machine.name for machine in self.cluster.promoted(name)]
 
     # --- the invariant ---
 
     def _excuse(self, for_ms: int, *names: str) -> None:
         """Allow the services *names*, or all, to do nothing for so long."""
         for name in names or [ALL]:
-            self._excused_until_ms[name] = max(self._excused_until_ms[name], self.now_ms + for_ms)
+            self._excused_until_ms[name] = max(
+                self._excused_until_ms[name], self.cluster.now_ms + for_ms
+            )
 
     def _is_as_configured(self, service: Service) -> bool:
-        members = (m for m in self.members() if m.node.member is not None)
+        members = (m for m in self.cluster.members() if m.node.member is not None)
         usable = {m.name for m in members if m.id not in (self._standby, self._stopped)}
-        running = set(self.active(service.first))
+        running = set(self.cluster.active(service.first))
         places = self._promoted(service.first) if service.is_promotable else running
         if service.is_cloned and running != usable:
             return False
         home = f"n{service.home}"
         is_placed = home in places if home in usable else bool(usable.intersection(places))
-        has_second = not service.second or bool(usable.intersection(self.active(service.second)))
+        has_second = not service.second or bool(
+            usable.intersection(self.cluster.active(service.second))
+        )
         return is_placed and has_second
 
     def watch(self, for_ms: int) -> None:
         """Let time pass, and check that no service waits."""
         for _ in range(for_ms // 100):
-            self.run(100)
+            self.cluster.run(100)
             for (id, boots, child), name in self._slow.items():
-                if self.machines[id].boots == boots and child in self.machines[id].children:
+                if (
+                    self.cluster.machines[id].boots == boots
+                    and child in self.cluster.machines[id].children
+                ):
                     self._excuse(PATIENCE_MS, name)
             for name, service in self.services.items():
                 if self._is_as_configured(service):
                     self._excuse(PATIENCE_MS, name)
-                elif max(self._excused_until_ms[key] for key in (name, ALL)) < self.now_ms:
-                    self.judge.fail("no service waits", f"{name} has nothing to wait for")
+                elif max(self._excused_until_ms[key] for key in (name, ALL)) < self.cluster.now_ms:
+                    self.cluster.judge.fail("no service waits", f"{name} has nothing to wait for")
 
     # --- what happens ---
 
@@ -252,21 +247,29 @@ class SlowCluster(Cluster):
             set_standby(tree, f"n{node}", "on" if node == self._standby else "off")
 
     def _configure(self) -> None:
-        self.story.append(f"{self.now_ms:>8} edit standby={self._standby} {self.services}")
+        self.cluster.story.append(
+            f"{self.cluster.now_ms:>8} edit standby={self._standby} {self.services}"
+        )
         for _ in range(30):
-            members = [m for m in self.members() if m.node.member is not None]
+            members = [m for m in self.cluster.members() if m.node.member is not None]
             member = self.chance.choice([m for m in members if m.id != self._stopped])
-            call = self.commit(member.id, self._write)
-            self.until(lambda: call.done, 120_000)  # noqa: B023
+            call = self.cluster.commit(member.id, self._write)
+            self.cluster.until(lambda: call.done, 120_000)  # noqa: B023
             if call.ok is not None:
                 return self._excuse(PATIENCE_MS)
-            self.run(1000)
+            self.cluster.run(1000)
         raise AssertionError(call.replies)
 
     def _add_service(self, kind: str) -> Service:
         name = f"s{len(self.services)}"
-        self.services[name] = Service(name, kind, self.chance.randint(1, 3))
-        return self.services[name]
+        service = self.services[name] = Service(name, kind, self.chance.randint(1, 3))
+        if service.second:
+            self.cluster.judge.exclusive.add(service.second)
+        if service.is_promotable:
+            self.cluster.judge.services.promotable.add(service.first)
+        elif not service.is_cloned:
+            self.cluster.judge.exclusive.add(service.first)
+        return service
 
     def _rehome(self, service: Service) -> None:
         service.home = self.chance.choice([node for node in (1, 2, 3) if node != service.home])
@@ -282,10 +285,11 @@ class SlowCluster(Cluster):
     def crash(self, service: Service | None = None) -> None:
         service = service or self.chance.choice(list(self.services.values()))
         name = service.second or service.first
-        if (running := self.active(name)) and not self._is_running(name, "migrate_to"):
-            machine = self.machines[int(self.chance.choice(running)[1:])]
-            self.tell(machine, "sim", f"{name} crashes")
+        if (running := self.cluster.active(name)) and not self._is_running(name, "migrate_to"):
+            machine = self.cluster.machines[int(self.chance.choice(running)[1:])]
+            self.cluster.tell(machine, "sim", f"{name} crashes")
             del machine.services[name]
+            self.cluster.judge.acted(machine)
 
     def toggle_standby(self) -> None:
         self._standby = 0 if self._standby else self.chance.randint(1, 3)
@@ -295,25 +299,27 @@ class SlowCluster(Cluster):
         """Cut the power of a node, which may be the DC. Fencing switches it on again."""
         if self._is_whole():
             id = self.chance.randint(1, 3)
-            self.power_off(id)
+            self.cluster.power_off(id)
             self._unnotified = {name: at for name, at in self._unnotified.items() if at != id}
-            self.at(6000, lambda: self.power_on(id))
+            self.cluster.at(6000, lambda: self.cluster.power_on(id))
             self._excuse(MEMBERSHIP_MS)
 
     def shut_down(self) -> None:
         if self._is_whole():
             self._stopped = self.chance.randint(1, 3)
-            self.tell(self.machines[self._stopped], "sim", "is told to shut down")
-            self.ask(self._stopped, NodeStop())
-            machine = self.machines[self._stopped]
+            self.cluster.tell(self.cluster.machines[self._stopped], "sim", "is told to shut down")
+            self.cluster.ask(self._stopped, NodeStop())
+            machine = self.cluster.machines[self._stopped]
             member = machine.node.member
             if member.local.lacks_probes(member.ledger.replica.cib):
                 # A daemon that has just started announces its shutdown only after its probes.
-                age_ms = machine.clock.shows(self.now_ms) - member.shutdown.began_ms
+                age_ms = machine.clock.shows(self.cluster.now_ms) - member.shutdown.began_ms
                 self._excuse(PROBE_WAIT_MS - age_ms + PATIENCE_MS)
 
     def _is_whole(self) -> bool:
-        states = [m.node.member.cluster_state for m in self.members() if m.node.member is not None]
+        states = [
+            m.node.member.cluster_state for m in self.cluster.members() if m.node.member is not None
+        ]
         is_online = all(state.is_online(id) for state in states for id in (1, 2, 3))
         return len(states) == 3 and is_online and not self._stopped
 
@@ -336,8 +342,8 @@ class SlowCluster(Cluster):
             self._configure()
 
     def play(self) -> None:
-        self.boot()
-        self.until(self.at_rest, 60_000)
+        self.cluster.boot()
+        self.cluster.until(self.cluster.at_rest, 60_000)
         for kind in self.chance.sample(KINDS, 4):
             self._add_service(kind)
         self._configure()
@@ -353,58 +359,19 @@ class SlowCluster(Cluster):
             self.watch(1000)
             if all(map(self._is_as_configured, self.services.values())) and self._is_idle():
                 return
-        self.judge.fail("result", "the cluster does not become idle")
+        self.cluster.judge.fail("result", "the cluster does not become idle")
 
     def _is_idle(self) -> bool:
-        members = (machine.node.member for machine in self.members())
+        members = (machine.node.member for machine in self.cluster.members())
         return any(member is not None and member.controller.at_rest for member in members)
 
 
-def _name_of(invocation: Invocation) -> str:
-    return dict(invocation.env).get("OCF_RESOURCE_INSTANCE", "")
-
-
-def _task_of(invocation: Invocation) -> str:
-    task, interval = invocation.argv[-1], dict(invocation.env).get("OCF_RESKEY_CRM_meta_interval")
-    return "probe" if task == "monitor" and interval in (None, "0") else task
-
-
-def outcome_of(seed: int) -> tuple[str, Counter[str]]:
-    """Run *seed*; return what went wrong, or "", and the slow operations that it has drawn."""
-    cluster = SlowCluster(seed)
+def check(seed: int, *, is_verbose: bool = False) -> Counter[str]:
+    """Run *seed*, and count its slow operations by kind. A violation is raised."""
+    workload = SlowServices(seed)
     try:
-        cluster.play()
-    except (AssertionError, Violation) as error:
-        return f"seed {seed}: {str(error).splitlines()[0]}", cluster.slow_tasks
-    return "", cluster.slow_tasks
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.sim.waiting")
-    parser.add_argument("seeds", type=int, nargs="?", default=1000, help="how many seeds to run")
-    parser.add_argument("--first", type=int, default=0, help="the first seed")
-    parser.add_argument("--jobs", type=int, default=1, help="how many processes run seeds")
-    parser.add_argument("--trace", type=int, metavar="SEED", help="show the events of one seed")
-    given = parser.parse_args()
-    if given.trace is not None:
-        cluster = SlowCluster(given.trace)
-        try:
-            cluster.play()
-        finally:
-            print(*cluster.story, sep="\n")
-        return 0
-    failed, drawn = 0, Counter[str]()
-    with multiprocessing.get_context("fork").Pool(given.jobs, maxtasksperchild=50) as pool:
-        seeds = range(given.first, given.first + given.seeds)
-        for failure, slow_tasks in pool.imap(outcome_of, seeds):
-            drawn += slow_tasks
-            if failure:
-                failed += 1
-                print(failure, flush=True)
-    print("slow operations:", ", ".join(f"{drawn[task]} {task}" for task in SLOW_TASKS))
-    print(f"{given.seeds - failed} passed, {failed} failed")
-    return int(bool(failed))
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+        workload.play()
+    finally:
+        if is_verbose:
+            print(*workload.cluster.story, sep="\n")
+    return workload.slow_tasks

@@ -9,8 +9,8 @@ import pytest
 
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.protocol import Tool
+from tests.sim import edits
 from tests.sim.cluster import Cluster
-from tests.sim.edits import failure_of
 from tests.sim.machine import Machine
 
 AGENT = 'class="ocf" provider="pcsx" type="dummy"'
@@ -358,10 +358,11 @@ def test_snapshot_contains_the_removals(site):
 @pytest.mark.gate
 @pytest.mark.parametrize("seed", [*range(6), 40, 71, 97, 120])
 def test_random_edits_break_no_order_and_run_nothing_twice(seed):
-    assert not failure_of(seed)
+    edits.check(seed)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("first", range(100, 400, 50))
 def test_more_random_edits(first):
-    assert not [*filter(None, map(failure_of, range(first, first + 50)))]
+    for seed in range(first, first + 50):
+        edits.check(seed)

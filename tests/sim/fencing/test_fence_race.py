@@ -8,7 +8,8 @@ from pcsx.protocol import Fence
 from tests.sim.chaos import EXCLUSIVE, RESOURCES, Chaos
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
-from tests.sim.fence_races import SLOW_DEVICES_FROM, is_race, with_foreign_agent
+from tests.sim.fence_races import with_foreign_agent
+from tests.sim.swarm.generator import draw
 
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
 HOSTS = "n1 n2"
@@ -212,8 +213,8 @@ def test_leader_that_is_being_fenced_does_not_fence_back():
 
 @pytest.mark.slow
 def test_seeds_with_slow_devices_keep_one_node_alive():
-    for seed in filter(is_race, range(SLOW_DEVICES_FROM, SLOW_DEVICES_FROM + 80)):
-        Chaos(seed).run()
+    for seed in range(10):
+        Chaos(draw(seed, ["fence-race"])).run()
 
 
 def test_node_that_was_already_off_is_not_left_off_by_a_late_order():

@@ -9,6 +9,7 @@ import pytest
 from pcsx.ring.transport.frames import ReachReason
 from tests.sim.chaos import EXCLUSIVE, RESOURCES, Chaos
 from tests.sim.cluster import Cluster
+from tests.sim.swarm.generator import draw
 
 
 def cluster(count: int = 3, **more: Any) -> Cluster:
@@ -57,8 +58,7 @@ def test_without_fencing_a_panic_shortens_no_wait() -> None:
     assert made.now_ms - began_ms > 6000, "twice *down*, and the time for the stops"
 
 
-@pytest.mark.parametrize("seed", [7, 58, 119, 203, 246, 311, 377, 402])
-def test_chaos_with_panics_breaks_no_law(seed: int) -> None:
-    chaos = Chaos(seed)
-    chaos.menu = (*chaos.menu, "panic", "panic", "panic")
-    chaos.run()
+@pytest.mark.parametrize("seed", range(1, 9))
+@pytest.mark.sample(4)
+def test_panic_among_other_faults_breaks_no_invariant(seed: int) -> None:
+    Chaos(draw(seed, ["panic"])).run()

@@ -20,7 +20,7 @@ def befall(name: str) -> None:
     cluster = Cluster(1, 2, resources=RESOURCES)
     cluster.boot()
     cluster.until(cluster.at_rest, 15_000)
-    half_alive.MENU[name](Scene(cluster, Random(6)))
+    getattr(half_alive, name)(Scene(cluster, Random(6)))
     cluster.run(12_000)
 
 

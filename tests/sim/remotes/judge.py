@@ -45,6 +45,11 @@ class RemoteJudge:
 
     def at_rest(self) -> None:
         """Judge M5: all members hold the history and attributes of each remote node as it does."""
+        if text := self.disagreement():
+            self._cluster.judge.fail("M5 what a remote node says is known", text)
+
+    def disagreement(self) -> str:
+        """Return how a member's picture of a remote node differs from the node's own, or ""."""
         for machine in self._cluster.machines.values():
             node = machine.node
             if not isinstance(node, RemoteNode) or not self._cluster.online(machine.name):
@@ -57,5 +62,5 @@ class RemoteJudge:
                 held = {each.key: (each.call, each.rc) for each in known.history.records()}
                 if held != own or known.attributes != node.local.attributes:
                     text = f"{other.name} of {machine.name}: {held} {known.attributes}"
-                    text += f", not {own} {node.local.attributes}"
-                    self._cluster.judge.fail("M5 what a remote node says is known", text)
+                    return f"{text}, not {own} {node.local.attributes}"
+        return ""

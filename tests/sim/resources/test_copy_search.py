@@ -64,7 +64,7 @@ def test_periodic_search_finds_a_disabled_service_and_refresh_stops_it(monkeypat
 def test_second_primary_is_found(monkeypatch):
     site = Site(monkeypatch, RoleCluster)
     replica = next(m for m in site.cluster.members() if m not in site.cluster.promoted())
-    monkeypatch.setattr(site.cluster.role_judge, "acted", lambda: None)
+    site.cluster.judge.services.promotable.clear()
     replica.services["store"] = "promoted"
     answer(site.cluster, SearchCopies())
     (problem,) = critical(site.cluster)

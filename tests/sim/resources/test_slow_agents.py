@@ -7,14 +7,12 @@ import pytest
 from pcsx.daemon.controller.runs import Runs
 from tests.sim import waiting
 from tests.sim.chaos import Chaos
+from tests.sim.swarm.generator import draw
 
 pytestmark = pytest.mark.gate
 
-FIRST = 7_910_000
 
-
-@pytest.mark.parametrize("first", range(FIRST, FIRST + 8, 4))
-def test_no_slow_operation_breaks_an_invariant(first: int, monkeypatch):
+def test_no_slow_operation_breaks_an_invariant(monkeypatch):
     busy, reserve = [], Runs.reserve
 
     def recorded(runs: Runs, inherited):
@@ -23,8 +21,8 @@ def test_no_slow_operation_breaks_an_invariant(first: int, monkeypatch):
         return pairs
 
     monkeypatch.setattr(Runs, "reserve", recorded)
-    for seed in range(first, first + 4):
-        chaos = Chaos(seed)
+    for seed in range(1, 4):
+        chaos = Chaos(draw(seed, ["group", "power", "fence-device"]))
         chaos.cluster.faults.agent_ms = (5, 4000)
         chaos.run()
     assert busy, "no operation was slow enough"
@@ -32,6 +30,4 @@ def test_no_slow_operation_breaks_an_invariant(first: int, monkeypatch):
 
 @pytest.mark.parametrize("seed", [2, 3])
 def test_no_service_waits_for_an_unrelated_one(seed: int):
-    failure, slow_tasks = waiting.outcome_of(seed)
-    assert not failure
-    assert slow_tasks
+    assert waiting.check(seed), "no operation was slow"
