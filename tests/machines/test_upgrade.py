@@ -21,7 +21,7 @@ from tests.machines.postgresql import Database, SingleSession
 from tests.machines.rig import NET, Machines, until
 from tests.machines.scenario import PATIENCE_S, move_by
 from tests.machines.watch import Client
-from tests.released.tree import RELEASED, RELEASED_VERSION, unpack_released
+from tests.released.tree import COMMITS, RELEASED_VERSION, unpack_released
 
 pytestmark = pytest.mark.live
 
@@ -41,16 +41,16 @@ echo 'Dir::Bin::dpkg "/usr/local/bin/slow-dpkg";' >/etc/apt/apt.conf.d/slow-dpkg
 """As on a slow disk, the files of two versions are mixed for longer than a monitor's interval."""
 
 
-def released_package() -> Path:
-    """Return the Debian package of the last release. It never changes, so it is built only once."""
+def released_package(version: str = RELEASED_VERSION) -> Path:
+    """Return the Debian package of a release. It never changes, so it is built only once."""
 
     def build(place: Path) -> None:
         place.mkdir()
         with TemporaryDirectory() as sources:
-            unpack_released(Path(sources))
+            unpack_released(Path(sources), version)
             package(place, Path(sources))
 
-    return next(cached_directory("package", (RELEASED,), build).glob("*.deb"))
+    return next(cached_directory("package", (COMMITS[version],), build).glob("*.deb"))
 
 
 @pytest.fixture(scope="module")
@@ -155,3 +155,22 @@ def start_database(cluster: Cluster) -> Database:
     cluster.run(NEEDS_PING)
     database.wait_until_whole()
     return database
+
+
+def test_package_skips_a_release_only_in_a_stopped_cluster(deb: Path):
+    with Machines(1, "upgrade-skip", light=True) as machines:
+        cluster = Cluster(machines)
+        cluster.install(released_package("0.4.0"))
+        cluster.start()
+        cluster.run(f"pcsx cluster setup prod {cluster.first}")
+        cluster.run("pcsx resource create web ocf:pcsx:dummy --wait")
+        (machines.folder(cluster.first) / deb.name).write_bytes(deb.read_bytes())
+        assert "to 0.5.0 first" in cluster.run(f"! apt-get -y install /host/{deb.name} 2>&1")
+        assert "0.4.0" in cluster.run("pcsx --version") and not cluster.run("dpkg --audit")
+        assert "Nothing is in maintenance" in cluster.run("pcsx maintenance status")
+
+        cluster.run("pcsx cluster stop --all && systemctl stop pcsx")
+        cluster.install(deb)
+        cluster.run("systemctl start pcsx && pcsx cluster start --all")
+        until(lambda: cluster.place("web"), PATIENCE_S, "the service runs again")
+        assert f"Feature level: {FEATURES[1]} (" in cluster.run("pcsx ring status")

@@ -44,10 +44,10 @@ def has_maintenance(cib: Cib, node: str) -> bool:
 
 def with_restart(cib: Cib, node: str, until_s: int) -> Cib:
     """Return *cib* with *node* marked as restarting, and in maintenance."""
-    return with_maintenance(nodes.set_attributes(cib, node, {MARK: str(until_s)}), node)
+    return _with_maintenance(nodes.set_attributes(cib, node, {MARK: str(until_s)}), node)
 
 
-def with_maintenance(cib: Cib, node: str) -> Cib:
+def _with_maintenance(cib: Cib, node: str) -> Cib:
     """Return *cib* with *node* in maintenance, which `without_restart` ends if it is new."""
     if parse_bool(nodes.attributes(cib).get(node, {}).get("maintenance", "")):
         return cib

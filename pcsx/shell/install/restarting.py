@@ -15,10 +15,10 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import restarts
-from pcsx.errors import Conflict, Failed, NoCluster, NoQuorum, NotAuthorised, PcsxError, TimedOut
+from pcsx.errors import Conflict, Failed, NoCluster, NoQuorum, TimedOut
 from pcsx.pe.read.working_set import working_set
 from pcsx.protocol import GetStatus, RingStatus
-from pcsx.shell.install.attribute_handover import save_for_old_daemon
+from pcsx.ring.feature_levels import OLDEST_LEVEL
 from pcsx.shell.install.restart_blockers import (
     RETRY,
     RestartBlocker,
@@ -39,8 +39,6 @@ TURN_TIMEOUT_S: Final = 600
 SETTLE_TIMEOUT_S: Final = 30
 """How long to wait for an election or a change of votes, in seconds."""
 POLL_S: Final = 0.5
-_LEVEL_OF_0_2: Final = 2
-"""The highest feature level while a cluster node runs release 0.2."""
 
 
 class DaemonRestart:
@@ -65,49 +63,30 @@ class DaemonRestart:
         """This node's name, once the daemon has reported it."""
 
     def run(self) -> bool:
-        """Restart the daemon, and return whether its resources kept running.
-
-        Raise `Failed` if the restart is put off, or if the node stays offline.
-        """
+        """Restart the daemon. Raise `Failed` if that is put off, or if the node stays offline."""
         try:
-            status = self._status()
+            self._require_recent_cluster()
+            self._status()
         except NoCluster:
             if not self._is_busy_remote:
                 self._restart_daemon()
                 return True
-        else:
-            if self._must_drain(status):
-                self._restart_daemon()
-                return False
         self._take_turn()
-        try:
-            save_for_old_daemon(self._source)
-        except (OSError, PcsxError) as error:
-            self._end_turn()
-            why = f"the transient attributes of {self._name} cannot be saved ({error})"
-            raise _put_off(RestartBlocker(why, f"Fix that, and then run: {RETRY}")) from error
         self._restart_daemon()
         self._end_turn()
         return True
+
+    def _require_recent_cluster(self) -> None:
+        # The other nodes would reject the new daemon, which would then stop its services.
+        if self._source.call(RingStatus())["feature"]["level"] < OLDEST_LEVEL:
+            release = f"pcsx 0.{OLDEST_LEVEL}.0"
+            why = f"not all nodes have been upgraded to {release}"
+            raise _put_off(RestartBlocker(why, f"Install {release} on all nodes first."))
 
     def _status(self) -> Status:
         live = self._source.call(GetStatus())
         self._name = live["cluster"]["me"]
         return status_object(Cib.from_bytes(live["cib"].encode()), live, datetime.now(UTC))[0]
-
-    def _must_drain(self, status: Status) -> bool:
-        """Return whether this is a remote node, whose resources release 0.2 cannot keep running."""
-        name = self._name
-        if not _is_remote(status, name):
-            return False
-        feature = self._source.call(RingStatus())["feature"]
-        members = [n["name"] for n in status["nodes"] if n["online"] and n["type"] == "member"]
-        if feature["level"] > _LEVEL_OF_0_2 or {*members}.isdisjoint(feature["held_back"]):
-            return False
-        if (node := node_named(status, name)) and node["maintenance"]:
-            why = f"resources must first move off {name}, which is in maintenance"
-            raise _put_off(RestartBlocker(why, f"pcsx node unmaintenance {name}; {RETRY}"))
-        return True
 
     # --- before the restart
 
@@ -133,14 +112,7 @@ class DaemonRestart:
             if blocker := self._find_blocker(status, base):
                 return blocker
             until_s = int(time.time()) + REJOIN_TIMEOUT_S
-            try:
-                self._commit(base, restarts.with_restart(base, self._name, until_s))
-            except NotAuthorised:
-                # With ACLs, older members refuse the mark of a remote node. That has no vote, so
-                # it can do without a turn. A cluster node cannot.
-                if not _is_remote(status, self._name):
-                    raise
-                self._commit(base, restarts.with_maintenance(base, self._name))
+            self._commit(base, restarts.with_restart(base, self._name, until_s))
         except (Conflict, NoQuorum, NoCluster) as error:
             return RestartBlocker(str(error), f"Check pcsx status, and then run: {RETRY}", True)
         return None

@@ -7,7 +7,6 @@ from collections.abc import Callable
 
 import pytest
 
-from pcsx.cib import agent_rights
 from pcsx.cib.edit import nodes, restarts
 from pcsx.errors import Failed
 from pcsx.protocol import Tool
@@ -17,6 +16,7 @@ from pcsx.shell.sources.live import LiveSource
 from tests.sim.cluster import Cluster, set_property
 from tests.sim.membership.test_daemon_restart import UNFENCED, settle
 from tests.sim.membership.test_daemon_restart import started as with_primary
+from tests.sim.membership.test_feature_levels import stored_at
 from tests.sim.remotes.test_guests import hosted
 from tests.sim.remotes.test_remotes import served
 from tests.sim.resources.test_left_running import stop_daemon
@@ -55,7 +55,6 @@ def upgrade(typed, monkeypatch):
 
         with typed.connected(cluster, id), monkeypatch.context() as patch:
             patch.setattr(time, "time", wall_s)
-            patch.setattr(restarting, "save_for_old_daemon", lambda _source: None)
             return restarting.DaemonRestart(LiveSource(60), restart_daemon, print, **more).run()
 
     return run
@@ -314,15 +313,23 @@ def test_host_without_fencing_waits_until_its_dependents_are_drained(typed, upgr
     assert upgrade(cluster, host)
 
 
-@pytest.mark.parametrize("prefixes", [agent_rights.SELF_REPORTED_PREFIXES, ()], ids=["new", "old"])
-@pytest.mark.sample(2)
-def test_remote_node_upgrades_itself_under_access_lists(upgrade, monkeypatch, prefixes):
-    monkeypatch.setattr(agent_rights, "SELF_REPORTED_PREFIXES", prefixes)
+def test_remote_node_upgrades_itself_under_access_lists(upgrade):
     cluster = served()
     cluster.edit(lambda tree: set_property(tree, "enable-acl", "true"))
     since, seen = len(cluster.story), {}
     assert upgrade(cluster, 4, lambda: seen.update(node_attributes(cluster, "n4")))
-    assert seen["maintenance"] == "on" and (restarts.MARK in seen) is bool(prefixes)
+    assert seen["maintenance"] == "on" and restarts.MARK in seen
     cluster.run(3000)
     assert node_attributes(cluster, "n4") == {}
     assert not [line for line in cluster.story[since:] if "db stop" in line]
+
+
+def test_daemon_is_not_restarted_in_a_cluster_before_the_last_release(upgrade):
+    cluster = stored_at(4)
+    for machine in cluster.machines.values():
+        machine.features = (1, 4)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    with pytest.raises(Failed, match=r"not restarted .* upgraded to pcsx 0\.5\.0"):
+        upgrade(cluster, 1)
+    assert cluster.machines[1].boots == 1 and node_attributes(cluster, "n1") == {}
