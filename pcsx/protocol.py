@@ -486,6 +486,17 @@ class CheckReadiness(Request["StartReport"], do="check-readiness"):
     resources: tuple[str, ...] = ()
 
 
+class RunMonitors(Request[dict[str, bool]], do="run-monitors"):
+    """Run the recurring monitors of *resources* on *node* now, unless the client *only_asks*.
+
+    Answers `busy`: whether one of them has yet to finish.
+    """
+
+    node: str
+    resources: tuple[str, ...]
+    only_asks: bool = False
+
+
 class SearchCopies(Request["CopySearchReply"], do="search-copies"):
     """Probe each managed service where it should not be running or promoted. Nothing is changed.
 

@@ -21,6 +21,8 @@ from typing import Final, Literal, NamedTuple, NotRequired, TypedDict
 from pcsx.text.released_texts import HEALTH_PHRASES, health_conditions
 
 HealthSeverity = Literal["", "warning", "critical"]
+STABLE_S: Final = 5.0
+"""How long a service must stay up after its start before it counts as working, in seconds."""
 _SEVERITIES: Final[tuple[HealthSeverity, ...]] = ("", "warning", "critical")
 
 

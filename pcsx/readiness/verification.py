@@ -1,7 +1,7 @@
 """Which services a change puts at risk, and so must be verified after it is committed.
 
-A *part* is a primitive or bundle in one role, started or promoted. `shell/procedures/rollback.py`
-collects the parts over all commits of a command, and rolls back if one of them is down at the end.
+A command waits for and judges only the resources in its `Scope`. A *part* is a primitive or bundle
+in one role, started or promoted.
 """
 
 from __future__ import annotations
@@ -14,83 +14,104 @@ from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.cib.checks import Check
 from pcsx.cib.document import Cib
 from pcsx.pe.dependencies import dependency_relations, transitive_dependencies
-from pcsx.pe.model import Resource, Role, WorkingSet
+from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
 from pcsx.pe.transition import ActionKind
 from pcsx.readiness.endpoints import find_endpoints
 from pcsx.readiness.impact import ImpactPlanner, NodeFaults, PlannedOperation
-from pcsx.readiness.rehearsal import ServicePart, service_parts, serving_nodes
+from pcsx.readiness.rehearsal import Rehearsal, ServicePart, service_parts, serving_nodes
 from pcsx.readiness.start_checks import start_checks
 
+_TASKS: Final = ("start", "stop", "promote", "demote", "migrate_to")
 _WEB_SERVERS: Final = ("nginx", "apache", "apache2", "httpd", "haproxy")
 
 
-class AffectedServices(NamedTuple):
-    """The top-level *services* that changes affect, and their *parts* that must be up again."""
+class Scope(NamedTuple):
+    """The *resources* that a command affects, with their containers, and the nodes it empties."""
 
-    services: frozenset[str] = frozenset()
-    parts: frozenset[ServicePart] = frozenset()
+    resources: frozenset[str] = frozenset()
+    empty_nodes: Collection[str] = ()
+
+    def is_idle(self, cib: Cib, wall: datetime) -> bool:
+        """Return whether the cluster has no action left for these resources, or for a node."""
+        work = working_set(cib, wall)
+        busy = _planned_resources(work)
+        for rsc in (rsc for top in work.resources for rsc in top.primitives()):
+            if rsc.pending_task:
+                busy.add(rsc.base_id)
+            if rsc.base_id in busy and any(node.name in self.empty_nodes for node in rsc.active):
+                return False
+        # If ACLs hide the status, nothing would seem to be pending.
+        return bool(work.cib.states) and busy.isdisjoint({"", *self.resources})
 
 
-def with_change(
-    earlier: AffectedServices, base: Cib, new: Cib, changed: Collection[str], wall: datetime
-) -> AffectedServices:
-    """Return what the *earlier* commits affect, plus what the change from *base* to *new* does.
+def find_scope(
+    base: Cib, new: Cib, named: Collection[str] | None, empty_nodes: Collection[str], wall: datetime
+) -> Scope:
+    """Return the services that contain a *named* id, or that *new* treats differently from *base*.
 
-    It affects the services that it moves, restarts or stops, or that contain a *changed* id.
+    A resource that has failed and is down counts only if its service is named. If *named* is None,
+    all other resources count.
     """
-    impact = ImpactPlanner(base, PlannedOperation(new), wall).plan(NodeFaults())
-    work = working_set(new, wall)
-    # An outage without a cause is that of a resource that is disabled or deleted. All outages of
-    # such a change count as wanted, because the resource takes its dependents with it.
-    stops_on_purpose = work.options.stop_all or not all(outage.cause for outage in impact.outages)
-    may_be_down = {o.part for o in impact.outages if stops_on_purpose or not o.needs_failover}
-    disturbed = {o.part for o in impact.outages} | {move.part for move in impact.relocations}
-    service_of = {part: instance.topmost.id for part, instance in service_parts(work)}
-    services = {service_of[part] for part in disturbed if part in service_of}
-    services |= {top.id for top in work.resources for rsc in top.walk() if rsc.base_id in changed}
-    # Require only what was running. Otherwise a part that was broken already would roll back an
-    # unrelated change, such as putting a node in standby. A pending start may be a futile retry.
-    running = serving_nodes(working_set(base, wall), with_starting=False)
-    parts = {part for part in running if service_of.get(part) in services}
-    # Subtract last, because this change may stop on purpose what an earlier one has required.
-    return AffectedServices(earlier.services | services, (earlier.parts | parts) - may_be_down)
+    unchanged, changed = Rehearsal(base, wall, {}), Rehearsal(base, wall, {})
+    changed.configure(new)
+    unchanged.settle()
+    changed.settle()
+    ids = {id for task in _TASKS for id, _ in unchanged.places(task) ^ changed.places(task)}
+    work, (needs, _) = working_set(base, wall), dependency_relations(changed.work)
+    services = [
+        {rsc.base_id for rsc in top.walk()} for top in (*work.resources, *changed.work.resources)
+    ]
 
+    def with_members(ids: Collection[str]) -> set[str]:
+        return {id for members in services if not members.isdisjoint(ids) for id in members}
 
-def broken_resources(cib: Cib, failed: Collection[str], wall: datetime) -> frozenset[str]:
-    """Return those of the *failed* primitives that are down, and any that are waiting for them."""
-    work = working_set(cib, wall)
+    primitives = [rsc for top in work.resources for rsc in top.primitives()]
+    for rsc in primitives:
+        # The end of maintenance has no planned action, but its probes can cause some.
+        is_released = not rsc.managed and changed.work.by_id.get(rsc.id, rsc).managed
+        if named is None or is_released or any(node.name in empty_nodes for node in rsc.active):
+            ids.add(rsc.base_id)
+    ids = with_members(ids.union(named or ()))
     down = {part.primitive for part, _ in service_parts(work)}
     down -= {part.primitive for part in serving_nodes(work, with_starting=False)}
-    if not (broken := down.intersection(failed)):
-        return frozenset()
-    starting = down & _planned_resources(work)  # this also reads the constraints
-    before, _ = dependency_relations(work)
-    # An unrelated service that is just starting must still be waited for, and its failure reported.
-    return frozenset(broken).union(
+    broken = down & {failure.rsc.base_id for failure in work.failures}
+    for rsc in primitives:
+        for needed in transitive_dependencies(rsc, needs):
+            # No simulation foresees an agent's promotion scores, or the result of a cleanup.
+            if needed.base_id in ids and (needed.promotable or rsc.base_id in down):
+                ids.add(rsc.base_id)
+            if needed.base_id in broken and rsc.base_id in down:
+                broken.add(rsc.base_id)
+    # A change that gives a broken service a node to start on is meant to repair it.
+    broken -= {
         part.primitive
-        for part, instance in service_parts(work)
-        if part.primitive in starting
-        and any(rsc.base_id in broken for rsc in transitive_dependencies(instance, before))
+        for part in serving_nodes(changed.work).keys() - serving_nodes(unchanged.work)
+    }
+    return Scope(
+        frozenset(with_members(ids) - broken | with_members(named or ())), tuple(empty_nodes)
     )
 
 
-def members_of_services(cib: Cib, ids: Collection[str], wall: datetime) -> set[str]:
-    """Return all resources of the services that contain one of *ids*."""
-    services = ({rsc.base_id for rsc in top.walk()} for top in working_set(cib, wall).resources)
-    return {id for members in services if not members.isdisjoint(ids) for id in members}
-
-
-def is_idle_except(cib: Cib, broken: Collection[str], wall: datetime) -> bool:
-    """Return whether the cluster only retries *broken* resources, and on no node in standby."""
-    work = working_set(cib, wall)
-    for top in work.resources:
-        for rsc in top.primitives():
-            is_leaving = any(node.standby for node in rsc.active)
-            if is_leaving if rsc.base_id in broken else rsc.pending_task:
-                return False
-    return _planned_resources(work).issubset(broken)
+def find_missing_parts(
+    before: Cib, now: Cib, scope: Scope, wall: datetime, *, accepts_stops: bool = False
+) -> list[ServicePart]:
+    """Return the parts in *scope* that were up *before*, and should be *now*, but are not."""
+    # A pending start may be a futile retry, so it does not count as up.
+    old, new = (serving_nodes(working_set(cib, wall), with_starting=False) for cib in (before, now))
+    missing = {part for part in old if part.primitive in scope.resources and part not in new}
+    if not missing:
+        return []
+    # Use the present configuration, or a service that somebody else has disabled would be missed.
+    outages = ImpactPlanner(before, PlannedOperation(now), wall).plan(NodeFaults()).outages
+    # An outage without a cause is that of a resource that is disabled or deleted. All outages of
+    # such a change count as wanted, because the resource takes its dependents with it.
+    is_wanted = working_set(now, wall).options.stop_all or not all(o.cause for o in outages)
+    for outage in outages:
+        if is_wanted or not outage.needs_failover or (accepts_stops and outage.is_intended):
+            missing.discard(outage.part)
+    return sorted(missing)
 
 
 def _planned_resources(work: WorkingSet) -> set[str]:
@@ -109,7 +130,10 @@ class ClientPort(NamedTuple):
 def client_ports(cib: Cib, wall: datetime) -> dict[ClientPort, list[str]]:
     """Return the known ports whose resources are all running, with the nodes of their address."""
     work, ports = working_set(cib, wall), dict[ClientPort, list[str]]()
-    hosts = {id: sorted(_roles(instances)) for id, instances in work.by_base_id.items()}
+    hosts = {
+        id: sorted({node.name for rsc in instances for node in rsc.active})
+        for id, instances in work.by_base_id.items()
+    }
     addresses = (id for id, (rsc, *_) in work.by_base_id.items() if rsc.agent[2] in ADDRESS_AGENTS)
     for host in sorted({host for id in addresses for host in hosts[id]}):
         checks = start_checks(cib, wall, host)
@@ -123,18 +147,3 @@ def client_ports(cib: Cib, wall: datetime) -> dict[ClientPort, list[str]]:
                 probes = (Check(f"{url}:{port}", options=(("timeout", "2s"),)) for port in numbers)
                 ports |= {ClientPort(probe, services): hosts[id] for probe in probes}
     return ports
-
-
-def _roles(instances: Collection[Resource]) -> dict[str, Role]:
-    return {node.name: rsc.role for rsc in instances for node in rsc.active}
-
-
-def misses_replica(before: Cib, now: Cib, wall: datetime) -> bool:
-    """Return whether a primary has lost a replica, except in a switchover that leaves it one."""
-    earlier = working_set(before, wall).by_base_id
-    for id, instances in working_set(now, wall).by_base_id.items():
-        old, new = _roles(earlier.get(id, ())), _roles(instances)
-        primaries = (node for node, role in new.items() if role is Role.PROMOTED)
-        if len(new) < len(old) and any(len(new) == 1 or old.get(n) is new[n] for n in primaries):
-            return True
-    return False

@@ -93,7 +93,7 @@ def test_an_ended_drill_leaves_no_constraint_and_a_second_one_is_refused(cluster
         drill = begun(cluster, "drill --yes --wait=20")
         until(lambda: has_scores(cluster), 60, "the drill moves")
         if number == signal.SIGINT:
-            assert "another drill is running on n1" in refused(cluster, "drill --yes", "n2")
+            assert "drill or update is running on n1" in refused(cluster, "drill --yes", "n2")
         drill.send_signal(number)
         out = drill.communicate()[0]
         if number != signal.SIGKILL:

@@ -14,7 +14,7 @@ from pcsx import cli
 from pcsx.client import Client, NotSent
 from pcsx.errors import PcsxError, from_json
 from pcsx.protocol import CheckReadiness, Request
-from pcsx.shell.commands.cluster import leaving
+from pcsx.shell.procedures.lock import DisruptionLock
 from tests.shell.support import Ran
 from tests.sim.cluster import Cluster
 
@@ -78,7 +78,7 @@ class Terminal:
             patch.setattr(Client, "calls", calls)
             patch.setattr(Client, "close", lambda _client: None)
             # One command runs at a time here, and a lock needs a real connection.
-            patch.setattr(leaving, "Lock", lambda _name, wait_s: contextlib.nullcontext())
+            patch.setattr(DisruptionLock, "acquire", lambda _lock, _wait_s: None)
             patch.setattr("pcsx.shell.sources.live._is_disconnected", lambda _client: False)
             patch.setattr(time, "monotonic", lambda: cluster.now_ms / 1000)
             patch.setattr(time, "sleep", sleep)

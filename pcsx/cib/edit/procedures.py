@@ -20,6 +20,8 @@ from pcsx.cib.edit.tree import Element, edited, free_id, section
 if TYPE_CHECKING:
     from pcsx.status.model import FailedDrill, PassedDrill
 
+LOCKS: Final = ("pcsx-upkeep", "pcsx-node-departure")
+"""Held together as one lock. Release 0.5 takes the first for drills, and the second for drains."""
 TURN: Final = "pcsx-rolling"
 LAST_DRILL: Final = "pcsx-drill-passed"
 FAILED_DRILL: Final = "pcsx-drill-failed"

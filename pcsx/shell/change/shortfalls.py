@@ -10,13 +10,14 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime
 from functools import cached_property
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from pcsx.cib import tickets
 from pcsx.cib.document import Cib, canonical
 from pcsx.cib.edit import read
 from pcsx.cib.edit.tree import Element
 from pcsx.cib.elements import RESOURCES
+from pcsx.cib.status import bare
 from pcsx.common.problem_kinds import NO_DEVICE_HINT
 from pcsx.errors import Finding, Severity
 from pcsx.pe.model import Primitive, Role, WorkingSet
@@ -28,6 +29,9 @@ from pcsx.status.fencing_problems import NO_DEVICE
 from pcsx.status.guest_status import describe_migration, migration_objects, next_commands
 from pcsx.status.model import StatusMigration
 from pcsx.values import parse_bool
+
+if TYPE_CHECKING:
+    from pcsx.readiness.verification import Scope
 
 _RESOURCE_ATTRIBUTES: Final = ("rsc", "with-rsc", "first", "then")
 """The attributes by which a constraint names resources."""
@@ -43,7 +47,7 @@ class Shortfalls:
         before = after if wanted.before is None else wanted.before
         self._wanted, self._now, self._wall = wanted, now, wall
         self._state_before, self._state_now = working_set(before, wall), working_set(now, wall)
-        self._elements = _elements(now)
+        self._before, self._after, self._elements = before, after, _elements(now)
         self._names = sorted(wanted.names | changed_ids(before, after))
 
     def findings(self) -> list[Finding]:
@@ -70,6 +74,19 @@ class Shortfalls:
             *(finding for finding in implied if finding.subject not in self._stuck_migrations),
             *self._side_effects({*expected, *named}),
         ]
+
+    @cached_property
+    def scope(self) -> Scope | None:
+        """What the command affects, or None for everything. This takes two simulations."""
+        from pcsx.readiness.verification import find_scope
+
+        wanted = self._wanted
+        named = self._expand_to_primitives([*self._names, *(e.id for e in wanted.expectations)])
+        if named or bare(self._before).digest != bare(self._after).digest:
+            return find_scope(self._before, self._after, named, wanted.empty_nodes, self._wall)
+        if wanted.is_repeated:
+            return find_scope(self._before, self._after, None, wanted.empty_nodes, self._wall)
+        return None
 
     def awaits_promotion(self) -> bool:
         """Return whether a wanted clone is running without a promoted instance.
@@ -211,9 +228,9 @@ class Shortfalls:
                     yield _error(id, f"is still running on: {name}")
 
     def _newly_failed(self) -> list[str]:
-        """Return the resources that failed while the cluster carried out the command."""
+        """Return the affected resources that failed while the cluster carried out the command."""
         failed = {key[0] for key in _failures(self._state_now) - _failures(self._state_before)}
-        return sorted(failed - self._wanted.broken)
+        return sorted(id for id in failed if self.scope is None or id in self.scope.resources)
 
     def _side_effects(self, checked: set[str]) -> Iterator[Finding]:
         """Yield warnings about resources that recovered, lack a promotion, or have stopped."""

@@ -11,12 +11,13 @@ from __future__ import annotations
 import os
 import signal
 import threading
+import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from pcsx.cib.settings import WrittenSetting, reverted, revertible, temporary_settings
-from pcsx.errors import Conflict, NotAuthorised, PcsxError, Refused
+from pcsx.errors import Conflict, NoCluster, NoQuorum, NotAuthorised, PcsxError, Refused
 from pcsx.protocol import Confirm
 
 if TYPE_CHECKING:
@@ -27,6 +28,11 @@ STOPPED: Final = "STOPPED"
 STANDBY: Final = "ON"
 MARGIN_S: Final = 60.0
 """Added to a command's time limit, to get the deadline for a DC that does not support leases."""
+RETRY_TIMEOUT_S: Final = 60.0
+"""The time limit for things that normally take seconds, such as an election or a health check."""
+POLL_INTERVAL_S: Final = 0.5
+
+T = TypeVar("T")
 
 
 @contextmanager
@@ -35,6 +41,8 @@ def temporary_change(run: Run, edit: Callable[[Cib], Cib], limit_s: float) -> It
 
     Neither commit is guarded, so the caller first passes the whole operation to `outage_guard.py`.
     """
+    from pcsx.shell.change.waiting import wait_only_for_affected
+
     if run.given.pop("confirmed", None):  # undoing the revert would make the change permanent
         run.warn("--confirmed has no effect, because this command reverts its own changes.")
     settings: list[WrittenSetting] = []
@@ -43,6 +51,9 @@ def temporary_change(run: Run, edit: Callable[[Cib], Cib], limit_s: float) -> It
         new = edit(base)
         settings[:] = temporary_settings(base, new)
         return new
+
+    def undo(base: Cib) -> Cib:
+        return reverted(base, revertible(base, settings))
 
     run.source.hold_changes()
     name = ""
@@ -54,21 +65,57 @@ def temporary_change(run: Run, edit: Callable[[Cib], Cib], limit_s: float) -> It
             except (Refused, Conflict, NotAuthorised):
                 settings.clear()  # nothing was committed; after any other error, that is unknown
                 raise
+            if not run.verification:
+                wait_only_for_affected(run, run.wanted)
             yield
         except BaseException:
             with suppress(PcsxError):  # report the first error; the cluster reverts the change
-                _revert(run, settings, name)
+                if settings:
+                    revert(run, undo, name)
             raise
-        _revert(run, settings, name)
+        revert(run, undo, name)
 
 
-def _revert(run: Run, settings: list[WrittenSetting], name: str) -> None:
-    if settings:
-        run.reread()
-        run.change(lambda base: reverted(base, revertible(base, settings)), undo_s=0)
+def revert(run: Run, undo: Callable[[Cib], Cib], name: str) -> None:
+    """Commit *undo*, and end the timer of the unconfirmed change *name*, if that is known."""
+    # The former configuration may have errors that were accepted with --force.
+    commit_step(run, undo, force=("*",))
     if name:
-        with suppress(PcsxError):  # a DC of this release has already cancelled the timer
+        with suppress(PcsxError):  # the timer finds nothing left to undo
             run.source.call(Confirm(name))
+
+
+def commit_step(
+    run: Run, edit: Callable[[Cib], Cib], undo_s: float | None = None, force: tuple[str, ...] = ()
+) -> str:
+    """Commit a step of a procedure without a review, and return the name of the change.
+
+    *edit* may be called repeatedly. With *undo_s*, the change is temporary.
+    """
+
+    def attempt() -> str:
+        base = run.source.newest()
+        if (new := edit(base)) == base:
+            return ""
+        version = run.source.commit(base, new, run.command, force=force, confirm_s=undo_s)
+        run.changed = run.has_acted = True
+        return f"{version.admin_epoch}.{version.epoch}"
+
+    run.reread()
+    return retry(attempt)
+
+
+def retry(call: Callable[[], T], limit_s: float = RETRY_TIMEOUT_S) -> T:
+    """Return the result of *call*, retrying after conflicts or while daemon or quorum are down."""
+    until_s: float | None = None
+    while True:
+        try:
+            return call()
+        except (Conflict, NoCluster, NoQuorum):
+            until_s = until_s or time.monotonic() + limit_s
+            if time.monotonic() >= until_s:
+                raise
+        time.sleep(POLL_INTERVAL_S)
 
 
 def interruptible() -> AbstractContextManager[None]:

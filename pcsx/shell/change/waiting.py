@@ -1,4 +1,4 @@
-"""`--wait`: wait until the cluster is idle and in the state that the command asked for."""
+"""`--wait`: wait until the affected resources are in the state that the command asked for."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import time
 from contextlib import nullcontext
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import cache
 from typing import Final
 
 from pcsx.change.intent import Intent
@@ -17,6 +18,7 @@ from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.wanted import WantedState
 from pcsx.shell.preview.explain import CibExplanation
+from pcsx.shell.sources.live import limit_waits
 
 PROMOTION_TIMEOUT_S: Final = 60.0
 """How long to wait, once the cluster is idle, for an agent to request promotion, in seconds."""
@@ -40,7 +42,7 @@ def _require_wanted(run: Run, spent_s: float) -> None:
     # `changed` is None after a read-only command.
     if run.changed is None or run.intent & (Intent.WAITS_ITSELF | Intent.LOCAL):
         return
-    if run.flag("dry-run") or not run.is_live:
+    if run.flag("dry-run") or not run.is_live or run.wanted.is_verified:
         return
     run.require_newest()
     run.has_acted |= run.changed
@@ -60,6 +62,25 @@ def _require_wanted(run: Run, spent_s: float) -> None:
         raise Failed(text, errors[0].hint or _explain(now, errors[0].subject))
 
 
+def wait_only_for_affected(run: Run, wanted: WantedState) -> None:
+    """Have `run.settle` ignore unrelated services. Scripts for pcs and crm expect it not to."""
+    after, wanted.is_repeated = run.cib(), not run.changed
+    if not is_called("pcs", "crm"):
+        limit_waits(
+            run.source, cache(lambda: Shortfalls(wanted, after, after, datetime.now(UTC)).scope)
+        )
+
+
+def require_members(run: Run, id: str) -> None:
+    """Raise `Failed` if a member of the service *id* is down, even if it was before the command."""
+    wanted, cib = WantedState(), run.source.cib()
+    wanted.names.add(id)
+    for error in _errors(Shortfalls(wanted, cib, cib, datetime.now(UTC)).findings()):
+        if not (run.force or is_called("pcs", "crm")):
+            raise Failed(error.text, error.hint or _explain(cib, error.subject))
+        run.warn(error.text)
+
+
 def _wait_until_idle(
     run: Run, wanted: WantedState, wait_s: float, spent_s: float
 ) -> tuple[Cib, list[Finding]]:
@@ -70,6 +91,7 @@ def _wait_until_idle(
     """
     began, after = time.monotonic() - spent_s, run.cib()
     previous_result = None
+    wait_only_for_affected(run, wanted)
     while True:
         try:
             run.settle(max(began + wait_s - time.monotonic(), POLL_S))

@@ -35,7 +35,6 @@ from pcsx.shell.change.dry_run import require_nodes, running_nodes
 from pcsx.shell.change.outage_guard import guard_departure
 from pcsx.shell.commands.cluster.leaving import (
     completed_fencings,
-    one_departure_at_a_time,
     require_not_fenced,
     require_quorum,
     require_stoppable,
@@ -44,7 +43,8 @@ from pcsx.shell.commands.cluster.leaving import (
 from pcsx.shell.core import args
 from pcsx.shell.core.asking import typed, yes
 from pcsx.shell.core.run import Run
-from pcsx.shell.guests.migrations import guests_drained
+from pcsx.shell.procedures.evacuation import leaving
+from pcsx.shell.procedures.lock import one_disruption_at_a_time
 
 SETUP_S: Final = 60.0
 STOP_S: Final = 3600.0
@@ -241,7 +241,7 @@ def _all_nodes(client: Client) -> list[str]:
 
 def stop(run: Run, words: list[str]) -> None:
     """Run `cluster stop`; its help text is in `cluster.level`."""
-    with one_departure_at_a_time(run):
+    with one_disruption_at_a_time(run):
         _check_and_stop(run, words)
 
 
@@ -266,7 +266,7 @@ def _check_and_stop(run: Run, words: list[str]) -> None:
         return
     # If all nodes stop, there is no host to migrate to.
     is_partial = not is_stopped and bool(staying(client.call(GetStatus()), names))
-    with guests_drained(run, names, limit_s) if is_partial else nullcontext():
+    with leaving(run, names, limit_s, verifies=False) if is_partial else nullcontext():
         _stop_nodes(run, names, me, limit_s, shows_names=bool(words or run.flag("all")))
     run.print("Stopped.")
 

@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import contextmanager
-from datetime import UTC, datetime
+from collections.abc import Callable, Mapping
 
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
-from pcsx.cib.edit import nodes, read, resources
+from pcsx.cib.edit import nodes, read
 from pcsx.cib.objects.document import Document
-from pcsx.cib.settings import reverted, revertible, temporary_settings
-from pcsx.errors import Failed, FailureCause, PcsxError
+from pcsx.errors import Failed, FailureCause
 from pcsx.shell.commands.resource.update import require_numbers, utilization_text
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.called import is_called
+from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.guests import migrations
@@ -217,79 +215,36 @@ def drain(run: Run, words: list[str]) -> None:
     Example: let the node run resources again
         pcsx node unstandby n1
     """
-    from pcsx.client import Client
     from pcsx.readiness.impact import PlannedOperation
     from pcsx.shell.change.outage_guard import guard_operation
-    from pcsx.shell.commands.cluster import leaving
+    from pcsx.shell.output.running import running_on
+    from pcsx.shell.procedures.evacuation import evacuated, keep_standby
+    from pcsx.shell.procedures.lock import one_disruption_at_a_time
+    from pcsx.shell.procedures.rollback import verified
 
     run.live_only("it waits for the cluster")
-    with leaving.one_departure_at_a_time(run), Client() as client:
-        guard_operation(run, PlannedOperation(_in_standby(run.cib(), words)), evacuates=True)
-        earlier_fencings = leaving.completed_fencings(client)
-        _move_services_off(run, words)
-        if run.flag("dry-run"):
-            return
-        for name in words:  # a node that fails to stop a service is emptied by its fencing
-            try:
-                leaving.require_not_fenced(client, name, earlier_fencings)
-            except Failed as fencing:
-                run.warn(str(fencing), hint=fencing.hint)
-    remaining = _still_running_on(run.cib(), words)
-    if remaining:
+    names, run.changed = list(dict.fromkeys(words)), False
+
+    def set_standby(base: Cib) -> Cib:
+        return nodes.set_on_all(base, names, {"standby": "on"})
+
+    with one_disruption_at_a_time(run):
+        guard_operation(run, PlannedOperation(set_standby(run.cib())), evacuates=True)
+        with verified(run):
+            # Without a rollback, the standby stays in any case. With --confirmed, it is timed.
+            if run.confirm_s or not run.verification:
+                run.change(set_standby, guarded=False)
+            if run.flag("dry-run"):
+                clear_overrides(run, names, "standby", on=True)
+                return
+            with evacuated(run, names, run.wait_s or WAIT_S):
+                keep_standby(run, names)
+    migrations.require_migrated(run.cib(), hosts=names)
+    if remaining := [f"{id} on {name}" for name in names for id in running_on(run.cib(), name)]:
         raise Failed(f"still running: {', '.join(remaining)}", "To see why, run: pcsx why RESOURCE")
-    for name in dict.fromkeys(words):
+    for name in names:
         run.print(f"{name} is now in standby, with no resources running on it.")
-    run.print(f"To end standby mode, run: pcsx node unstandby {' '.join(dict.fromkeys(words))}")
+    run.print(f"To end standby mode, run: pcsx node unstandby {' '.join(names)}")
 
 
 rolling_commands.register(command)
-
-
-def _in_standby(cib: Cib, names: list[str]) -> Cib:
-    return nodes.set_on_all(cib, list(dict.fromkeys(names)), {"standby": "on"})
-
-
-def _move_services_off(run: Run, names: list[str], may_stop: Collection[str] = ()) -> None:
-    """Put *names* in standby, and verify the services. The caller has guarded the operation."""
-    from pcsx.shell.procedures.rollback import verified
-
-    with verified(run):
-        before = run.cib()
-        run.change(lambda base: _in_standby(base, names), guarded=False)
-        if may_stop and run.verification:  # verify as if these had been disabled
-            run.verification.add(before, resources.disable(before, [*may_stop]), is_temporary=True)
-        clear_overrides(run, names, "standby", on=True)
-        if run.flag("dry-run"):
-            return
-        migrations.retry_migrations(run, migrations.stuck_guests(run.cib(), hosts=names))
-        run.settle()
-    run.reread()
-    migrations.require_migrated(run.cib(), hosts=names)
-
-
-@contextmanager
-def drained(run: Run, name: str) -> Iterator[None]:
-    """Keep *name* in standby for the block, or roll back if its services fail on other nodes."""
-    from pcsx.readiness.impact import ImpactPlanner, NodeFaults, PlannedOperation
-
-    if run.given.pop("confirmed", None):  # it would leave the standby unconfirmed
-        run.warn("--confirmed has no effect on this command.")
-    base, new = run.cib(), _in_standby(run.cib(), [name])
-    impact = ImpactPlanner(base, PlannedOperation(new), datetime.now(UTC)).plan(NodeFaults())
-    pinned = {outage.part.primitive for outage in impact.outages if outage.is_intended}
-    settings = temporary_settings(base, new)
-    try:
-        _move_services_off(run, [name], may_stop=pinned)
-        yield
-    finally:
-        run.reread()
-        try:
-            run.change(lambda cib: reverted(cib, revertible(cib, settings)), undo_s=0)
-        except PcsxError as error:  # this must not hide the outcome of the removal
-            run.warn(f"{name} may still be in standby ({error})")
-
-
-def _still_running_on(cib: Cib, names: list[str]) -> list[str]:
-    from pcsx.shell.output.running import running_on
-
-    return [f"{id} on {name}" for name in names for id in running_on(cib, name)]

@@ -43,8 +43,10 @@ class WantedState:
         self.expectations: list[Expectation] = []
         self.empty_nodes: list[str] = []
         """Nodes on which nothing may run."""
-        self.broken: frozenset[str] = frozenset()
-        """Resources that were failing before the command, so their failures are not its result."""
+        self.is_repeated = False
+        """The command has changed nothing, but an earlier one's actions may still be running."""
+        self.is_verified = False
+        """The command has found that its services work, so there is nothing left to wait for."""
         self.only_warns = False
         """Only unmet expectations are errors. Scripts for pcs and crm rely on that."""
         self.before: Cib | None = None

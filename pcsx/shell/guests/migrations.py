@@ -1,4 +1,4 @@
-"""Handle failed live migrations in commands: report them, retry them, and drain hosts first.
+"""Handle failed live migrations in commands: report them, and retry them.
 
 A "held" guest stays on its host because its migration has failed. The scheduler is imported lazily,
 and only if the cluster has resources that migrate.
@@ -6,19 +6,15 @@ and only if the cluster has resources that migrate.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Collection
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
-from pcsx.cib.edit import nodes
-from pcsx.errors import Failed, PcsxError
+from pcsx.errors import Failed
 from pcsx.protocol import Cleanup
-from pcsx.shell.change.temporary import STANDBY, temporary_change
 from pcsx.shell.core.run import Run
-from pcsx.shell.nodes.transient import set_transient, transient_value
 
 if TYPE_CHECKING:
     from pcsx.pe.model import WorkingSet
@@ -56,12 +52,14 @@ def held_guests(
     return [entry for entry in migrations if entry["resource"] in ids or entry["source"] in hosts]
 
 
-def require_migrated(cib: Cib, *, service: str = "", hosts: Collection[str] = ()) -> None:
+def require_migrated(
+    cib: Cib, *, service: str = "", hosts: Collection[str] = (), hint: str = ""
+) -> None:
     """Raise `Failed` with the agent's reason if one of the `held_guests` could not migrate."""
     if held := held_guests(cib, service=service, hosts=hosts):
         from pcsx.status.guest_status import describe_migration, next_commands
 
-        raise Failed("\n".join(map(describe_migration, held)), next_commands(held[0]))
+        raise Failed("\n".join(map(describe_migration, held)), hint or next_commands(held[0]))
 
 
 def stuck_guests(cib: Cib, *, service: str = "", hosts: Collection[str] = ()) -> list[str]:
@@ -90,60 +88,17 @@ def retry_migrations(run: Run, ids: Collection[str]) -> None:
             run.changed = True
 
 
-@contextmanager
-def guests_drained(run: Run, hosts: Collection[str], limit_s: float) -> Iterator[None]:
-    """Migrate the guests off *hosts* before the block stops these, or raise `Failed`.
+def hosts_to_drain(cib: Cib, hosts: Collection[str], *, always: bool) -> list[str]:
+    """Return the online *hosts*, *always* or if one runs or receives a guest that can migrate."""
+    from pcsx.shell.output.running import read_now
 
-    A node that has begun to leave cannot turn back, and restarts a guest whose migration fails.
-    `--force` accepts that. The standby is a temporary change during the migrations. It then
-    becomes transient, so that it ends when the node leaves.
-    """
-    cib = run.cib()
-    leaving = [] if run.force else _hosts_to_drain(cib, hosts)
-    draining = [host for host in leaving if transient_value(cib, host, "standby") is None]
-
-    def drain(base: Cib) -> Cib:
-        return nodes.set_on_all(base, draining, {"standby": STANDBY})
-
-    try:
-        if leaving:
-            run.note("Migrating the guests to other hosts...")
-            with temporary_change(run, drain, limit_s):
-                retry_migrations(run, stuck_guests(cib, hosts=hosts))
-                run.settle(limit_s)
-                run.reread()
-                _require_empty(run, hosts)
-                for host in draining:
-                    set_transient(run, host, "standby", "on")
-        yield
-    except BaseException:
-        for host in draining:
-            with suppress(PcsxError):  # it may have left meanwhile
-                run.reread()
-                set_transient(run, host, "standby", None)
-        raise
-
-
-def _hosts_to_drain(cib: Cib, hosts: Collection[str]) -> list[str]:
-    """Return the online *hosts*, if one of them runs or receives a guest that should migrate."""
+    work = read_now(cib) if always else _read_working_set(cib)
     # With shutdown-lock, the resources of a node that stops are meant to wait for it.
-    work = None if cluster_options(cib).shutdown_lock else _read_working_set(cib)
-    if work is None:
+    if work is None or (cluster_options(cib).shutdown_lock and not always):
         return []
     from pcsx.pe.read.guest_memory import occupied_hosts
 
     managed = (rsc for rsc in work.protected if rsc.managed)
     running = {node.name for rsc in managed for node in occupied_hosts(work, rsc)}
     online = [node.name for node in work.nodes if node.online and node.name in hosts]
-    return online if running.intersection(online) else []
-
-
-def _require_empty(run: Run, hosts: Collection[str]) -> None:
-    try:
-        require_migrated(run.cib(), hosts=hosts)
-    except Failed as error:
-        hint = (
-            "No node was stopped. To restart these guests on other hosts instead, run: "
-            f"{run.command} --force"
-        )
-        raise Failed(str(error), hint) from None
+    return online if always or running.intersection(online) else []

@@ -91,31 +91,17 @@ def find_active_update(status: Status, but: str = "") -> Blocker | None:
     return next(map(_blocker_from_problem, turn_problems(status | {"rolling": others})), None)
 
 
-def new_failures(before: Status, status: Status) -> list[StatusFailure]:
-    """Return the operations that have failed since *before*."""
-    return [failure for failure in status["failures"] if failure not in before["failures"]]
-
-
-def find_new_failure(
-    before: Status, status: Status, excused: frozenset[str] = frozenset()
-) -> Blocker | None:
-    """Return the first operation that has failed since *before*, except for *excused* ids."""
-    for failure in new_failures(before, status):
-        if failure["resource"] in excused:
-            continue
-        id, reason = failure["resource"], f" ({failure['reason']})" if failure["reason"] else ""
-        task = "health check" if failure["task"] == REPORTED else failure["task"]
-        if task in MOVES:
-            task, reason = "live migration", " (it timed out)" if _timed_out(failure) else reason
-        return Blocker(
-            f"the {task} of {id} failed on {failure['node']}{reason}",
-            f"pcsx why --failed {id}\npcsx resource cleanup {id}",
-        )
-    return None
-
-
-def _timed_out(failure: StatusFailure) -> bool:
-    return failure["op_status"] == OperationStatus.TIMEOUT
+def describe_failure(failure: StatusFailure) -> Blocker:
+    """Return the failed operation *failure* as a blocker."""
+    id, reason = failure["resource"], f" ({failure['reason']})" if failure["reason"] else ""
+    task = "health check" if failure["task"] == REPORTED else failure["task"]
+    if task in MOVES:
+        has_timed_out = failure["op_status"] == OperationStatus.TIMEOUT
+        task, reason = "live migration", " (it timed out)" if has_timed_out else reason
+    return Blocker(
+        f"the {task} of {id} failed on {failure['node']}{reason}",
+        f"pcsx resource cleanup {id}\npcsx why --failed {id}",
+    )
 
 
 def node_of(status: Status, name: str) -> StatusNode:

@@ -8,14 +8,15 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from math import inf
 from typing import TypedDict
 
 from pcsx.cib.checks import Check
-from pcsx.client import Lock
+from pcsx.cib.edit.procedures import without_drill_scores
+from pcsx.common.health import STABLE_S
 from pcsx.errors import Failed, PcsxError, TimedOut
-from pcsx.protocol import LockList
+from pcsx.shell.change.temporary import RETRY_TIMEOUT_S, retry
 from pcsx.shell.commands.stonith.fencing import fence
 from pcsx.shell.core.run import Run
 from pcsx.shell.procedures import blockers
@@ -30,23 +31,11 @@ from pcsx.shell.procedures.drill_plan import (
     Places,
     next_return,
 )
-from pcsx.shell.procedures.health import (
-    find_failing_check,
-    require_stable,
-    required_checks,
-    warm_up_s,
-)
+from pcsx.shell.procedures.health import SOAK_S, ServiceWatch, required_checks
+from pcsx.shell.procedures.lock import DisruptionLock
 from pcsx.shell.procedures.outages import OutageMeter, find_downtime_check
 from pcsx.shell.procedures.relocation import MOVE_TIMEOUT_S, Relocator
-from pcsx.shell.procedures.session import (
-    LOCK,
-    RETRY_TIMEOUT_S,
-    SHORT_WAIT_S,
-    ProcedureSession,
-    require,
-    retry,
-)
-from pcsx.status.model import Status
+from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require
 
 DrillRow = TypedDict("DrillRow", {
     "action": str, "node": str, "service": str, "from": str, "passed": bool, "took_s": float,
@@ -65,39 +54,26 @@ class Drill:
         self._session = session
         self._limit_s = session.run.wait_s or MOVE_TIMEOUT_S
         self._downtime_checks: dict[str, Check | None] = {}
-        self._lock: Lock | None = None
+        self._lock = DisruptionLock(session.run)
         self._relocator = Relocator(session, self._limit_s)
 
     @contextmanager
     def exclusive(self) -> Iterator[None]:
-        """Lock out other drills and rolling updates, and remove temporary constraints on exit."""
-        self._take_lock()
-        try:
-            self._relocator.remove_scores()  # left over from a drill that was killed
-            yield
-        finally:
-            if self._relocator.has_scores:
+        """Hold the lock, and remove the temporary constraints on exit."""
+        with closing(self._lock):
+            self._take_lock()
+            self._session.commit(without_drill_scores)  # left over from a drill that was killed
+            try:
+                yield
+            finally:
                 self._relocator.remove_scores()
-            if self._lock is not None:
-                self._lock.close()
 
     def _take_lock(self) -> None:
-        """Take the lock, or retake it if it was lost with quorum, as when the DC is fenced."""
-        if self._lock is not None:
-            if not self._lock.lost():
-                return
-            self._lock.close()
-        self._lock = Lock(LOCK)
         try:
             self._lock.acquire(SHORT_WAIT_S)
         except TimedOut:
-            locks = self._session.run.source.call(LockList())["locks"]
-            for holder in (lock["holder"] for lock in locks if lock["name"] == LOCK):
-                if holder:
-                    text = (
-                        f"another drill is running on {holder['node']} as process {holder['pid']}"
-                    )
-                    raise Failed(text, "pcsx lock list") from None
+            if holder := self._lock.describe_holder():
+                raise Failed(holder, "pcsx lock list") from None
             raise
 
     def require_failover_ready(self, limit_s: float = 0) -> None:
@@ -119,31 +95,34 @@ class Drill:
             self.require_failover_ready()
             retry(self._take_lock)
             self._require_homes(plan)
-            before = self._session.status()
+            watch = self._watch(step)
             try:
-                self._run_step(step)
+                self._run_step(step, watch)
                 self._move_home(plan, step)
             except PcsxError as error:
-                self._recover(plan, step, before)
+                self._recover(plan, step, watch)
                 raise Failed(
                     f"{step.text}: {error}. {self._describe_locations(step)}", error.hint
                 ) from None
             except KeyboardInterrupt:
                 with suppress(PcsxError):
-                    self._relocator.restart_stranded(before, dict(plan.homes))
+                    self._relocator.restart_stranded(watch, plan.homes)
                 raise
-        self.require_failover_ready()
         self._require_homes(plan)
 
-    def _recover(self, plan: DrillPlan, step: DrillStep, before: Status) -> None:
+    def _watch(self, step: DrillStep) -> ServiceWatch:
+        watch = ServiceWatch(self._session, is_strict=True)
+        watch.include(step.services)
+        return watch
+
+    def _recover(self, plan: DrillPlan, step: DrillStep, watch: ServiceWatch) -> None:
         """Move the services home after *step* has failed, ignoring any further errors."""
-        homes = dict(plan.homes)
         with suppress(PcsxError):
-            self._relocator.restart_stranded(before, homes)
+            self._relocator.restart_stranded(watch, plan.homes)
         with suppress(PcsxError):
             self._move_home(plan, step)
         with suppress(PcsxError):  # moving home may have failed in the same way
-            self._relocator.restart_stranded(before, homes)
+            self._relocator.restart_stranded(watch, plan.homes)
 
     def _describe_locations(self, step: DrillStep) -> str:
         places = self._session.places()
@@ -165,7 +144,7 @@ class Drill:
             while step := next_return(plan, after, self._session.places(), returned):
                 returned.append(step.services[0])
                 try:
-                    self._run_step(step)
+                    self._run_step(step, self._watch(step))
                 except Failed as error:  # the other services must still be moved home
                     errors.append(
                         Failed(f"could not move back to {step.node}: {error}", error.hint)
@@ -176,11 +155,10 @@ class Drill:
             raise errors[0]
         self._session.settle(self._limit_s)
 
-    def _run_step(self, step: DrillStep) -> None:
+    def _run_step(self, step: DrillStep, watch: ServiceWatch) -> None:
         self._session.report(f"{step.text[0].upper()}{step.text[1:]} ...")
-        before = self._session.status()
         if step.action == FENCE:
-            self._measure(step, before, lambda: self._fence(step.node))
+            self._measure(step, watch, lambda: self._fence(step.node))
             self._session.report(f"Waiting for {step.node} to rejoin ...")
             require(lambda: self._find_offline(step.node), self._limit_s)
             self._session.settle(self._limit_s)
@@ -189,7 +167,7 @@ class Drill:
         else:
             id = step.services[0]
             scores = self._relocator.find_scores(id, step.node)
-            self._measure(step, before, lambda: self._relocator.set_scores(id, scores))
+            self._measure(step, watch, lambda: self._relocator.set_scores(id, scores))
 
     def _fence(self, node: str) -> None:
         """Run `pcsx stonith fence`, without its output."""
@@ -203,7 +181,7 @@ class Drill:
             return None
         return Blocker(f"{node} has not rejoined after {self._limit_s:g} s")
 
-    def _measure(self, step: DrillStep, before: Status, act: Callable[[], object]) -> None:
+    def _measure(self, step: DrillStep, watch: ServiceWatch, act: Callable[[], object]) -> None:
         """Call *act*, wait until the services of *step* respond again, and add their `rows`."""
         cib, sources = self._session.cib(), self._session.places()
         for id in step.services:
@@ -224,17 +202,20 @@ class Drill:
             act()
             self._session.settle(self._limit_s)
             settled_s = time.monotonic()
-            require(lambda: blockers.find_new_failure(before, self._session.status()))
-            self._require_arrival(step)
-            limit_s = max(RETRY_TIMEOUT_S, warm_up_s(cib, step.services))
-            require(lambda: self._find_unhealthy(step, before), min(limit_s, remaining_s()))
-            # The service works on its node, so waiting longer would only prolong the outage.
+            watch.require_running(self._limit_s)
+            if step.action != FENCE:
+                self._relocator.require_arrival(step.services[0], step.node)
+            # Once the service works on its node, waiting longer would only prolong the outage.
             probe_ms = max((meter.check.timeout_ms for meter in meters.values()), default=0)
-            limit_s = min(SHORT_WAIT_S + probe_ms / 1000, remaining_s())
-            require(lambda: self._find_unreachable(step, meters, settled_s), limit_s)
-            checks = required_checks(cib, step.services) if step.action == MOVE else []
-            if any(not entry.check.is_of_network for entry in checks):
-                require_stable(self._session, before, step.services)
+            reach_s = SHORT_WAIT_S + probe_ms / 1000
+            checks = required_checks(cib, watch.scope.resources)
+            is_checked = any(not entry.check.is_of_network for entry in checks)
+            watch.require_serving(remaining_s(), reach_s if is_checked else RETRY_TIMEOUT_S)
+            reach_s = min(reach_s, remaining_s())
+            require(lambda: self._find_unreachable(step, meters, settled_s), reach_s)
+            watch.require_stable(
+                remaining_s(), SOAK_S if is_checked and step.action == MOVE else STABLE_S
+            )
             has_passed = True
         finally:
             self._record_results(step, sources, has_passed=has_passed)
@@ -260,21 +241,6 @@ class Drill:
             for id in step.services:
                 targets = {*places.get(id, ())} - {*sources.get(id, ())}
                 self.results |= {(id, node): has_passed for node in targets}
-
-    def _require_arrival(self, step: DrillStep) -> None:
-        def find_missing() -> Blocker | None:
-            places, first = self._session.places(), step.services[:1]
-            down = [id for id in step.services if not places.get(id)]
-            if step.action != FENCE and places.get(first[0]) != (step.node,):
-                return Blocker(f"{first[0]} did not move to {step.node}", f"pcsx why {first[0]}")
-            return Blocker(f"{down[0]} is not running", f"pcsx why {down[0]}") if down else None
-
-        # The cluster can be idle while a promotion is still waiting for its agent.
-        require(find_missing, RETRY_TIMEOUT_S if step.action == FENCE else SHORT_WAIT_S)
-
-    def _find_unhealthy(self, step: DrillStep, before: Status) -> Blocker | None:
-        require(lambda: blockers.find_new_failure(before, self._session.status()))
-        return find_failing_check(self._session, step.services)
 
     def _find_unreachable(
         self, step: DrillStep, meters: dict[str, OutageMeter], since_s: float

@@ -1,45 +1,200 @@
-"""Verify that services pass their health checks after they have been moved or changed.
+"""The one test of whether services *work* after they have been moved, restarted or changed.
 
-Wherever *services* is a parameter, the default `("",)` selects all services.
+A service works if all its members are running, its health checks pass, no agent reports a critical
+state, it answers at its virtual IP if it did before, and all that stays so for `STABLE_S`.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from datetime import UTC, datetime
+from functools import partial
 from typing import Final
 
 from pcsx.cib.checks import HOLDS, ConfiguredCheck, configured
 from pcsx.cib.document import Cib
+from pcsx.common.health import STABLE_S
+from pcsx.errors import Failed, NotAuthorised, Refused
 from pcsx.pe.checks import instances_on
 from pcsx.pe.model import Node
-from pcsx.pe.read.working_set import working_set
+from pcsx.pe.transition import REPORTED
+from pcsx.protocol import RunMonitors
+from pcsx.readiness.rehearsal import ServicePart
+from pcsx.readiness.verification import Scope, find_missing_parts, find_scope
+from pcsx.shell.change.temporary import POLL_INTERVAL_S, RETRY_TIMEOUT_S, retry
 from pcsx.shell.nodes.checks import try_on_node
-from pcsx.shell.procedures.blockers import Blocker, find_new_failure
-from pcsx.shell.procedures.session import POLL_INTERVAL_S, SHORT_WAIT_S, ProcedureSession, require
-from pcsx.status.model import Status
+from pcsx.shell.output.running import active_nodes, read_now
+from pcsx.shell.procedures.blockers import Blocker, describe_failure
+from pcsx.shell.procedures.clients import ClientAccess
+from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require
+from pcsx.shell.sources.live import limit_waits
+from pcsx.status.agent_health import health_problems
+from pcsx.status.model import Status, StatusFailure, leaves
 
 SOAK_S: Final = 15.0
-"""How long a service must keep running on a node after its health checks have first passed."""
+"""Replaces `STABLE_S` where a move has the purpose of testing a node."""
 
 
-def required_checks(cib: Cib, services: Collection[str] = ("",)) -> list[ConfiguredCheck]:
-    """Return the checks of *services*, by default of all, except those that only warn."""
-    entries = (entry for id in services for entry in configured(cib, id))
+class ServiceWatch:
+    """Compares the services that a command affects with their state before it.
+
+    By default, a health check that was not passing is ignored, and so is a failed start if another
+    node takes over. A watch that *is_strict* accepts neither.
+    """
+
+    def __init__(self, session: ProcedureSession, *, is_strict: bool = False) -> None:
+        self.session, self._is_strict = session, is_strict
+        self._status_before, self.cib_before = session.status(), session.cib()
+        self._excused = [] if is_strict else _checks_not_passing(self.cib_before)
+        self._accepted_failures: list[StatusFailure] = []
+        self._access = ClientAccess(session)
+        self.scope = Scope()
+        self.accepts_stops = False
+        """Whether a service may stop because the configuration leaves it no node."""
+
+    def include(self, named: Collection[str], new: Cib | None = None) -> None:
+        """Watch the resources *named*, and those that the uncommitted CIB *new* affects."""
+        before, run = self.cib_before, self.session.run
+        if before.tree.find("status/node_state") is None:
+            self.session.warn_unchecked("the services", "you may not read their state")
+        added = find_scope(before, new or before, named, run.wanted.empty_nodes, datetime.now(UTC))
+        self.scope = added._replace(resources=added.resources | self.scope.resources)
+        limit_waits(run.source, lambda: self.scope)
+        self._access.record_ports(self.scope.resources)
+
+    def require_working(self, limit_s: float, stable_s: float = STABLE_S) -> None:
+        """Raise an error unless the services come up within *limit_s*, and stay up."""
+        until_s = time.monotonic() + limit_s
+        self.require_running(limit_s)
+        self.require_serving(until_s - time.monotonic())
+        self.require_stable(until_s - time.monotonic(), stable_s)
+
+    def require_running(self, limit_s: float) -> None:
+        """Wait for the actions of the services, and raise `Failed` if a member is down then."""
+        self.session.settle(limit_s)
+        if not self._is_strict:
+            self._accepted_failures = self.new_failures()
+        # The cluster can be idle while a promotion is still waiting for its agent.
+        awaits_promotion = all(part.is_promoted for part in self._missing_parts())
+        self._await(self.find_missing, min(RETRY_TIMEOUT_S if awaits_promotion else 1, limit_s))
+
+    def require_serving(self, limit_s: float, reach_s: float = RETRY_TIMEOUT_S) -> None:
+        """Wait for the health checks, and then at most *reach_s* for the virtual IPs."""
+        until_s, ids = time.monotonic() + limit_s, self.scope.resources
+        checks = (entry.check for entry in required_checks(self.session.cib(), ids))
+        grace_ms = max((c.start_ms + c.interval_ms + c.timeout_ms for c in checks), default=0)
+        for find, patience_s in (
+            (partial(self._find_failing_check, ids), SHORT_WAIT_S + grace_ms / 1000),
+            (lambda: self.find_missing() or self._find_critical(), RETRY_TIMEOUT_S),
+            (partial(self._access.find_blocked, ids), reach_s),
+        ):
+            self._await(find, min(patience_s, until_s - time.monotonic()))
+
+    def require_stable(self, limit_s: float, stable_s: float = STABLE_S) -> None:
+        """Watch for *stable_s*. A broken program often starts, passes one check, and then exits."""
+        if not self.scope.resources:
+            return
+        until_s = time.monotonic() + stable_s
+        while time.monotonic() < until_s:
+            require(self._find_new_failure)
+            time.sleep(2 * POLL_INTERVAL_S)
+        self._run_monitors()
+        self.require_serving(limit_s - stable_s)
+        for entry in self._excused:
+            if entry.resource in self.scope.resources:
+                what = f"the health check {entry.check.label} of {entry.resource}"
+                self.session.warn_unchecked(what, "it was not passing before")
+
+    def _await(self, find: Callable[[], Blocker | None], limit_s: float) -> None:
+        """Wait until *find* finds nothing. Give up at a failure, which a restart would hide."""
+
+        def find_unless_failed() -> Blocker | None:
+            require(self._find_new_failure)
+            return find()
+
+        require(find_unless_failed, limit_s)
+
+    def new_failures(self) -> list[StatusFailure]:
+        """Return the operations of the watched resources that have failed since the watch began."""
+        return [
+            failure
+            for failure in self.session.status()["failures"]
+            if failure not in self._status_before["failures"]
+            if failure["resource"].partition(":")[0] in self.scope.resources
+        ]
+
+    def _find_new_failure(self) -> Blocker | None:
+        unhealthy_before = {entry.resource for entry in self._excused}
+        for failure in self.new_failures():
+            is_excused = failure["task"] == REPORTED and failure["resource"] in unhealthy_before
+            if not is_excused and failure not in self._accepted_failures:
+                return describe_failure(failure)
+        return None
+
+    def _missing_parts(self) -> list[ServicePart]:
+        before, now, wall = self.cib_before, self.session.cib(), datetime.now(UTC)
+        return find_missing_parts(before, now, self.scope, wall, accepts_stops=self.accepts_stops)
+
+    def find_missing(self) -> Blocker | None:
+        """Return a member that was up and still should be, but is not."""
+        for id, is_promoted in self._missing_parts():
+            verb = "was not promoted" if is_promoted else "did not come up"
+            return Blocker(f"{id} {verb} on any node", f"pcsx why {id}")
+        return None
+
+    def is_serving(self, ids: Collection[str]) -> bool:
+        """Return whether the resources *ids* pass their checks and are reachable right now."""
+        return not (self._find_failing_check(ids) or self._access.find_blocked(ids))
+
+    def _find_failing_check(self, ids: Collection[str]) -> Blocker | None:
+        return find_failing_check(self.session, ids, excused=self._excused)
+
+    def _find_critical(self) -> Blocker | None:
+        old, new = _critical_reports(self._status_before), _critical_reports(self.session.status())
+        return next((new[id] for id in new if id in self.scope.resources and id not in old), None)
+
+    def _run_monitors(self) -> None:
+        """Run the monitors now, or a crash would go unnoticed for the rest of their interval."""
+        cib, ids_by_node = self.session.cib(), dict[str, list[str]]()
+        checked = {entry.resource for entry in required_checks(cib) if entry.check.can_restart}
+        for rsc in (rsc for top in read_now(cib).resources for rsc in top.primitives()):
+            needs_monitor = (
+                rsc.agent[0] not in ("systemd", "stonith") and rsc.base_id not in checked
+            )
+            if needs_monitor and rsc.base_id in self.scope.resources:
+                for node in active_nodes([rsc]):
+                    ids_by_node.setdefault(node, []).append(rsc.base_id)
+
+        def find_busy(node: str, *, only_asks: bool = True) -> Blocker | None:
+            request = RunMonitors(node, tuple(ids_by_node[node]), only_asks)
+            is_busy = retry(lambda: self.session.run.source.call(request))["busy"]
+            return Blocker("a monitor is still running") if is_busy else None
+
+        for node in ids_by_node:
+            try:
+                find_busy(node, only_asks=False)
+                require(partial(find_busy, node), 2 * SHORT_WAIT_S)
+            except (Failed, NotAuthorised, Refused) as error:
+                self.session.warn_unchecked(
+                    f"the latest state of the services on {node}", str(error)
+                )
+
+
+def _critical_reports(status: Status) -> dict[str, Blocker]:
+    problems = health_problems(leaves(status["resources"]))
+    critical = (problem for problem in problems if problem["severity"] == "critical")
+    return {p["resources"][0].partition(":")[0]: Blocker(p["text"], p["next"]) for p in critical}
+
+
+def required_checks(cib: Cib, ids: Collection[str] | None = None) -> list[ConfiguredCheck]:
+    """Return the checks of the primitives *ids*, by default of all, except those that only warn."""
+    entries = (entry for entry in configured(cib) if ids is None or entry.resource in ids)
     return [entry for entry in entries if not entry.check.is_warning_only]
 
 
-def warm_up_s(cib: Cib, services: Collection[str] = ("",)) -> float:
-    """Return how long *services* may take to pass their checks after a start."""
-    checks = (entry.check for entry in required_checks(cib, services))
-    times_ms = (check.start_ms + check.interval_ms + check.timeout_ms for check in checks)
-    return SHORT_WAIT_S + max(times_ms, default=0) / 1000
-
-
-def checks_not_passing(cib: Cib) -> list[ConfiguredCheck]:
-    """Return the checks of running services that have no published result of passing."""
-    work = working_set(cib, datetime.now(UTC))
+def _checks_not_passing(cib: Cib) -> list[ConfiguredCheck]:
+    work = read_now(cib)
     return [
         entry
         for entry in required_checks(cib)
@@ -50,15 +205,15 @@ def checks_not_passing(cib: Cib) -> list[ConfiguredCheck]:
 
 def find_failing_check(
     session: ProcedureSession,
-    services: Collection[str] = ("",),
+    ids: Collection[str] | None = None,
     *,
     but: str = "",
     excused: Collection[ConfiguredCheck] = (),
 ) -> Blocker | None:
     """Return a check that is not known to pass on its service's node; skip the node *but*."""
     cib = session.cib()
-    work = working_set(cib, datetime.now(UTC))
-    for entry in (entry for entry in required_checks(cib, services) if entry not in excused):
+    work = read_now(cib)
+    for entry in (entry for entry in required_checks(cib, ids) if entry not in excused):
         for node in work.nodes:
             is_running = any(rsc.managed for rsc in instances_on(work, entry, node))
             if is_running and node.name != but and (why := _why_not_passing(session, entry, node)):
@@ -67,31 +222,8 @@ def find_failing_check(
     return None
 
 
-def require_stable(session: ProcedureSession, before: Status, services: Collection[str]) -> None:
-    """Watch *services* for `SOAK_S`; raise `Failed` if an operation or a health check fails.
-
-    A broken service often passes its first check, and crashes or hangs a few seconds later.
-    Failures that are already in the status *before* are ignored.
-    """
-
-    def unhealthy() -> Blocker | None:
-        require(lambda: find_new_failure(before, session.status()))
-        return find_failing_check(session, services)
-
-    session.report(f"Watching {', '.join(services)} for {SOAK_S:g} s ...")
-    until_s = time.monotonic() + SOAK_S
-    while time.monotonic() < until_s:
-        require(lambda: find_new_failure(before, session.status()))
-        time.sleep(2 * POLL_INTERVAL_S)
-    require(unhealthy, warm_up_s(session.cib(), services))
-
-
 def _why_not_passing(session: ProcedureSession, entry: ConfiguredCheck, node: Node) -> str:
-    """Return why the check *entry* is not known to pass on *node*, or "" if it passes.
-
-    Either a result published in a node attribute or a check run on request is accepted, because
-    pcsx 0.3 does not publish results, and remote nodes cannot run a check on request.
-    """
+    """Return why *entry* is not known to pass on *node*. Without a published result, run it."""
     published = node.attrs.get(entry.attribute)
     if published == HOLDS:
         return ""

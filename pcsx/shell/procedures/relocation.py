@@ -7,22 +7,22 @@ process is killed. The module also restores the services after a failed move.
 from __future__ import annotations
 
 import time
+from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
 from typing import Final
 
 from pcsx.cib.edit.procedures import with_drill_scores, without_drill_scores
-from pcsx.cib.edit.tree import configuration, primitives, resource
 from pcsx.errors import Failed, NotAuthorised, TimedOut
-from pcsx.protocol import Cleanup, Confirm, Tool
+from pcsx.protocol import Cleanup, Tool
+from pcsx.shell.change.temporary import RETRY_TIMEOUT_S, commit_step, retry, revert
+from pcsx.shell.output.running import primitive_ids
 from pcsx.shell.procedures import blockers
-from pcsx.shell.procedures.clients import ClientAccess
-from pcsx.shell.procedures.drill_plan import Scores, scores_for
-from pcsx.shell.procedures.health import find_failing_check
+from pcsx.shell.procedures.drill_plan import Scores, places_of, scores_for
+from pcsx.shell.procedures.health import ServiceWatch
 from pcsx.shell.procedures.recovery_plan import Repair, next_repair
-from pcsx.shell.procedures.session import RETRY_TIMEOUT_S, ProcedureSession, retry
-from pcsx.status.model import Status
+from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require
 
 MOVE_TIMEOUT_S: Final = 300.0
 """The default time limit for one move, and for a fenced node to rejoin. `--wait` overrides it."""
@@ -31,15 +31,10 @@ MOVE_TIMEOUT_S: Final = 300.0
 class Relocator:
     """Manages one set of temporary constraints at a time. *limit_s* is the time limit of a move."""
 
-    def __init__(self, session: ProcedureSession, limit_s: float) -> None:
+    def __init__(self, session: ProcedureSession, limit_s: float = MOVE_TIMEOUT_S) -> None:
         self._session, self._limit_s = session, limit_s
         self._change = ""
         """The number of the unconfirmed change that added the current constraints, or ""."""
-
-    @property
-    def has_scores(self) -> bool:
-        """Return whether the configuration may contain constraints that this process added."""
-        return bool(self._change)
 
     def find_scores(self, id: str, node: str) -> Scores:
         """Return the scores that move *id* to *node*; wait if a replica must catch up first."""
@@ -60,57 +55,56 @@ class Relocator:
         # Use two changes, because undoing a replacement would restore the previous constraints.
         self.remove_scores()
         self._change = "unknown"  # even an interrupted commit may have taken effect
-        version = self._session.commit(
-            lambda cib: with_drill_scores(cib, id, *scores), undo_s=self._limit_s + RETRY_TIMEOUT_S
-        )
-        self._change = f"{version.admin_epoch}.{version.epoch}"
+        edit = partial(with_drill_scores, id=id, role=scores.role, scores=scores.by_node)
+        self._change = commit_step(self._session.run, edit, self._limit_s + RETRY_TIMEOUT_S)
+
+    def require_arrival(self, id: str, node: str) -> None:
+        """Raise `Failed` unless the service *id* is on *node*, or is about to be promoted there."""
+        blocker = blockers.Blocker(f"{id} did not move to {node}", f"pcsx why {id}")
+        places = self._session.places
+        require(lambda: None if places().get(id) == (node,) else blocker, SHORT_WAIT_S)
 
     def remove_scores(self) -> None:
-        """Remove all temporary constraints, including those left by a process that was killed."""
-        self._session.commit(without_drill_scores)
+        """Remove the temporary constraints, if this process has added any."""
         if self._change:
-            with suppress(Failed, NotAuthorised):  # already confirmed or undone
-                retry(lambda: self._session.run.source.call(Confirm(self._change)))
+            revert(self._session.run, without_drill_scores, self._change)
         self._change = ""
 
-    def restore(self, before: Status, homes: dict[str, str], access: ClientAccess) -> None:
-        """Move the services that have failed since *before*, or are unhealthy, back to *homes*.
+    def restore(self, watch: ServiceWatch) -> dict[str, str]:
+        """Move the watched services that do not work back to their former nodes; return those.
 
         One that works on its new node stays there, because another move would interrupt it again.
         """
+        session, places = self._session, places_of(watch.cib_before, datetime.now(UTC))
+        homes = {
+            id: places[id][0]
+            for id in sorted(watch.scope.resources)
+            if len(places.get(id, ())) == 1
+        }
         try:
             with suppress(Failed, TimedOut):  # a service that keeps failing must still move back
-                self._session.settle(self._limit_s)
-            failed_on = {id: self._failed_nodes(before, id) for id in homes}
-            self.restart_stranded(before, homes)
+                session.settle(self._limit_s)
+            failures = watch.new_failures()
+            self.restart_stranded(watch, homes)
             for id, home in homes.items():
-                nodes = self._session.places().get(id)
-                if nodes in (None, (home,)) or home in failed_on[id]:
+                members, nodes = primitive_ids(watch.cib_before, id), session.places().get(id)
+                failed_on = {entry["node"] for entry in failures if entry["resource"] in members}
+                if nodes in (None, (home,)) or home in failed_on:
                     continue
-                is_broken = failed_on[id] or not nodes or find_failing_check(self._session, [id])
-                if is_broken or access.find_blocked(id):
-                    self._session.report(f"Moving {id} back to {home} ...")
+                if failed_on or not nodes or not watch.is_serving([id, *members]):
+                    session.report(f"Moving {id} back to {home} ...")
                     with suppress(Failed):
                         self.set_scores(id, self.find_scores(id, home))
-                        self._session.settle(self._limit_s)
+                        session.settle(self._limit_s)
         finally:
-            if self.has_scores:
-                self.remove_scores()
+            self.remove_scores()
+        return homes
 
-    def _failed_nodes(self, before: Status, id: str) -> set[str]:
-        service = resource(configuration(self._session.cib().tree), id)
-        members = {member.get("id") for member in (() if service is None else primitives(service))}
-        failures = blockers.new_failures(before, self._session.status())
-        return {failure["node"] for failure in failures if failure["resource"] in members}
-
-    def restart_stranded(self, before: Status, homes: dict[str, str]) -> None:
-        """Restart services that failures since *before* keep off all nodes, preferably on *homes*.
-
-        *homes* maps each service to the node that it was running on before the move.
-        """
+    def restart_stranded(self, watch: ServiceWatch, homes: Mapping[str, str]) -> None:
+        """Restart services that new failures keep off all nodes, preferably on their *homes*."""
         retried: set[str] = set()
-        for _ in range(len(before["nodes"]) + len(homes) + 1):
-            failures = blockers.new_failures(before, self._session.status())
+        for _ in range(len(self._session.status()["nodes"]) + len(homes) + 1):
+            failures = watch.new_failures()
             repair = next_repair(self._session.cib(), datetime.now(UTC), failures, homes, retried)
             if repair is None:
                 return

@@ -10,18 +10,18 @@ from __future__ import annotations
 import subprocess
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from datetime import UTC, datetime
 from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, procedures
 from pcsx.cib.edit.procedures import DRAINING, FAILED, REBOOTING, RETURNING, RUNNING, Turn
-from pcsx.client import Lock
 from pcsx.errors import Failed, NoCluster, NoQuorum, NotAuthorised, PcsxError, TimedOut
-from pcsx.protocol import CheckReadiness, GetStatus, LockList
+from pcsx.protocol import CheckReadiness, GetStatus
 from pcsx.readiness.decoding import decode_facts, decode_start_report
 from pcsx.readiness.reports import FAULTS, collect_remarks
+from pcsx.shell.change.temporary import RETRY_TIMEOUT_S, retry
 from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.guests import migrations
@@ -30,19 +30,12 @@ from pcsx.shell.nodes import readiness
 from pcsx.shell.output.running import running_on
 from pcsx.shell.procedures import blockers, canary, machine, rolling_plan
 from pcsx.shell.procedures.blockers import Blocker
-from pcsx.shell.procedures.clients import ClientAccess
-from pcsx.shell.procedures.health import find_failing_check, require_stable, warm_up_s
-from pcsx.shell.procedures.relocation import MOVE_TIMEOUT_S, Relocator
-from pcsx.shell.procedures.session import (
-    LOCK,
-    RETRY_TIMEOUT_S,
-    SHORT_WAIT_S,
-    ProcedureSession,
-    require,
-    retry,
-    timestamp,
-)
-from pcsx.status.model import Status
+from pcsx.shell.procedures.evacuation import evacuated, keep_standby
+from pcsx.shell.procedures.health import SOAK_S, ServiceWatch, find_failing_check
+from pcsx.shell.procedures.lock import DisruptionLock
+from pcsx.shell.procedures.relocation import Relocator
+from pcsx.shell.procedures.rollback import Verification
+from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require, timestamp
 
 TURN_TIMEOUT_S: Final = 86400.0
 """The default time limit for waiting for the turn. `--wait` overrides it."""
@@ -74,18 +67,15 @@ class RollingUpdate:
     ) -> None:
         self._session, self._me = session, session.me
         self._command, self._reboots = command, reboots
-        self._is_retry = False
-        """Whether this is a retry, after an earlier turn drained this node and left it in standby.
-        """
-        self._before: Status | None = None
-        """The status before this process last moved services."""
-        self._access: ClientAccess | None = None
-        self._homes: dict[str, str] = {}
-        """The node that each service was on before this turn moved it."""
+        self._lock = DisruptionLock(session.run)
+        """Held while services move, but not during the command, which may need it itself."""
+        self._watch: ServiceWatch | None = None
+        """The services that have moved since this node left standby."""
 
     def begin(self) -> str:
         """Wait for the turn and run the update; return `rebooting` or `done`."""
-        return self._run_phases(self._await_turn())
+        with closing(self._lock):
+            return self._run_phases(self._await_turn())
 
     def resume(self) -> str:
         """Finish a turn whose process has exited; return `done`, or `idle` if there is no turn."""
@@ -97,7 +87,8 @@ class RollingUpdate:
         if turn.phase == REBOOTING and machine.awaits_reboot(turn.since):
             raise Failed(f"{self._me} has not rebooted yet")
         if turn.phase in (REBOOTING, RETURNING):
-            return self._run_phases(turn._replace(phase=RETURNING))
+            with closing(self._lock):
+                return self._run_phases(turn._replace(phase=RETURNING))
         cause = turn.reason or (
             f"the process exited or the machine went down during the '{turn.phase}' phase"
         )
@@ -109,6 +100,7 @@ class RollingUpdate:
         limit_s = self._session.run.wait_s or TURN_TIMEOUT_S
         until_s, last_reason = time.monotonic() + limit_s, ""
         while isinstance(outcome := self._try_turn(), Blocker):
+            self._lock.close()
             if time.monotonic() >= until_s:
                 raise TimedOut(
                     f"waiting for {self._me}'s turn",
@@ -127,12 +119,11 @@ class RollingUpdate:
         if blockers.node_of(self._session.status(), self._me)["type"] != "member":
             return self._try_turn_without_lock()
         try:
-            with Lock(LOCK, wait_s=SHORT_WAIT_S):
-                # catch up, so that the status shows every turn already taken
-                self._session.run.source.newest()
-                return self._find_blocker() or self._take_turn()
-        except TimedOut:
-            return Blocker("a drill is running", "pcsx lock list")
+            self._lock.acquire(SHORT_WAIT_S)
+            self._session.cib()  # catch up, so that the status shows every turn already taken
+            return self._find_blocker() or self._take_turn()
+        except TimedOut as timeout:
+            return self._find_lock_holder() or Blocker(str(timeout), "pcsx lock list")
         except NoQuorum as error:
             return Blocker(str(error), "pcsx quorum status")
 
@@ -151,11 +142,8 @@ class RollingUpdate:
         return turn
 
     def _find_lock_holder(self) -> Blocker | None:
-        locks = retry(lambda: self._session.run.source.call(LockList()))["locks"]
-        is_held = any(lock["name"] == LOCK and lock["holder"] for lock in locks)
-        return (
-            Blocker("a drill or another update is running", "pcsx lock list") if is_held else None
-        )
+        holder = retry(self._lock.describe_holder)
+        return Blocker(holder, "pcsx lock list") if holder else None
 
     def _give_up_turn(self, former: Turn | None) -> None:
         """Give up a turn that was just taken, and restore the *former* one, if any.
@@ -191,7 +179,6 @@ class RollingUpdate:
         former = turn_of(self._session.cib(), self._me)
         is_standby = blockers.node_of(self._session.status(), self._me)["standby"]
         turn = Turn(self._me, DRAINING, timestamp(), former.was_standby if former else is_standby)
-        self._is_retry = is_standby and former is not None and former.phase != DRAINING
         machine.resume_at_boot(wanted=True)
         self._session.commit(lambda cib: procedures.with_turn(cib, turn))
         if procedures.turns(self._session.cib()) == [turn]:
@@ -219,8 +206,8 @@ class RollingUpdate:
         self._change(lambda cib: procedures.with_turn(cib, new))
         return new
 
-    def _set_standby(self, *, on: bool) -> None:
-        self._change(lambda cib: nodes.set_attributes(cib, self._me, {"standby": "on" * on}))
+    def _set_standby(self, value: str) -> None:
+        self._change(lambda cib: nodes.set_attributes(cib, self._me, {"standby": value}))
 
     def _fail(self, turn: Turn, error: PcsxError) -> Failed:
         """Mark the turn as failed without releasing it, and return the error for the user."""
@@ -228,16 +215,13 @@ class RollingUpdate:
         with suppress(PcsxError):  # without quorum, the turn stays in its phase
             if turn_of(self._session.cib(), self._me) is None:
                 return Failed(text, error.hint)
-            if turn.phase == RETURNING or (turn.phase == DRAINING and not turn.was_standby):
-                # Keep services on the nodes that have not been updated. After the update, put this
-                # node back in standby; before it, bring this node back online.
-                self._set_standby(on=turn.phase == RETURNING)
+            if turn.phase == RETURNING:  # keep the services on the nodes that were not updated
+                self._set_standby("on")
             if turn.phase != FAILED:
                 self._enter_phase(turn, FAILED, str(error))
             machine.resume_at_boot(wanted=False)
-            if self._before is not None and self._access is not None:
-                relocator = Relocator(self._session, MOVE_TIMEOUT_S)
-                relocator.restore(self._before, self._homes, self._access)
+            if self._watch is not None:
+                Relocator(self._session).restore(self._watch)
         return Failed(
             text,
             f"{error.hint}\nThe other nodes will not be updated until {self._me} has finished. "
@@ -274,51 +258,19 @@ class RollingUpdate:
     def _drain(self, _turn: Turn) -> None:
         self._session.report(f"Moving the services off {self._me} ...")
         run = self._session.run
-        migrations.retry_migrations(
-            run, migrations.stuck_guests(self._session.cib(), hosts=[self._me])
-        )
-        if self._is_retry:  # nothing needs to move, and a retry must not wait for healthy services
-            self._session.settle(WAIT_S)
-        else:
-            self._homes = {
-                id: self._me
-                for id, current_nodes in self._session.places().items()
-                if current_nodes == (self._me,)
-            }
-            self._switch_standby(standby=True)
-        migrations.require_migrated(self._session.cib(), hosts=[self._me])
-        if remaining := running_on(self._session.cib(), self._me):
-            raise Failed(
-                f"{', '.join(remaining)} did not move off the node", f"pcsx why {remaining[0]}"
-            )
-        self._before, self._homes = None, {}
+        # The services may move to an updated node. If they do not work there, continuing would
+        # break one node after another.
+        verification = Verification(run, WAIT_S, only_moves=True, is_strict=True)
+        with verification.concluding(), evacuated(run, [self._me], WAIT_S):
+            migrations.require_migrated(run.cib(), hosts=[self._me])
+            if remaining := running_on(run.cib(), self._me):
+                text = f"{', '.join(remaining)} did not move off the node"
+                raise Failed(text, f"pcsx why {remaining[0]}")
+            keep_standby(run, [self._me])
+        run.wanted.empty_nodes.clear()
 
-    def _switch_standby(self, *, standby: bool) -> None:
-        """Enter or leave standby, and raise `Failed` unless all services are healthy afterwards.
-
-        The services may have moved to an updated node. If they start there but do not work,
-        continuing would break one node after another.
-        """
-        self._before, self._access = self._session.status(), ClientAccess(self._session)
-        self._access.record_ports()
-        self._set_standby(on=standby)
-        self._require_health(self._before)
-
-    def _require_health(self, before: Status) -> None:
-        """Wait for all moves. Raise `Failed` for a failure since *before*, or a failing check."""
-
-        def unhealthy() -> Blocker | None:
-            require(lambda: blockers.find_new_failure(before, self._session.status()))
-            return find_failing_check(self._session)
-
-        self._session.settle(WAIT_S)
-        require(lambda: blockers.find_new_failure(before, self._session.status()))
-        require(lambda: blockers.find_critical_problem(self._session.status()), SHORT_WAIT_S)
-        require(unhealthy, warm_up_s(self._session.cib()))
-        if self._access is not None:
-            self._access.require_unchanged()
-
-    def _run_command(self, _turn: Turn) -> None:
+    def _run_command(self, turn: Turn) -> None:
+        self._lock.close()
         self._change(
             lambda cib: canary.with_update_begun(cib, self._me, self._command, datetime.now(UTC))
         )
@@ -331,8 +283,7 @@ class RollingUpdate:
             self._session.report(
                 f"{self._me} was taken out of standby during the update; draining it again ..."
             )
-            self._set_standby(on=True)
-            self._session.settle(WAIT_S)
+            self._drain(turn)
 
     def _bring_back(self, turn: Turn) -> None:
         def find_offline() -> Blocker | None:
@@ -343,56 +294,38 @@ class RollingUpdate:
         require(find_offline, 10 * RETRY_TIMEOUT_S)
         if blockers.node_of(self._session.status(), self._me)["type"] == "member":
             retry(self._require_readiness)
+            retry(lambda: self._lock.acquire(WAIT_S))
         if not turn.was_standby:
-            self._switch_standby(standby=False)
-            self._test_canaries()
+            self._watch = watch = ServiceWatch(self._session, is_strict=True)
+            watch.include((), nodes.set_attributes(watch.cib_before, self._me, {"standby": ""}))
+            self._set_standby("")
+            watch.require_working(WAIT_S)
+            self._test_canaries(watch)
 
-    def _test_canaries(self) -> None:
+    def _test_canaries(self, watch: ServiceWatch) -> None:
         """Test on this node each service that has not yet passed its checks on an updated node."""
-        session, relocator, tried = (
-            self._session,
-            Relocator(self._session, MOVE_TIMEOUT_S),
-            list[str](),
-        )
-        self._before = session.status()
-        self._homes = {
-            id: current_nodes[0]
-            for id, current_nodes in self._session.places().items()
-            if current_nodes and self._me not in current_nodes
-        }
+        session, relocator, tried = self._session, Relocator(self._session), list[str]()
         if residents := canary.resident_canaries(session.cib(), self._me, datetime.now(UTC)):
-            require_stable(session, self._before, residents)
+            watch.include(residents)
+            watch.require_working(WAIT_S, SOAK_S)
         try:
             while id := canary.next_canary(session.cib(), self._me, datetime.now(UTC), tried):
                 tried.append(id)
                 session.report(f"Moving {id} to {self._me}, to test it on an updated node ...")
-                self._test_canary(id, relocator)
+                scores = relocator.find_scores(id, self._me)
+                watch.include([id], procedures.with_drill_scores(session.cib(), id, *scores))
+                relocator.set_scores(id, scores)
+                watch.require_running(WAIT_S)
+                relocator.require_arrival(id, self._me)
+                watch.require_working(WAIT_S, SOAK_S)
         except NotAuthorised:
-            session.report(
-                f"{self._me} is not permitted to move {tried[-1]}, so that service was not tested."
-            )
+            session.warn_unchecked(f"{tried[-1]} on {self._me}", "this node may not move it")
             return
         finally:
-            with suppress(NotAuthorised):
-                if relocator.has_scores:
-                    relocator.remove_scores()
+            relocator.remove_scores()
         if tried:  # a service without stickiness moves back, and must be healthy for the next turn
-            self._require_health(self._before)
+            watch.require_working(WAIT_S)
         self._change(lambda cib: canary.with_update_proven(cib, self._me, datetime.now(UTC)))
-
-    def _test_canary(self, id: str, relocator: Relocator) -> None:
-        def find_misplaced() -> Blocker | None:
-            is_here = self._session.places().get(id) == (self._me,)
-            return (
-                None if is_here else Blocker(f"{id} did not move to {self._me}", f"pcsx why {id}")
-            )
-
-        before = self._session.status()
-        relocator.set_scores(id, relocator.find_scores(id, self._me))
-        self._require_health(before)
-        require(find_misplaced, SHORT_WAIT_S)
-        require(lambda: find_failing_check(self._session, [id]), warm_up_s(self._session.cib()))
-        require_stable(self._session, before, [id])
 
     def _require_readiness(self) -> None:
         call = self._session.run.source.call

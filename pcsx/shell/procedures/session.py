@@ -8,25 +8,19 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import Final, TypeVar
+from typing import Final
 
-from pcsx.cib.document import Cib, Version
-from pcsx.errors import Conflict, Failed, NoCluster, NoQuorum
+from pcsx.cib.document import Cib
+from pcsx.errors import Failed, Finding
 from pcsx.protocol import GetStatus
+from pcsx.shell.change.temporary import POLL_INTERVAL_S, commit_step, retry
 from pcsx.shell.core.run import Run
 from pcsx.shell.procedures.blockers import Blocker, ProcedureStatus, expendable_resources
 from pcsx.shell.procedures.drill_plan import Places, places_of
 from pcsx.status.build import status_object
 
-LOCK: Final = "pcsx-upkeep"
-"""A drill holds this lock from start to end, and a rolling update while it takes its turn."""
 SHORT_WAIT_S: Final = 5.0
 """How long to wait for the lock, and for other things that should happen almost immediately."""
-RETRY_TIMEOUT_S: Final = 60.0
-"""The time limit for things that normally take seconds, such as an election or a health check."""
-POLL_INTERVAL_S: Final = 0.5
-
-T = TypeVar("T")
 
 
 class ProcedureSession:
@@ -56,32 +50,12 @@ class ProcedureSession:
         """Return where each movable service is running now."""
         return places_of(self.cib(), datetime.now(UTC))
 
-    def commit(
-        self,
-        edit: Callable[[Cib], Cib],
-        *,
-        undo_s: float | None = None,
-        force: tuple[str, ...] = (),
-    ) -> Version:
-        """Commit *edit*, which may be called repeatedly, despite errors with the codes *force*.
-
-        With *undo_s*, the change is temporary, and that is its deadline (`temporary.py`).
-        """
-
-        def attempt() -> Version:
-            base = self.run.source.newest()
-            if (new := edit(base)) == base:
-                return base.version
-            version = self.run.source.commit(
-                base, new, self.run.command, force=force, confirm_s=undo_s
-            )
-            self.run.changed = self.run.has_acted = True
-            return version
-
-        return retry(attempt)
+    def commit(self, edit: Callable[[Cib], Cib]) -> None:
+        """Commit *edit*, which may be called repeatedly."""
+        commit_step(self.run, edit)
 
     def settle(self, limit_s: float) -> None:
-        """Wait at most *limit_s* until the cluster has no actions left to run."""
+        """Wait at most *limit_s* until the affected services have no actions left to run."""
         retry(lambda: self.run.settle(limit_s))
 
     def report(self, text: str) -> None:
@@ -89,18 +63,11 @@ class ProcedureSession:
         if not self.run.as_json:
             self.run.note(text)
 
-
-def retry(call: Callable[[], T], limit_s: float = RETRY_TIMEOUT_S) -> T:
-    """Return the result of *call*, retrying after conflicts or while daemon or quorum are down."""
-    until_s: float | None = None
-    while True:
-        try:
-            return call()
-        except (Conflict, NoCluster, NoQuorum):
-            until_s = until_s or time.monotonic() + limit_s
-            if time.monotonic() >= until_s:
-                raise
-        time.sleep(POLL_INTERVAL_S)
+    def warn_unchecked(self, what: str, why: str) -> None:
+        """Warn once that *what* could not be verified."""
+        finding = Finding.warning("not-checked", "", f"{what} could not be verified ({why})")
+        if finding not in self.run.findings:
+            self.run.judge([finding])
 
 
 def require(find: Callable[[], Blocker | None], limit_s: float = 0) -> None:

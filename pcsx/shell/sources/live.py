@@ -8,6 +8,7 @@ import time
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib import patch
@@ -30,6 +31,7 @@ from pcsx.protocol import (
 )
 
 if TYPE_CHECKING:
+    from pcsx.readiness.verification import Scope
     from pcsx.replies import ProgressMessage
     from pcsx.status.model import IdleReply, StatusReply
 
@@ -87,6 +89,12 @@ class NewFailures:
         )
 
 
+def limit_waits(source: object, find_scope: Callable[[], Scope | None]) -> None:
+    """Have *source*, if it is a cluster, wait only for the result of *find_scope*."""
+    if isinstance(source, LiveSource):
+        source.find_scope = find_scope
+
+
 def _is_disconnected(client: Client) -> bool:
     poll = select.poll()
     poll.register(client, select.POLLHUP)
@@ -125,10 +133,8 @@ class LiveSource:
         self._name = (AGENT if is_agent(os.environ) else "") + os.urandom(16).hex()
         self._seq = 0
         self._renewed_s = 0.0
-        self.broken: frozenset[str] = frozenset()
-        """Resources that were failing before this command, which `settle` does not wait for."""
-        self.verified: frozenset[str] = frozenset()
-        """Resources whose failures `settle` counts even if they expire between two attempts."""
+        self.find_scope: Callable[[], Scope | None] = lambda: None
+        """Returns what `settle` waits for; None stands for the whole cluster."""
 
     def mark_verified(self) -> None:
         """Have the cluster also clear the failures if it must undo one of the next changes."""
@@ -223,7 +229,7 @@ class LiveSource:
         return [Change.from_bytes(text.encode()) for text in self.call(Changes())["changes"]]
 
     def settle(self, wait_s: float) -> None:
-        """Wait until the cluster has finished all actions for its configuration.
+        """Wait until the cluster has finished all actions, or those in the command's scope.
 
         Raises `TimedOut` after *wait_s*, with what the cluster waits for, and `Failed` if a
         resource fails repeatedly. The wait continues if another node becomes the DC.
@@ -239,11 +245,13 @@ class LiveSource:
             if waits_for:
                 self._report_migrations()
             cib = self.cib()
-            if self.broken and response["in_charge"] and self._only_retries_are_left(cib):
+            scope, is_current = self.find_scope(), response["in_charge"] and not self.doubt
+            if scope and is_current and scope.is_idle(cib, datetime.now(UTC)):
                 return
-            failures = failures or NewFailures(cib, self.verified)
+            failures = failures or NewFailures(cib, scope.resources if scope else frozenset())
             for name, times in failures.count(cib).items():
-                if times >= FAILURES_MAX and name not in self.broken:
+                is_affected = scope is None or name.partition(":")[0] in scope.resources
+                if times >= FAILURES_MAX and is_affected:
                     text = f"{name} failed {times} times while this command was waiting"
                     raise Failed(text, f"pcsx why --failed {name}")
             if not response["in_charge"]:  # the responding node is no longer the DC
@@ -257,13 +265,6 @@ class LiveSource:
             wait_s,
             "The cluster is still applying the changes. To see the progress, run pcsx status.",
         )
-
-    def _only_retries_are_left(self, cib: Cib) -> bool:
-        from datetime import UTC, datetime
-
-        from pcsx.readiness.verification import is_idle_except
-
-        return not self.doubt and is_idle_except(cib, self.broken, datetime.now(UTC))
 
     def _report_migrations(self) -> None:
         """Pass on the progress that the agents of migrating resources show in the status."""

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from types import SimpleNamespace
 
 import pytest
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.procedures import DRAINING, RUNNING, Turn, with_turn
 from pcsx.daemon.readiness.service_runs import ServiceRuns
-from pcsx.errors import Failed
 from pcsx.readiness.start_checks import ServiceRun
-from pcsx.shell.procedures import health
 from pcsx.shell.procedures.canary import (
     next_canary,
     resident_canaries,
@@ -68,21 +65,6 @@ def test_replica_is_promoted_on_the_first_updated_node():
     cib = running(f'<clone id="all">{promotable}{checked("db")}</clone>', scores=("9", "5", "5"))
     assert (canary(cib, "n1"), canary(cib, "n2")) == ("", "all")
     assert canary(updated(cib, "n2"), "n3") == ""
-
-
-def test_crash_soon_after_the_first_passed_check_is_a_failure(monkeypatch):
-    slept: list[float] = []
-    clock = SimpleNamespace(monotonic=lambda: sum(slept), sleep=slept.append)
-    monkeypatch.setattr(health, "time", clock)
-    crash = {"resource": "web", "node": "n2", "task": "monitor", "reason": ""}
-    session = SimpleNamespace(
-        status=lambda: {"failures": [crash] * (sum(slept) > 10)},
-        cib=lambda: running(primitive("web")),
-        report=print,
-    )
-    with pytest.raises(Failed, match="the monitor of web failed on n2"):
-        health.require_stable(session, {"failures": []}, ["web"])
-    health.require_stable(session, {"failures": [crash]}, ["web"])
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 
 from pcsx.cib.transient import PRIVATE
 from pcsx.shell.nodes.checks import CheckResult
-from pcsx.shell.procedures import clients, machine, rolling, rolling_plan
+from pcsx.shell.procedures import clients, health, machine, rolling, rolling_plan
 from tests.sim.commands.test_rollback import DATABASE, RESOURCES, Site
 
 slow = pytest.mark.slow
@@ -37,7 +37,7 @@ class Website(Site):
         self.firewalled: set[str] = set()
         self.can_probe = True
         monkeypatch.setattr(clients, "try_on_node", self._probe)
-        monkeypatch.setattr(clients, "RETRY_TIMEOUT_S", 2)
+        monkeypatch.setattr(health.ServiceWatch.require_serving, "__defaults__", (2,))
 
     def _probe(self, _run, entry, node: str) -> CheckResult:
         hosts = set(self.cluster.active("web"))
@@ -70,7 +70,8 @@ def test_service_returns_if_a_firewall_hides_it(site, line):
 def test_drain_succeeds_unless_access_is_known_to_be_lost(site, case):
     site.firewalled = set() if case == "open" else {site.home, *site.others}
     site.can_probe = case != "no probe"
-    site.must("node drain {home}")
+    ran = site.run("node drain {home}")
+    assert ran.status == 0 and ("reach site could not be verified" in ran.err) != site.can_probe
     assert site.cluster.active("web")[0] in site.others
 
 
@@ -88,7 +89,6 @@ def test_rolling_update_stops_if_a_firewall_hides_the_service(typed, site, monke
     updated = site.others[0] if is_canary else site.home
     site.firewalled = set(site.others)
     monkeypatch.setattr(machine, "update_lock", lambda waits: nullcontext())
-    monkeypatch.setattr(rolling, "Lock", lambda *_, **__: nullcontext())
     monkeypatch.setattr(machine, "resume_at_boot", lambda wanted: None)
     monkeypatch.setattr(machine, "run_command", lambda *_, **__: None)
     monkeypatch.setattr(rolling_plan, "wait_reason", lambda *_: None)
@@ -109,9 +109,8 @@ class Database(Site):
         self.report("primary")
         self.later_reports: list[str] = []
         """What the agent reports after each pause of the command, once a replica has stopped."""
-        self.pauses = 0
-        monkeypatch.setattr(clients, "time", self)
-        monkeypatch.setattr(clients, "RETRY_TIMEOUT_S", 9)
+        monkeypatch.setattr(health, "time", self)
+        monkeypatch.setattr(health, "RETRY_TIMEOUT_S", 9)
 
     def report(self, line: str) -> None:
         self.set_attribute(self.home, f"{PRIVATE}pcsx-health-sql", line)
@@ -120,7 +119,6 @@ class Database(Site):
         return time.monotonic()
 
     def sleep(self, seconds: float) -> None:
-        self.pauses += 1
         time.sleep(seconds)
         if self.later_reports:
             self.report(self.later_reports.pop(0))
@@ -147,7 +145,7 @@ def test_service_that_was_critical_does_not_undo_a_drain(database):
 @slow
 def test_critical_state_that_passes_does_not_undo_a_drain(database, monkeypatch):
     database.later_reports = ["critical: writes are blocked"]
-    find = clients.ClientAccess._find_critical
+    find = health.ServiceWatch._find_critical
     seen = []
 
     def find_and_recover(access):
@@ -155,16 +153,16 @@ def test_critical_state_that_passes_does_not_undo_a_drain(database, monkeypatch)
         database.report("primary")
         return seen[-1]
 
-    monkeypatch.setattr(clients.ClientAccess, "_find_critical", find_and_recover)
+    monkeypatch.setattr(health.ServiceWatch, "_find_critical", find_and_recover)
     database.must("node drain {other}")
-    assert seen[0] and not seen[-1]
+    assert any(seen) and not seen[-1]
 
 
 @slow
 @pytest.mark.parametrize("line", ["resource move db {other} --promoted", "node drain {home}"])
-def test_switchover_does_not_wait_for_a_monitor(database, line):
+def test_switchover_to_a_healthy_replica_is_kept(database, line):
     database.set_attribute(database.others[0], f"{PRIVATE}pcsx-health-sql", "replica")
     database.must("resource meta db resource-stickiness=1000")
     database.set_attribute(database.others[0], "master-sql", "100")
     database.must(line)
-    assert not database.pauses
+    assert database.cluster.machines[int(database.others[0][1])].services["sql"] == "promoted"

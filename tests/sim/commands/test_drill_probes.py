@@ -51,7 +51,8 @@ def move(typed, monkeypatch, *, is_on_target: bool, is_blocked: bool, wait: str 
         run, began_s = Run(["drill"]), time.monotonic()
         run.take({"wait": wait} if wait else {})
         try:
-            drill.Drill(ProcedureSession(run))._run_step(DrillStep(MOVE, f"n{target}", ("web",)))
+            work, step = drill.Drill(ProcedureSession(run)), DrillStep(MOVE, f"n{target}", ("web",))
+            work._run_step(step, work._watch(step))
         except Failed as error:
             return str(error), time.monotonic() - began_s
         return "", time.monotonic() - began_s

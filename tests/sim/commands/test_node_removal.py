@@ -78,15 +78,16 @@ def test_pinned_service_does_not_excuse_the_others(site):
 @slow
 @pytest.mark.parametrize("was_in_standby", [False, True])
 def test_removal_that_fails_later_leaves_standby_as_it_was(site, monkeypatch, was_in_standby):
-    def fail(*_):
+    def fail(*_, **__):
         raise Failed("a later step has failed")
 
-    monkeypatch.setattr(members, "guests_drained", fail)
+    monkeypatch.setattr(members, "Destroy", fail)
     if was_in_standby:
         site.must("node standby {home}")
     ran = site.run(REMOVE)
     assert ran.status == 1 and "a later step" in ran.err
     assert ("standby" in site.configuration) == was_in_standby
+    assert ("standby" in site.run("cluster cib").out) == was_in_standby
 
 
 @slow

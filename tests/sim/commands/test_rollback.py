@@ -8,7 +8,7 @@ from pcsx.cib.checks import HOLDS, configured
 from pcsx.cib.edit.resources import disable, enable
 from pcsx.daemon.state.timers import LEASE_MS
 from pcsx.protocol import Tool
-from pcsx.readiness.verification import broken_resources, is_idle_except
+from pcsx.readiness.verification import Scope, find_scope
 from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.procedures import health
 from pcsx.shell.sources.live import LiveSource
@@ -182,7 +182,8 @@ def test_move_fails_if_the_service_leaves_the_target_while_it_is_verified(site, 
         site.cluster.run(4000)
 
     monkeypatch.setattr(health, "find_failing_check", fail_on_target)
-    assert "did not move" in site.require_rollback("resource move web {other}")["error"]["message"]
+    error = site.require_rollback("resource move web {other}")["error"]
+    assert f"the monitor of web failed on {site.others[0]}" in error["message"]
     assert site.cluster.active("web") == [site.home]
 
 
@@ -247,11 +248,12 @@ def test_only_retries_are_left_once_the_node_is_empty(site, is_web_leaving):
     site.add_failing_service()
     site.must("node standby {home}")
     document = cluster.members()[0].node.member.cluster_state.document
+    scope = Scope(frozenset(["web"]), [site.home])
     cluster.run(100)
-    cluster.until(lambda: is_idle_except(document(), {"bad"}, START), 60_000, 300)
+    cluster.until(lambda: scope.is_idle(document(), START), 60_000, 300)
     assert cluster.active("web")[0] in site.others
     assert not cluster.machines[int(site.home[1])].children
-    assert not is_idle_except(disable(document(), ["web"]), {"bad"}, START)
+    assert not scope.is_idle(disable(document(), ["web"]), START)
 
 
 def test_only_dependents_count_as_broken_with_a_failing_service(site):
@@ -261,7 +263,7 @@ def test_only_dependents_count_as_broken_with_a_failing_service(site):
     site.must("constraint order bad then dependent --force")
     cib = site.cluster.members()[0].node.member.cluster_state.document()
     cib = enable(cib, ["dependent", "unrelated"])
-    assert broken_resources(cib, {"bad"}, START) == {"bad", "dependent"}
+    assert find_scope(cib, cib, None, (), START).resources == {"power", "web", "unrelated"}
 
 
 def test_blocked_service_is_not_reported_as_moved_to_its_node(site):
@@ -278,7 +280,7 @@ def test_running_promotion_is_not_a_retry(typed, monkeypatch):
     site.cluster.faults.agent_ms = (5000, 5000)
     site.set_attribute(site.home, "master-sql", "10")
     document = site.cluster.members()[0].node.member.cluster_state.document
-    assert not is_idle_except(document(), {"bad"}, START)
+    assert not Scope(frozenset(["sql"])).is_idle(document(), START)
 
 
 def test_service_that_keeps_failing_does_not_hide_a_new_failure(site):
@@ -337,10 +339,11 @@ def test_failed_stop_is_not_cleaned_up(site):
 
 
 @slow
-def test_drain_succeeds_after_the_node_was_fenced_for_a_failed_stop(site):
+@pytest.mark.parametrize("line", ["node drain {home}", "resource move web {other}"])
+def test_move_reports_that_the_node_was_fenced_for_a_failed_stop(site, line):
     site.fail("stop", ERROR, site.home)
-    ran = site.run("node drain {home}")
-    assert ran.status == 0 and f"{site.home} did not stop cleanly. It was fenced" in ran.err
+    ran = site.run(line)
+    assert ran.status == 0 and f"{site.home} was fenced meanwhile" in ran.err
     assert site.cluster.active("web")[0] in site.others
 
 

@@ -70,7 +70,7 @@ class Site:
 
         with self._monkeypatch.context() as patch, pytest.raises(Killed):
             patch.setattr(LiveSource, "settle", settle_and_die)
-            patch.setattr(temporary, "_revert", lambda *_: None)
+            patch.setattr(temporary, "revert", lambda *_: None)
             self.run(line)
 
 
@@ -291,7 +291,7 @@ def test_postgresql_restart_removes_its_request_and_timeout(site, monkeypatch, i
     def report_restart(run, *_):
         requests.append(read.parameters(run.source.cib(), "sql")["restart"])
         if is_killed:
-            monkeypatch.setattr(temporary, "_revert", lambda *_: None)
+            monkeypatch.setattr(temporary, "revert", lambda *_: None)
             raise Killed
         return {requests[-1][:2]: SimpleNamespace(restarted=requests[-1], fallback_error="")}
 

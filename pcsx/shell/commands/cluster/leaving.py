@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import Final
 
@@ -14,39 +14,31 @@ from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.left_alone import instances_of, left_alone
 from pcsx.cib.stop_time import needed_by
-from pcsx.client import Client, Lock
-from pcsx.errors import Failed, Finding, NoCluster, PcsxError, TimedOut
+from pcsx.client import Client
+from pcsx.errors import Failed, Finding, NoCluster
 from pcsx.protocol import FenceHistory, GetStatus, QuorumInfo
-from pcsx.shell.core.called import is_called
-from pcsx.shell.core.context import WAIT_S
+from pcsx.shell.core.context import Source
 from pcsx.shell.core.run import Run
 from pcsx.status.model import FencingCase, StatusReply, leaves
 
 QUORUM_LOST: Final = "quorum-lost"
 """The error code, which is also the code that --force overrides."""
-_LOCK: Final = "pcsx-node-departure"
 
 
 @contextmanager
-def one_departure_at_a_time(run: Run) -> Iterator[None]:
-    """Wait until no other node is being stopped or drained, and make later commands wait.
-
-    Otherwise, commands that run on several nodes at once would each count on the others' nodes.
-    """
-    with ExitStack() as held:
-        if not (run.force or run.flag("all") or run.flag("dry-run") or is_called("pcs", "crm")):
-            try:
-                held.enter_context(Lock(_LOCK, wait_s=run.wait_s or WAIT_S))
-            except TimedOut as timeout:
-                waiting = "waiting for the stop or drain of another node"
-                raise TimedOut(waiting, timeout.seconds, "To see it, run: pcsx lock list") from None
-            except PcsxError:
-                pass  # without quorum there are no locks, and a node must always be able to stop
-            run.reread()
+def reporting_fencings(run: Run) -> Iterator[None]:
+    """Warn of the nodes that are fenced during the block, as after a failed stop."""
+    known = {case["case"] for case in completed_fencings(run.source)} if run.is_live else None
+    try:
         yield
+    finally:
+        if known is not None:
+            cases = completed_fencings(run.source)
+            for name in sorted({case["target"] for case in cases if case["case"] not in known}):
+                run.warn(f"{name} was fenced meanwhile. To see why, run pcsx why --fenced {name}")
 
 
-def completed_fencings(client: Client) -> list[FencingCase]:
+def completed_fencings(client: Client | Source) -> list[FencingCase]:
     """Return the fencings that powered off or rebooted a node; empty if this node is stopped."""
     try:
         history = client.call(FenceHistory())["history"]

@@ -54,12 +54,12 @@ from pcsx.shell.change.outage_guard import guard_departure
 from pcsx.shell.change.temporary import interruptible
 from pcsx.shell.commands.cluster import tokens
 from pcsx.shell.commands.cluster.leaving import staying
-from pcsx.shell.commands.node import drained
 from pcsx.shell.core import args
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.guests.migrations import guests_drained
+from pcsx.shell.procedures.evacuation import leaving
+from pcsx.shell.procedures.lock import one_disruption_at_a_time
 from pcsx.status.model import DaemonNode, StatusReply
 from pcsx.values import parse_duration_ms
 
@@ -328,7 +328,8 @@ def remove(run: Run, words: list[str]) -> None:
         hint = "To list the nodes, run: pcsx status"
         raise Refused([Finding.no_such("no-such-node", "node", name, known, hint)])
     if node["online"]:
-        _retire(run, client, status, name)
+        with one_disruption_at_a_time(run):
+            _retire(run, client, client.call(GetStatus()), name)
     if not run.acts(f"remove {name} from the cluster and rotate the cluster key"):
         return
     client.call(NodeRemove(name, run.force))
@@ -362,9 +363,8 @@ def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:
         return
     votes = next(node["votes"] for node in answer["nodes"] if node["name"] == name)
     wait_s = run.wait_s or 600.0
-    drain = contextlib.nullcontext() if run.force or is_called("pcs", "crm") else drained(run, name)
     try:
-        with interruptible(), drain, guests_drained(run, [name], wait_s):
+        with interruptible(), leaving(run, [name], wait_s, verifies=not is_called("pcs", "crm")):
             # Remove its vote first, so that the remaining nodes keep quorum when it stops.
             if votes:
                 client.call(QuorumUpdate(((f"votes.{name}", "0"),)))

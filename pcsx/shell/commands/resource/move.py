@@ -78,6 +78,7 @@ def move(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource move web n2
     """
+    from pcsx.shell.change.waiting import require_members
     from pcsx.shell.procedures.rollback import verified
 
     if run.flag("keep-constraint"):
@@ -91,6 +92,7 @@ def move(run: Run, words: list[str]) -> None:
     add_constraint = _make_move_edit(run, id, node, until, temporary=not until)
     if node and _current_nodes(run, id) == [node] and not _is_in_doubt(run, id, node):
         run.changed = False
+        require_members(run, id)
         run.print(f"'{id}' is already running on {node}.")
         return
     before = run.cib()
@@ -124,6 +126,7 @@ def move(run: Run, words: list[str]) -> None:
             state = f"running on {', '.join(nodes)}" if nodes else "not running"
             raise Failed(f"'{id}' did not move to {node}; it is {state}", f"pcsx why {id}")
 
+    run.wanted.names.add(id)
     with verified(run):
         if until:
             run.change(add_constraint, guarded=False)
@@ -136,6 +139,7 @@ def move(run: Run, words: list[str]) -> None:
         require_moved()
         if run.verification:
             run.verification.final_check = require_moved
+    require_members(run, id)
     run.print(f"'{id}' is now running on {', '.join(_current_nodes(run, id)) or 'no node'}.")
 
 

@@ -91,6 +91,8 @@ def relocate_now(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource relocate run
     """
+    from pcsx.shell.procedures.rollback import verified
+
     relocations = planned_moves(run.cib(), words)
     _print(run, relocations)
 
@@ -107,7 +109,7 @@ def relocate_now(run: Run, words: list[str]) -> None:
         run.changed = bool(relocations)
         return
     run.live_only("it waits for the resources to move; use relocate dry-run instead")
-    with temporary_change(run, add_constraints, run.wait_s or WAIT_S):
+    with verified(run), temporary_change(run, add_constraints, run.wait_s or WAIT_S):
         run.settle()
     run.settle()
     unmoved = [id for id, (_, target) in relocations.items() if nodes_running(run, id) != [target]]

@@ -22,14 +22,20 @@ def register(level: CommandGroup) -> None:
 def restart(run: Run, words: list[str]) -> None:
     """Restart a resource. For a clone, specify NODE to restart only the instance on that node.
 
-    Resources that depend on it are restarted too. The command returns when all of them are running
-    again, or when the --wait timeout expires. If you specify several resources, they are restarted
-    one at a time. If the command is interrupted or killed, the resource is still started again.
+    Resources that depend on it are restarted too. Without --force, the command fails unless all of
+    them pass their health checks and stay up for 5 s. Several resources are restarted one at a
+    time. If the command is interrupted or killed, the resource is still started again.
 
     \b
     Example:
         pcsx resource restart web --wait=120
     """
+    from pcsx.shell.change.waiting import require_members
+    from pcsx.shell.commands.cluster.leaving import reporting_fencings
+    from pcsx.shell.procedures.health import ServiceWatch
+    from pcsx.shell.procedures.rollback import is_verified
+    from pcsx.shell.procedures.session import ProcedureSession
+
     are_ids = all(read.kind_of(run.cib(), id) for id in words)
     if len(words) > 1 and are_ids and words[1] not in read.node_names(run.cib()):
         for id in words:
@@ -69,7 +75,11 @@ def restart(run: Run, words: list[str]) -> None:
         run.change(stop, guarded=False)
         run.note("The resource would then be started again.")
         return
-    with temporary_change(run, stop, wait_s):
+    watch = None
+    if is_verified(run):
+        watch = ServiceWatch(ProcedureSession(run, is_procedure=False), is_strict=True)
+        watch.include([id], stop(run.cib()))
+    with reporting_fencings(run), temporary_change(run, stop, wait_s):
         run.settle(wait_s)
         still_running = nodes_running(run, id)
         if (node in still_running) if node else still_running:
@@ -79,6 +89,10 @@ def restart(run: Run, words: list[str]) -> None:
     if not after or (node and node not in after):
         raise Failed(f"'{id}' did not start again" + (f" on {node}" if node else ""),
                      f"pcsx why {id}")  # fmt: skip
+    if watch:
+        watch.require_working(wait_s)
+        run.wanted.is_verified = True
+    require_members(run, id)
     run.print(f"'{id}' is running again on {', '.join(after)}.")
 
 

@@ -1,0 +1,71 @@
+"""The lock of the commands that take a node out of service, or count on all nodes.
+
+Without it, a drain, a stop, a drill and a rolling update could each rely on the other's node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+
+from pcsx.cib.edit.procedures import LOCKS
+from pcsx.client import Lock
+from pcsx.errors import NoCluster, PcsxError, TimedOut
+from pcsx.protocol import LockList
+from pcsx.shell.core.called import is_called
+from pcsx.shell.core.context import WAIT_S
+from pcsx.shell.core.run import Run
+
+
+class DisruptionLock:
+    """Holds all of `LOCKS`, always taken in the same order, so that there is no deadlock."""
+
+    def __init__(self, run: Run) -> None:
+        self._run, self._held = run, list[Lock]()
+
+    def acquire(self, wait_s: float) -> None:
+        """Take the lock, or retake it if it was lost with quorum, as when the DC is fenced."""
+        if self._held and not any(lock.lost() for lock in self._held):
+            return
+        self.close()
+        try:
+            for name in LOCKS:
+                self._held.append(Lock(name))
+                self._held[-1].acquire(wait_s)
+        except PcsxError:
+            self.close()
+            raise
+
+    def close(self) -> None:
+        """Release the lock, if it is held."""
+        while self._held:
+            self._held.pop().close()
+
+    def describe_holder(self) -> str:
+        """Return a sentence about the command that has the lock, or "" if none has."""
+        for lock in self._run.source.call(LockList())["locks"]:
+            if lock["name"] in LOCKS and (holder := lock["holder"]):
+                where = f"on {holder['node']} as process {holder['pid']}"
+                return f"another drain, stop, drill or update is running {where}"
+        return ""
+
+
+@contextmanager
+def one_disruption_at_a_time(run: Run) -> Iterator[None]:
+    """Hold the lock for the block. A node must always be able to stop, so this is best effort."""
+    with closing(DisruptionLock(run)) as lock:
+        if not (run.force or run.flag("all") or run.flag("dry-run") or is_called("pcs", "crm")):
+            try:
+                if holder := lock.describe_holder():
+                    run.note(f"Waiting, because {holder}.")
+                lock.acquire(run.wait_s or WAIT_S)
+            except TimedOut as timeout:
+                waiting = "waiting for another drain, stop, drill or update"
+                raise TimedOut(waiting, timeout.seconds, "To see it, run: pcsx lock list") from None
+            except NoCluster:
+                pass  # this node is stopped, which the command itself reports
+            except PcsxError as error:
+                text = f"another node might be drained or stopped at the same time ({error})"
+                run.warn(text, code="not-checked")
+            run.reread()
+        yield
