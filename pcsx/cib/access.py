@@ -184,6 +184,12 @@ def has_roles(cib: Cib, name: str) -> bool:
     return is_enabled(cib) and any(True for _ in permissions)
 
 
+def has_write_permission(cib: Cib, subject: Subject) -> bool:
+    """Return whether a role of *subject* grants writing, even to elements that do not exist yet."""
+    granted = _permissions_of(cib.tree.find("configuration/acls"), subject.account, subject.groups)
+    return any((permission.get("kind") or permission.tag) == "write" for permission in granted)
+
+
 def uses_xpath(cib: Cib, subject: Subject) -> bool:
     """Return whether the rights of *subject* depend on an XPath that must be evaluated."""
     if not is_limited(cib, subject) or not is_enabled(cib):

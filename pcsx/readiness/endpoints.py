@@ -7,15 +7,21 @@ A service counts as tested on a node only after another node has connected to th
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from ipaddress import ip_address
-from typing import Final
+from typing import Final, NamedTuple
 
-from pcsx.readiness.start_checks import Endpoint, StartCheck
+from pcsx.cib.agents import ADDRESS_AGENTS
+from pcsx.cib.checks import Check
+from pcsx.cib.document import Cib
+from pcsx.pe.read.working_set import working_set
+from pcsx.readiness.start_checks import Endpoint, StartCheck, start_checks
 
 _DEFAULT_PORTS: Final = {
     "postgresql": 5432, "pgsql": 5432, "mysql": 3306, "mariadb": 3306, "galera": 3306,
     "redis": 6379, "nfsserver": 2049,
 }  # fmt: skip
+_WEB_SERVERS: Final = ("nginx", "apache", "apache2", "httpd", "haproxy")
 _WILDCARDS: Final = ("", "*", "0.0.0.0", "::")
 
 Listeners = Sequence[tuple[str, int]]
@@ -55,3 +61,32 @@ def _ports(check: StartCheck, address: str, listeners: Listeners) -> set[int]:
         return named & public or public
     default = _DEFAULT_PORTS.get(check.agent[2])
     return named or ({default} if default else set())
+
+
+class ClientPort(NamedTuple):
+    """The *check* of a TCP port at a virtual IP, and the top-level *services* that provide it."""
+
+    check: Check
+    services: frozenset[str]
+
+
+def client_ports(cib: Cib, wall: datetime) -> dict[ClientPort, list[str]]:
+    """Return the known ports whose resources are all running, with the nodes of their address."""
+    work, ports = working_set(cib, wall), dict[ClientPort, list[str]]()
+    hosts = {
+        id: sorted({node.name for rsc in instances for node in rsc.active})
+        for id, instances in work.by_base_id.items()
+    }
+    addresses = (id for id, (rsc, *_) in work.by_base_id.items() if rsc.agent[2] in ADDRESS_AGENTS)
+    for host in sorted({host for id in addresses for host in hosts[id]}):
+        checks = start_checks(cib, wall, host)
+        # The servers' files are not available here. A wrong guess is unreachable from the start.
+        web = {c.resource for c in checks if c.agent[2] in _WEB_SERVERS and not c.probable_ports}
+        listeners = {c.resource: [("*", 80), ("*", 443)] * (c.resource in web) for c in checks}
+        for id, (ip, numbers, members) in find_endpoints(checks, listeners).items():
+            if host in hosts[id] and all(hosts[member] for member in members):
+                services = frozenset(work.by_base_id[member][0].topmost.id for member in members)
+                url = f"tcp://[{ip}]" if ":" in ip else f"tcp://{ip}"
+                probes = (Check(f"{url}:{port}", options=(("timeout", "2s"),)) for port in numbers)
+                ports |= {ClientPort(probe, services): hosts[id] for probe in probes}
+    return ports

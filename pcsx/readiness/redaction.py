@@ -27,7 +27,7 @@ _HIDDEN: Final = "only an administrator can see the reason"
 
 def without_details(facts: ReadinessFacts, readable: Collection[str]) -> ReadinessFacts:
     """Return *facts* for a user who may read only the elements with the ids *readable*."""
-    redactor, hidden_health = _Redactor(readable), AgentHealth(_HIDDEN, "warning").line
+    redactor, hidden_health = Redactor(readable), AgentHealth(_HIDDEN, "warning").line
     name, forecast = redactor.visible_name, facts["forecast"]
     return {
         **facts,
@@ -60,7 +60,9 @@ def _redact_node(node: LossFacts) -> LossFacts:
     return {**node, "fencing": hidden, "obstacle": obstacle}
 
 
-class _Redactor:
+class Redactor:
+    """Hides all reasons, and the names of the resources that are not *readable*."""
+
     def __init__(self, readable: Collection[str]) -> None:
         self._readable = readable
         self._defect_numbers: dict[str, int] = {}
@@ -84,6 +86,7 @@ class _Redactor:
                 if id in readable
             },
             "validated": [*map(name, report["validated"])],
+            "everywhere": [*map(name, report.get("everywhere", ()))],
             "severities": {name(id): value for id, value in report["severities"].items()},
             "tested": {id: at_s for id, at_s in report["tested"].items() if id in readable},
             "alerts": {id: why for id, why in report["alerts"].items() if id in readable},

@@ -10,21 +10,16 @@ from collections.abc import Collection
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from pcsx.cib.agents import ADDRESS_AGENTS
-from pcsx.cib.checks import Check
 from pcsx.cib.document import Cib
 from pcsx.pe.dependencies import dependency_relations, transitive_dependencies
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
 from pcsx.pe.transition import ActionKind
-from pcsx.readiness.endpoints import find_endpoints
 from pcsx.readiness.impact import ImpactPlanner, NodeFaults, PlannedOperation
 from pcsx.readiness.rehearsal import Rehearsal, ServicePart, service_parts, serving_nodes
-from pcsx.readiness.start_checks import start_checks
 
 _TASKS: Final = ("start", "stop", "promote", "demote", "migrate_to")
-_WEB_SERVERS: Final = ("nginx", "apache", "apache2", "httpd", "haproxy")
 
 
 class Scope(NamedTuple):
@@ -118,32 +113,3 @@ def _planned_resources(work: WorkingSet) -> set[str]:
     """Return the primitives that have actions left, and an empty id if a node has."""
     actions = (step for step in decide(work).actions if step.kind is not ActionKind.PSEUDO)
     return {(action.resource or "").partition(":")[0] for action in actions}
-
-
-class ClientPort(NamedTuple):
-    """The *check* of a TCP port at a virtual IP, and the top-level *services* that provide it."""
-
-    check: Check
-    services: frozenset[str]
-
-
-def client_ports(cib: Cib, wall: datetime) -> dict[ClientPort, list[str]]:
-    """Return the known ports whose resources are all running, with the nodes of their address."""
-    work, ports = working_set(cib, wall), dict[ClientPort, list[str]]()
-    hosts = {
-        id: sorted({node.name for rsc in instances for node in rsc.active})
-        for id, instances in work.by_base_id.items()
-    }
-    addresses = (id for id, (rsc, *_) in work.by_base_id.items() if rsc.agent[2] in ADDRESS_AGENTS)
-    for host in sorted({host for id in addresses for host in hosts[id]}):
-        checks = start_checks(cib, wall, host)
-        # The servers' files are not available here. A wrong guess is unreachable from the start.
-        web = {c.resource for c in checks if c.agent[2] in _WEB_SERVERS and not c.probable_ports}
-        listeners = {c.resource: [("*", 80), ("*", 443)] * (c.resource in web) for c in checks}
-        for id, (ip, numbers, members) in find_endpoints(checks, listeners).items():
-            if host in hosts[id] and all(hosts[member] for member in members):
-                services = frozenset(work.by_base_id[member][0].topmost.id for member in members)
-                url = f"tcp://[{ip}]" if ":" in ip else f"tcp://{ip}"
-                probes = (Check(f"{url}:{port}", options=(("timeout", "2s"),)) for port in numbers)
-                ports |= {ClientPort(probe, services): hosts[id] for probe in probes}
-    return ports

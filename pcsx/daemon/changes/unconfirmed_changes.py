@@ -149,11 +149,11 @@ class TimedUndo(MemberPart):
             return []
         # The command has died, so nobody else clears the failures that keep its services down.
         since_s = datetime.fromisoformat(timer.record.change.wall).timestamp()
-        ids = _stopped_by_failures(self._cluster_state.node_table, since_s)
+        ids = stopped_by_failures(self._cluster_state.node_table, since_s)
         return [effect for id in ids for effect in self._send(Cleanup(id, strict=True), now)]
 
 
-def _stopped_by_failures(table: NodeTable, since_s: float) -> list[str]:
+def stopped_by_failures(table: NodeTable, since_s: float) -> list[str]:
     """Return the resources that have failed since *since_s*, and are stopped on all nodes."""
     histories = [node.history for node in table.nodes.values()]
     records = (record for history in histories for record in history.records())

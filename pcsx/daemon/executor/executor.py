@@ -20,7 +20,7 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter, deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import field, replace
 from itertools import chain
 from typing import Final
@@ -473,6 +473,20 @@ class Executor:
             running.cancelled = True
             effects.append(Kill(running.child))
         return effects
+
+    def hurry_monitors(self, ids: Collection[str], now: Now, *, only_asks: bool) -> bool:
+        """Make the most frequent monitor of each of *ids* due; return whether any is unfinished."""
+        is_busy = False
+        for name, resource in self._resources.items():
+            keys = [key for key in resource.recurring if key[0] == "monitor"]
+            if keys and name.partition(":")[0] in ids:
+                monitor = resource.recurring[min(keys)]
+                # Before its first result, a monitor waits for its start-delay, and would fail.
+                if not only_asks and monitor.due_ms is not None and monitor.reported is not None:
+                    monitor.due_ms = now.ms
+                    self._set_timer(now.ms, name, min(keys))
+                is_busy |= monitor.due_ms is None or monitor.due_ms <= now.ms
+        return is_busy
 
     def _monitor_unit_now(self, unit: str, now: Now) -> None:
         """Run the monitors of the resources for the systemd *unit* now, because it has changed."""

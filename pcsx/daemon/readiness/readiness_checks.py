@@ -33,7 +33,7 @@ from pcsx.errors import PcsxError
 from pcsx.readiness.comparison import StandbyComparison
 from pcsx.readiness.model import StartReport
 from pcsx.readiness.prechecks import FRESH_MAX
-from pcsx.readiness.reports import collect_remarks, empty_report
+from pcsx.readiness.reports import FAULTS, INVALID, collect_remarks, empty_report
 from pcsx.readiness.start_checks import Activity, CheckCache
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now
@@ -156,6 +156,17 @@ class ReadinessChecks(MemberPart):
             cache = replace(cache, recent_results={})
         committed = self._read_cib if resources else None
         return CheckStarts(job, read, now.wall, host, cache, True, activity, resources, committed)
+
+    def recheck_if_outdated(self, precheck: StartReport, ids: tuple[str, ...], now: Now) -> None:
+        """Begin a full round if the *precheck* of *ids* contradicts the published report.
+
+        The precheck itself cannot be published, because its parameters may never be committed.
+        """
+        state = self._cluster_state
+        published = readiness_of(state).get(str(state.name), precheck)
+        old, new = ({*report[FAULTS], *report[INVALID]} for report in (published, precheck))
+        if not (old ^ new).isdisjoint(ids):
+            self._due_ms = self._full_round_ms = now.ms
 
     def _on_status(self, news: StatusStored, now: Now) -> list[Effect]:
         self._follow_active_nodes(now)

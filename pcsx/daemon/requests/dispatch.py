@@ -7,7 +7,7 @@ groups (`GroupSend`) take a faster path.
 Permissions are checked in two steps. `_right_for` rejects what a remote node or an observer may
 never ask, and looks up the required right in `TABLE`. `_if_allowed` then checks the ACLs, in a
 child process if the subject's roles use XPath, which can be slow. The right `OPEN` means that
-everybody may ask, or that the handler checks for itself.
+everybody may ask, or that the handler checks for itself. `safeguards.py` has the exceptions.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from pcsx.cib.access import uses_xpath
@@ -40,6 +41,7 @@ from pcsx.daemon.requests.remote_rights import (
     remote_node,
 )
 from pcsx.daemon.requests.rights_queue import RightsQueue, UncheckedRequest
+from pcsx.daemon.requests.safeguards import as_safeguard, may_be_safeguard
 from pcsx.daemon.requests.table import TABLE
 from pcsx.daemon.requests.tool_rights import ReadableParts
 from pcsx.daemon.rights import OPEN, Right, require_right
@@ -279,12 +281,27 @@ class RequestDispatch:
         except PcsxError as error:
             return effects + context.fail(error)
 
-        def handle(later: Now) -> list[Effect]:
+        def handle(later: Now, request: Request = request) -> list[Effect]:
             record_when_done(context)
             handler, _ = TABLE[type(request)]
             return handler(context, request, later)
 
-        unchecked = UncheckedRequest(context.client, right, request.do, handle, context.fail)
+        def refuse(error: PcsxError) -> list[Effect]:
+            def on_checked(safeguard: Request | None, later: Now) -> list[Effect]:
+                # A client that has gone meanwhile would never release its lock.
+                is_gone = context.client and not any(c is context for c in self._open.values())
+                return (
+                    handle(later, safeguard) if safeguard and not is_gone else context.fail(error)
+                )
+
+            if member and member is self._life_cycle.member and isinstance(error, NotAuthorised):
+                state, subject = member.cluster_state, context.subject
+                if may_be_safeguard(request, state.ledger.replica.cib, subject):
+                    check = partial(as_safeguard, request, state, subject, now.wall)
+                    return context.in_child(check, on_checked)
+            return context.fail(error)
+
+        unchecked = UncheckedRequest(context.client, right, request.do, handle, refuse)
         return effects + self._if_allowed(context.subject, unchecked, now)
 
     def _if_allowed(self, subject: Subject, request: UncheckedRequest, now: Now) -> list[Effect]:

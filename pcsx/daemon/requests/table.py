@@ -97,6 +97,7 @@ TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
     ask.Diary: (cluster.diary, READ),
     ask.RunAgent: (agents.run, WRITE),
     ask.CheckReadiness: (readiness.check, WRITE),
+    ask.RunMonitors: (readiness.run_monitors, WRITE),
     ask.SearchCopies: (copy_search.search, WRITE),
     ask.TestAlert: (agents.test_alert, WRITE),
     ask.ProbeDevices: (fencing.probe, WRITE),

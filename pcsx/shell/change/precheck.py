@@ -14,11 +14,19 @@ from pcsx.protocol import CheckReadiness, GetStatus
 from pcsx.readiness.decoding import decode_start_report
 from pcsx.readiness.model import StartReport
 from pcsx.readiness.prechecks import find_start_faults
-from pcsx.readiness.reports import INVALID, absent_files, collect_remarks, is_fatal_start
+from pcsx.readiness.reports import (
+    EXCUSED,
+    INVALID,
+    LATE,
+    UNCHECKED,
+    absent_files,
+    collect_remarks,
+    is_fatal_start,
+)
 from pcsx.text.listing import listed
 
 TIMEOUT_S: Final = 5.0
-"""Longest wait for a node's answer, in seconds. After that, the change goes ahead unchecked."""
+"""Longest wait for a node's answer, in seconds. After that, the change is verified afterwards."""
 
 
 class Precheck(NamedTuple):
@@ -32,6 +40,8 @@ class Precheck(NamedTuple):
     """Why a node's checks are missing, by node."""
     warnings: list[Finding]
     """The missing checks, and the findings that might be wrong."""
+    unchecked: frozenset[tuple[str, str]] = frozenset()
+    """The starts about which nothing is known, by primitive and node."""
 
 
 def check_starts(new: Cib, resources: Collection[str]) -> Precheck:
@@ -51,11 +61,20 @@ def check_starts(new: Cib, resources: Collection[str]) -> Precheck:
         for id, file in absent_files(reports)
         if id in ids
     ]
-    for why in sorted(set(unanswered.values())):
-        nodes = sorted(node for node in unanswered if unanswered[node] == why)
-        text = f"{listed(ids)} could not be checked on {listed(nodes)} beforehand ({why})"
+    unchecked = {(id, node): why for node, why in unanswered.items() for id in ids}
+    for id in ids:
+        severities = {node: report["severities"].get(id) for node, report in reports.items()}
+        # A standby often excuses a failed check. That matters only if no node does better.
+        doubtful = {LATE, EXCUSED} if {*severities.values()} <= {LATE, EXCUSED} else {LATE}
+        for node, severity in severities.items():
+            if severity in doubtful and id in reports[node][UNCHECKED]:
+                unchecked[id, node] = reports[node][UNCHECKED][id]
+    for why in sorted(set(unchecked.values())):
+        places = [place for place in unchecked if unchecked[place] == why]
+        names, nodes = sorted({id for id, _ in places}), sorted({node for _, node in places})
+        text = f"{listed(names)} could not be checked on {listed(nodes)} beforehand ({why})"
         warnings.append(Finding.warning("not-checked", nodes[0], text))
-    return Precheck(faults, frozenset(fatal), unanswered, warnings)
+    return Precheck(faults, frozenset(fatal), unanswered, warnings, frozenset(unchecked))
 
 
 def collect_reports(

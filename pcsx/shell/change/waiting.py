@@ -35,7 +35,8 @@ def wait_for_wanted(run: Run, spent_s: float = 0.0) -> None:
     of the time limit that is already used. With `--rollback`, this also keeps or undoes the change.
     """
     with run.verification.concluding() if run.verification else nullcontext():
-        _require_wanted(run, spent_s)
+        if run.wait_s is not None or not run.verification:
+            _require_wanted(run, spent_s)
 
 
 def _require_wanted(run: Run, spent_s: float) -> None:

@@ -266,7 +266,7 @@ def _check_and_stop(run: Run, words: list[str]) -> None:
         return
     # If all nodes stop, there is no host to migrate to.
     is_partial = not is_stopped and bool(staying(client.call(GetStatus()), names))
-    with leaving(run, names, limit_s, verifies=False) if is_partial else nullcontext():
+    with leaving(run, names, limit_s, verifies=run.is_unchecked) if is_partial else nullcontext():
         _stop_nodes(run, names, me, limit_s, shows_names=bool(words or run.flag("all")))
     run.print("Stopped.")
 

@@ -99,6 +99,8 @@ class CommandContext:
         """The words that name the command, for messages. Decisions read `intent` instead."""
         self.arguments: list[str] = []
         """The words after those, without the options."""
+        self.is_unchecked = False
+        """The guard could not check a change to a running service, which must be verified."""
         self.findings: list[Finding] = []
         self.ignores_copies = False
         """Whether the command manages shadow configurations, and therefore bypasses the active one.

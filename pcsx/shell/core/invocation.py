@@ -18,7 +18,7 @@ import click
 from pcsx.change.intent import Intent
 from pcsx.errors import PcsxError, Refused, Usage
 from pcsx.shell.core.args import wrong_words
-from pcsx.shell.core.context import Admit
+from pcsx.shell.core.context import ROLLBACK_S, Admit
 from pcsx.shell.core.run import Run, Verifier
 from pcsx.shell.core.words import split_leading
 
@@ -106,20 +106,25 @@ def run_guarded(run: Run, work: Callable[[Run], object]) -> int:
 
 
 def begin_verification(run: Run) -> Verifier | None:
-    """Return what verifies the changes of a command that has the option `--rollback`."""
+    """Return what verifies the changes with `--rollback`, and those that are unchecked."""
     from pcsx.shell.procedures.rollback import Verification
 
     if Intent.WAITS_ITSELF in run.intent:  # half of a node's removal must not be undone
-        run.warn("--rollback has no effect on this command.")
+        if run.rollback_s:
+            run.warn("--rollback has no effect on this command.")
         return None
-    return Verification(run)
+    verification = Verification(run, run.wait_s or ROLLBACK_S)
+    if not run.rollback_s:
+        run.note("The change will be rolled back unless the services work afterwards.")
+        verification.watch.accepts_stops = True  # the guard would only have warned of them
+    return verification
 
 
 def _run_and_finish(run: Run, work: Callable[[Run], object]) -> int:
     run.begin_verification = begin_verification
     try:
         _run_with_retries(run, work)
-        if run.wait_s is not None:
+        if run.wait_s is not None or run.verification:
             from pcsx.shell.change.waiting import wait_for_wanted
 
             wait_for_wanted(run)

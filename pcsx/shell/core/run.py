@@ -43,7 +43,10 @@ class Verifier(Protocol):
         """Return after how many seconds the cluster must automatically undo the next change."""
 
     def add(self, base: Cib, new: Cib, *, is_temporary: bool) -> None:
-        """Watch the services of a committed change."""
+        """Record a committed change."""
+
+    def verify(self) -> None:
+        """Raise an error unless the services work. If they do, no later error rolls back."""
 
     def concluding(self) -> AbstractContextManager[None]:
         """Keep the changes or roll them back, at the end of the block."""
@@ -67,7 +70,7 @@ class Run(CommandContext):
         self._is_undo_pending = False
         self.verification: Verifier | None = None
         self.begin_verification: Callable[[Run], Verifier | None] = lambda _run: None
-        """A hook that is called before the first commit with `--rollback`."""
+        """A hook that is called before the first commit that must be verified."""
         self.was_overtaken = False
         """Whether the commit failed because someone else had changed the configuration meanwhile.
         """
@@ -87,8 +90,8 @@ class Run(CommandContext):
 
         *shape* also validates against the schema, for content that came from outside. On a file,
         `--wait` is refused before anything is changed; `waiting.py` does the waiting. *exact* is as
-        in `Source.commit`. *undo_s* is the deadline of a temporary change (`temporary.py`), or 0
-        for its revert. *guarded* is false for a step of an operation that `outage_guard.py` has
+        in `Source.commit`. *undo_s* is the deadline of a temporary change (`temporary.py`).
+        *guarded* is false for a step of an operation that `outage_guard.py` has
         checked as a whole, as it has every temporary change.
         """
         if self.rollback_s:
@@ -135,10 +138,10 @@ class Run(CommandContext):
         return new != base
 
     def _commit(self, base: Cib, new: Cib, *, exact: bool, undo_s: float | None) -> None:
-        if self.rollback_s and self.verification is None:
+        # A command that makes a temporary change verifies the services itself.
+        if not self.verification and (self.rollback_s or (self.is_unchecked and undo_s is None)):
             self.verification = self.begin_verification(self)
-        # Undoing the revert of a temporary change would make that change permanent.
-        verification = None if undo_s == 0 else self.verification
+        verification, self.is_unchecked = self.verification, False
         verified_s = verification.prepare_commit(base, new) if verification else None
         confirm_s = undo_s or self.confirm_s or verified_s
         try:

@@ -220,7 +220,7 @@ class Session:
 
     def _wait(self) -> None:
         """With `--wait`, wait for the committed state; raise if the cluster does not reach it."""
-        if self.run.wait_s is not None:
+        if self.run.wait_s is not None or self.run.verification:
             from pcsx.shell.change.waiting import wait_for_wanted
 
             self.run.changed = bool(self.run.changed)

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from datetime import UTC, datetime
 
 from pcsx.cib.checks import Check, ConfiguredCheck
-from pcsx.readiness.verification import ClientPort, client_ports
+from pcsx.readiness.endpoints import ClientPort, client_ports
 from pcsx.shell.nodes.checks import CheckResult, try_on_node
 from pcsx.shell.procedures.blockers import Blocker
 from pcsx.shell.procedures.session import ProcedureSession

@@ -127,6 +127,7 @@ class Relocator:
         for node in repair.banned:
             for name, value in (("last-failure", int(time.time())), ("fail-count", "INFINITY")):
                 words = (f"--name={name}-{id}#start_0", f"--node={node}", f"--update={value}")
-                call(Tool("attrd_updater", words))
+                with suppress(NotAuthorised):  # the service is running again in any case
+                    call(Tool("attrd_updater", words))
         self._session.settle(self._limit_s)
         self.remove_scores()

@@ -91,7 +91,7 @@ class Verification:
             self.watch.require_working(self._remaining_s)
             self.final_check()
             if self._only_moves:  # otherwise `wait_for_wanted` has reported them
-                self._run.wanted.is_verified = True
+                self._run.wanted.is_verified = not self._run.wanted.expectations
                 for why, hint in map(describe_failure, self.watch.new_failures()):
                     self._run.warn(why, hint=hint)
         self._needs_verifying = False

@@ -31,6 +31,7 @@ def site(typed, monkeypatch) -> Site:
     monkeypatch.setattr(rolling_plan, "wait_reason", lambda *_: None)
     monkeypatch.setattr(rolling.RollingUpdate, "_require_readiness", lambda _: None)
     monkeypatch.setattr(drill.Drill, "require_failover_ready", lambda *_: None)
+    monkeypatch.setattr("pcsx.shell.nodes.readiness.check_start_readiness", list)
     return Site(typed, monkeypatch)
 
 
