@@ -19,6 +19,7 @@ from pcsx.cib.remote import implied_nodes
 from pcsx.values import parse_bool
 
 _PART_OF_BUNDLE: Final = re.compile(r"(.+?)-(?:ip-.+|(?:docker-|podman-|rkt-)?\d+)")
+_CONTAINER: Final = re.compile(r"(.+)-(?:(?:docker|podman)-\d+|ip-\d+(?:\.\d+){3})")
 
 
 @by_sections("resources", "rsc_defaults")
@@ -27,18 +28,26 @@ def left_alone(cib: Cib) -> tuple[str, ...]:
 
     A bundle's id ends with a slash, because its containers and addresses have ids of their own.
     """
+    ids = []
+    for element, sets in _meta_sets(cib):
+        if _may_be(sets, "is-managed", truth=False) or _may_be(sets, "maintenance", truth=True):
+            ids.append(f"{element.get('id')}{'/' * (element.tag == 'bundle')}")
+    return tuple(sorted(ids))
+
+
+def meta_values(cib: Cib, name: str) -> Iterator[tuple[etree._Element, list[str]]]:
+    """Yield each primitive and bundle with the values that its meta attribute *name* may have."""
+    return ((element, [*_possible_values(sets, name)]) for element, sets in _meta_sets(cib))
+
+
+def _meta_sets(cib: Cib) -> Iterator[tuple[etree._Element, list[etree._Element]]]:
+    """Yield each primitive and bundle with its own and inherited sets of meta attributes."""
     templates = {item.get("id"): item for item in cib.tree.iterfind("configuration//template")}
     defaults = cib.tree.findall("configuration/rsc_defaults")
-    ids = []
     for element in cib.tree.iter("primitive", "bundle"):
         template = [templates[name]] if (name := element.get("template")) in templates else []
         owners = (element, *template, *element.iterancestors(), *defaults)
-        sets = [item for owner in owners for item in owner.iterfind("meta_attributes")]
-        if False in _possible_values(sets, "is-managed") or True in _possible_values(
-            sets, "maintenance"
-        ):
-            ids.append(f"{element.get('id')}{'/' * (element.tag == 'bundle')}")
-    return tuple(sorted(ids))
+        yield element, [item for owner in owners for item in owner.iterfind("meta_attributes")]
 
 
 def nodes_left_alone(cib: Cib, names: Iterable[str]) -> tuple[str, ...]:
@@ -51,7 +60,7 @@ def nodes_left_alone(cib: Cib, names: Iterable[str]) -> tuple[str, ...]:
     in_maintenance = {
         node.get("uname")
         for node in cib.tree.iterfind("configuration/nodes/node")
-        if True in _possible_values(node.iterfind("instance_attributes"), "maintenance")
+        if _may_be(node.iterfind("instance_attributes"), "maintenance", truth=True)
     }
     if resources := left_alone(cib):
         in_maintenance |= {
@@ -70,10 +79,20 @@ def instances_of(ids: Collection[str], names: Iterable[str]) -> frozenset[str]:
     return frozenset(filter(belongs, names))
 
 
-def _possible_values(sets: Iterable[etree._Element], name: str) -> Iterator[bool | None]:
+def configured_ids(name: str) -> set[str]:
+    """Return the id of the primitive of the instance *name*; for a container, its bundle's too."""
+    container = _CONTAINER.fullmatch(name)
+    return {name, container[1]} if container else {name.partition(":")[0]}
+
+
+def _may_be(sets: Iterable[etree._Element], name: str, *, truth: bool) -> bool:
+    return truth in map(parse_bool, _possible_values(sets, name))
+
+
+def _possible_values(sets: Iterable[etree._Element], name: str) -> Iterator[str]:
     """Yield the values that *name* may have: those under rules, up to the first without a rule."""
     for block in sets:
         for pair in block.iterfind(f"nvpair[@name='{name}']"):
-            yield parse_bool(pair.get("value") or "")
+            yield pair.get("value") or ""
             if block.find("rule") is None:
                 return

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from itertools import pairwise, product
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from lxml import etree
 
@@ -14,6 +14,7 @@ from pcsx.values import parse_bool
 _ENDING_ACTIONS: Final = ("stop", "demote")
 _Chains = Container[tuple[str, str]]
 """Neighbouring members of ordered groups, in the order in which they start."""
+_Id = TypeVar("_Id")
 
 
 class StopOrder(NamedTuple):
@@ -56,17 +57,17 @@ def stop_orders(cib: Cib, *, group_ends_only: bool = False) -> Iterator[StopOrde
         yield from _orders_between(stages, is_mandatory=is_ordered)
         if is_ordered and group_ends_only:
             chains.update(pairwise(member.get("id", "") for member in group.iter("primitive")))
-    members = _members_by_name(configuration, resources)
+    members = members_by_name(cib)
     for constraint in configuration.iterfind("constraints/rsc_order"):
         yield from _orders_of_constraint(constraint, members, chains)
 
 
-def reachable(start: Iterable[str], links: Iterable[tuple[str, str]]) -> set[str]:
+def reachable(start: Iterable[_Id], links: Iterable[tuple[_Id, _Id]]) -> set[_Id]:
     """Return the ids that a chain of one or more *links* leads to, from any id in *start*."""
-    targets: dict[str, set[str]] = {}
+    targets: dict[_Id, set[_Id]] = {}
     for source, target in links:
         targets.setdefault(source, set()).add(target)
-    reached, pending = set[str](), list(start)
+    reached, pending = set[_Id](), list(start)
     while pending:
         further = targets.get(pending.pop(), set()) - reached
         reached |= further
@@ -74,10 +75,11 @@ def reachable(start: Iterable[str], links: Iterable[tuple[str, str]]) -> set[str
     return reached
 
 
-def _members_by_name(
-    configuration: etree._Element, resources: etree._Element
-) -> dict[str, list[str]]:
+def members_by_name(cib: Cib) -> dict[str, list[str]]:
     """Return the primitives and bundles that each name in a constraint stands for."""
+    resources = cib.tree.find("configuration/resources")
+    if resources is None:
+        return {}
     members = {
         element.get("id", ""): [primitive.get("id", "") for primitive in element.iter("primitive")]
         for element in resources.iter("primitive", "group", "clone", "master")
@@ -86,7 +88,7 @@ def _members_by_name(
         members[bundle.get("id", "")] = [bundle.get("id", "")]
     for primitive in resources.iterfind(".//primitive[@template]"):
         members.setdefault(primitive.get("template", ""), []).append(primitive.get("id", ""))
-    for tag in configuration.iterfind("tags/tag"):
+    for tag in cib.tree.iterfind("configuration/tags/tag"):
         names = (reference.get("id", "") for reference in tag.iterfind("obj_ref"))
         members[tag.get("id", "")] = [id for name in names for id in members.get(name, ())]
     return members

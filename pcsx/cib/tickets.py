@@ -2,21 +2,23 @@
 
 The state of a ticket consists of attributes: `granted` and `standby` (true or false),
 `last-granted` (epoch seconds), and any others that a ticket manager stores (booth: owner, expires).
+A grant with `expires` and `last-renewed` is a *lease*, which the cluster ends when its time is up.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from datetime import datetime
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding, Refused
-from pcsx.values import parse_bool
+from pcsx.values import parse_bool, parse_count
 
 if TYPE_CHECKING:
     from pcsx.status.model import StatusTicket
@@ -27,6 +29,11 @@ Pairs = tuple[tuple[str, str], ...]
 GRANTED: Final = "granted"
 STANDBY: Final = "standby"
 LAST_GRANTED: Final = "last-granted"
+LAST_RENEWED: Final = "last-renewed"
+EXPIRES: Final = "expires"
+"""booth's attribute for the end of the lease, in seconds since 1970."""
+LEASE: Final = ("owner", EXPIRES, "term", LAST_RENEWED)
+"""All attributes in which a lease is stored."""
 _NAME: Final = re.compile(r"[A-Za-z_][\w.-]*", re.ASCII)
 
 WORDS: Final[Mapping[str, Pairs]] = {
@@ -100,6 +107,40 @@ def is_standby(state: State) -> bool:
     return parse_bool(state.get(STANDBY, "")) is True
 
 
+class Lease(NamedTuple):
+    """When a grant was last renewed, and when it ends, by the ticket manager's clock."""
+
+    renewed_s: int
+    expires_s: int
+
+
+def lease_of(state: State) -> Lease | None:
+    """Return the lease under which this site holds the ticket; None if there is none."""
+    renewed_s, expires_s = (parse_count(state.get(name, "")) for name in (LAST_RENEWED, EXPIRES))
+    if renewed_s is None or expires_s is None or not is_granted(state):
+        return None
+    return Lease(renewed_s, expires_s)
+
+
+def has_expired(state: State) -> bool:
+    """Return whether the ticket's lease has run out, and nobody has revoked or granted it since."""
+    return LAST_RENEWED in state and not is_granted(state)
+
+
+def with_renewal_time(change: TicketChange, state: State, wall_s: int) -> TicketChange:
+    """Return *change*, which is made to *state* at *wall_s*, with its effect on `last-renewed`."""
+    requested, new = dict(change.put), change.applied(state, wall_s) or {}
+    expires_s = parse_count(requested.get(EXPIRES, ""))
+    # For a manual ticket, which never expires, booth writes a time in the past, rounded.
+    if expires_s and is_granted(new) and (expires_s > wall_s + 1 or lease_of(state)):
+        return replace(change, put=tuple({**requested, LAST_RENEWED: str(wall_s)}.items()))
+    is_still_granted = is_granted(state) and is_granted(new)
+    ends_lease = EXPIRES in requested or (GRANTED in requested and not is_still_granted)
+    if ends_lease and LAST_RENEWED in state:
+        return replace(change, dropped=(*change.dropped, LAST_RENEWED))
+    return change
+
+
 def states_of(cib: Cib) -> dict[str, dict[str, str]]:
     """Return the tickets that have a state in *cib*, with their attributes."""
     return {
@@ -114,6 +155,8 @@ def states_of(cib: Cib) -> dict[str, dict[str, str]]:
 def dependents_of(cib: Cib) -> dict[str, list[str]]:
     """Return the tickets in constraints, with the ids of these constraints."""
     constraints: dict[str, list[str]] = {}
+    if b"<rsc_ticket" not in cib.sections.get("constraints", b"<rsc_ticket"):
+        return constraints  # every member asks after each change, so this must not parse the CIB
     for element in cib.tree.iterfind("configuration/constraints/rsc_ticket"):
         if name := element.get("ticket"):
             constraints.setdefault(name, []).append(element.get("id") or "")

@@ -16,7 +16,7 @@ ProblemCode = Literal[
     "node-joining", "node-offline", "node-standby", "left-running", "locks-blocked", "migration",
     "orphan", "blocked", "multiple-active", "not-running", "unpromoted", "health",
     "failed-operation", "check-failing", "check-never-passed", "checks-not-running",
-    "alert-failing", "readiness",
+    "alert-failing", "readiness", "ticket-lost",
 ]  # fmt: skip
 
 NO_DEVICE_HINT: Final = (
@@ -185,6 +185,13 @@ NO_CARRIER = _kind("no-carrier", "readiness", "critical",
     "A virtual IP is on an interface that has no carrier.")
 STANDBY_STUCK = _kind("standby-stuck", "blocked", "critical", "pcsx resource cleanup {resource}",
     "A resource can be neither probed nor stopped on a node. Repair that node first.")
+TICKET_EXPIRED = _kind("ticket-expired", "ticket-lost", "warning",
+    "booth list\npcsx ticket revoke {ticket}",
+    "The ticket manager has not renewed a ticket, so this site has given it up. Check boothd. A "
+    "grant or a revocation clears the warning.", alerts=True)
+RUNNING_WITHOUT_TICKET = _kind("running-without-ticket", "ticket-lost", "critical",
+    "pcsx why {resource}",
+    "A resource has not stopped after the loss of its ticket, for example in maintenance.")
 BLOCKED = _kind("blocked", "blocked", "critical", "pcsx resource cleanup {resource}",
     "The cluster does not act on a resource, usually after a failed stop.", causes=(STANDBY_STUCK,))
 SUSPENDED = _kind("suspended", "suspended", "warning", "pcsx resource cleanup {resource}",

@@ -5,7 +5,7 @@ This shows the state read from the operation histories, before any scheduling.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from pcsx.pe.assign.nodes import current_node
@@ -22,6 +22,7 @@ from pcsx.pe.model import (
     WorkingSet,
 )
 from pcsx.pe.read.meta import role_of
+from pcsx.pe.unobserved import unknown_on
 
 PENDING: Final = {
     "start": "Starting", "stop": "Stopping", "migrate_to": "Migrating",
@@ -32,9 +33,13 @@ _PROBE_RESULTS: Final = {2: "Invalid parameter", 5: "Not installed"}
 
 
 class StatusReport:
-    """Writes the status of one working set; with *pending*, also operations that are running."""
+    """Writes the status of one working set; with *pending*, also operations that are running.
 
-    def __init__(self, work: WorkingSet, *, pending: bool) -> None:
+    What might be running on an *unobserved* node is `Unknown`, where Pacemaker says `Stopped`.
+    """
+
+    def __init__(self, work: WorkingSet, *, pending: bool, unobserved: Sequence[Node] = ()) -> None:
+        self.unobserved = unobserved
         self.work = work
         self.pending = pending
         self.lines: list[str] = []
@@ -180,7 +185,9 @@ class StatusReport:
                 continue
             probe = self.failed_probe_result(clone, node) if is_primitive_clone else None
             text = "Stopped"
-            if probe is not None:
+            if node in self.unobserved:
+                text = "Unknown"
+            elif probe is not None:
                 text = f"Stopped ({probe})"
             elif role == Role.STOPPED:
                 text = "Stopped (disabled)"
@@ -253,6 +260,8 @@ class StatusReport:
             text += " FAILED"
             if role == Role.PROMOTED:
                 text += " Promoted"
+        elif unknown_on(rsc, self.unobserved):
+            text += " Unknown"
         else:
             word = PENDING.get(rsc.pending_task or "") if self.pending else None
             text += f" {word or role.label}"

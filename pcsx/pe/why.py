@@ -32,6 +32,7 @@ from pcsx.pe.read.meta import has_own_meta
 from pcsx.pe.reasons import Reason, Why
 from pcsx.pe.scores import NEVER, score_text
 from pcsx.pe.transition import REPORTED
+from pcsx.pe.unobserved import unknown_on, unobserved_nodes
 
 _GLOBAL_REASONS: Final = (
     Why.DISABLED, Why.STOP_ALL, Why.BLOCKED, Why.REMOVED, Why.MULTIPLE_ACTIVE, Why.NO_QUORUM,
@@ -135,6 +136,7 @@ class Explainer:
         """Explain *work*, on which `decide` has run."""
         self.work = work
         self.reasons = reasons_of(work)
+        self._unobserved = unobserved_nodes(work)
         self._reasons_by_id: dict[str, list[Reason]] = {}
         for reason in self.reasons:
             self._reasons_by_id.setdefault(reason.resource, []).append(reason)
@@ -199,7 +201,11 @@ class Explainer:
         role = "is promoted" if rsc.role == Role.PROMOTED else "is running"
         state = f"{rsc.id} {role} on {names}" if names else f"{rsc.id} is stopped"
         start, target = start_of(rsc), rsc.assigned
-        if any(node.is_lost for node in rsc.active):
+        if unknown := unknown_on(rsc, self._unobserved):
+            return (
+                f"The state of {rsc.id} is unknown. It might be running on {' or '.join(unknown)}."
+            )
+        if any(node.is_lost or node in self._unobserved for node in rsc.active):
             hosts = " or ".join(node.name for node in rsc.active)
             return f"{rsc.id} might still be running on {hosts}."
         if not rsc.managed or rsc.blocked:

@@ -15,7 +15,6 @@ from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.moves import held_resources
 from pcsx.cib.edit.procedures import Turn, failed_drill, is_drilling, last_drill, turns
-from pcsx.cib.tickets import plain_values
 from pcsx.pe.checks import is_checker
 from pcsx.pe.hints import StopReason, is_small, not_meant_to_run
 from pcsx.pe.model import (
@@ -40,6 +39,7 @@ from pcsx.pe.report import (
     shown_role,
 )
 from pcsx.pe.status_reading import read_for_status
+from pcsx.pe.unobserved import unknown_on, unobserved_nodes
 from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.verdict import assess_readiness
 from pcsx.status.agent_health import add_health
@@ -68,6 +68,7 @@ from pcsx.status.model import (
 from pcsx.status.pgsql_health import add_replica_health
 from pcsx.status.problems import problems
 from pcsx.status.promotion_waits import promotion_wait
+from pcsx.status.ticket_status import ticket_objects
 from pcsx.text.released_texts import stop_code
 
 SCHEMA: Final = "pcsx-status/1"
@@ -92,7 +93,7 @@ def running_lines(work: WorkingSet, *, hide_inactive: bool) -> list[str]:
 
 def resource_lines(work: WorkingSet, chosen: Sequence[Resource], *, depth: int = 1) -> list[str]:
     """Return the status lines of *chosen* in Pacemaker's format."""
-    status = StatusReport(work, pending=True)
+    status = StatusReport(work, pending=True, unobserved=unobserved_nodes(work))
     for rsc in chosen:
         if not (rsc.removed and not is_active(rsc, partly=True)):
             status.resource(rsc, depth)
@@ -118,6 +119,7 @@ def status_object(cib: Cib, live: DaemonFacts | None, wall: datetime) -> tuple[S
     shown = [rsc for rsc in work.resources if not is_checker(rsc)]
     total, disabled, blocked = instance_counts(work, shown)
     nodes = [_node_object(work, node, live) for node in work.nodes]
+    unobserved = unobserved_nodes(work)
     status: Status = {
         "schema": SCHEMA,
         "source": "file" if live is None else "cluster",
@@ -126,14 +128,14 @@ def status_object(cib: Cib, live: DaemonFacts | None, wall: datetime) -> tuple[S
         "cluster": _cluster_object(work, live, fault),
         "nodes": nodes,
         "resources": [
-            resource_object(rsc, stop_reasons)
+            resource_object(rsc, stop_reasons, unobserved)
             for rsc in shown
             if not (rsc.removed and not is_active(rsc, partly=True))
         ],
         "checks": check_objects(
             work, configured(cib), live["cluster"].get("unproven_checks", ()) if live else ()
         ),
-        "tickets": plain_values(cib),
+        "tickets": ticket_objects(cib, work),
         "counts": {
             "nodes": len(nodes),
             "nodes_online": sum(node["online"] for node in nodes),
@@ -259,7 +261,7 @@ def _without(value: _T, keys: Iterable[str]) -> _T:
 
 
 def resource_object(
-    resource: Resource, why: Mapping[str, StopReason] | None = None
+    resource: Resource, why: Mapping[str, StopReason] | None = None, unobserved: Sequence[Node] = ()
 ) -> StatusResource:
     """Return *resource* and its children as JSON. *why* has the reasons of stopped ones, by id."""
     summary: ResourceSummary = {
@@ -270,9 +272,11 @@ def resource_object(
         "orphan": resource.removed,
     }
     if not isinstance(resource, Primitive):
-        children = [resource_object(child, why) for child in shown_children(resource)]
+        children = [resource_object(child, why, unobserved) for child in shown_children(resource)]
         return {**summary, "kind": _kind(resource), "children": children}
-    reason = why.get(resource.id) if why else None
+    notes = _describe_stop(why.get(resource.id) if why else None)
+    if nodes := unknown_on(resource, unobserved):
+        notes["unknown_on"] = nodes
     return {
         **summary,
         "kind": "primitive",
@@ -283,7 +287,7 @@ def resource_object(
         "failed": resource.failed,
         "blocked": resource.blocked,
         "pending": resource.pending_task or "",
-        **_describe_stop(reason),
+        **notes,
     }
 
 

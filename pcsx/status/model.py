@@ -251,6 +251,8 @@ class PrimitiveNotes(TypedDict, total=False):
     """Why it is not running although it should be."""
     why_code: StopCode
     why_brief: str
+    unknown_on: list[str]
+    """The unreachable nodes on which it might be running, although `role` is `Stopped`."""
     health: str
     """How its agent describes it."""
     health_severity: ProblemSeverity
@@ -310,6 +312,8 @@ class StatusTicket(TypedDict):
     last_granted: str
     attributes: dict[str, str]
     constraints: list[str]
+    still_running: NotRequired[list[str]]
+    """The resources that need the ticket, and are running although it is not granted."""
 
 
 class StatusCounts(TypedDict):

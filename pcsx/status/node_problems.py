@@ -74,7 +74,7 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[Problem]:
         if node.get("unseen"):
             text = (
                 f"Node {name} has not been connected since the cluster started, and might be "
-                "running services that are shown as stopped. They will not start until its "
+                "running services. They will not start until its "
                 "connection does, or until you confirm that it is off."
             )
             yield problem(kinds.REMOTE_UNSEEN, text)
@@ -103,7 +103,7 @@ def _unconfirmed_problems(node: StatusNode, status: Status) -> Iterator[Problem]
         state = "has not come online"
     else:
         return
-    text = f"Node {name} {state}, and might still be running services that are shown as stopped."
+    text = f"Node {name} {state}, and might still be running services."
     if wait_s is not None:
         text += f" Services will start after a wait of {wait_s} s."
         yield new_problem(kinds.FAILOVER_PENDING, text, nodes=[name])

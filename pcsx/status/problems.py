@@ -33,6 +33,7 @@ from pcsx.status.resource_problems import (
     unpromoted_problems,
 )
 from pcsx.status.rolling_updates import turn_problems
+from pcsx.status.ticket_status import ticket_problems
 
 
 def problems(status: Status) -> list[Problem]:
@@ -79,6 +80,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     yield from blocked_lock_problems(status)
     yield from uncovered_node_problems(status)
     yield from map(migration_problem, status["migrations"])
+    yield from ticket_problems(status)
     yield from active_resource_problems(status)
     if cluster["quorate"]:  # without quorum nothing starts, which is reported once, above
         yield from stopped_resource_problems(status)

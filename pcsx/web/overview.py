@@ -227,6 +227,8 @@ def _row_severity(
         return "critical", f"{format_names(failed, 'resources')} failed"
     reasons = (primitive.get("why_brief") or primitive.get("why") for primitive in enabled)
     why = next((f": {reason}" for reason in reasons if reason), "")
+    if not running and any("unknown_on" in primitive for primitive in enabled):
+        return "critical", f"state unknown{why}"
     if not running and enabled:
         return "critical", f"not running{why}"
     if not is_clone and len(running) < len(enabled):

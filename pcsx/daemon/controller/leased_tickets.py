@@ -11,19 +11,12 @@ boothd would consider it lost, and claim a revoked ticket.
 
 from __future__ import annotations
 
-from typing import Final
-
-from pcsx.cib.tickets import WORDS
+from pcsx.cib.tickets import EXPIRES, LEASE, WORDS
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import TicketDecided
 from pcsx.daemon.state.left_running import is_record
 from pcsx.text.released_texts import cluster_author
 from pcsx.values import Now, count_of
-
-EXPIRES: Final = "expires"
-"""booth's attribute for the end of the lease, in seconds since 1970."""
-LEASE: Final = ("owner", EXPIRES, "term")
-"""All attributes in which booth stores a lease."""
 
 
 def revocations(cluster_state: ClusterState, now: Now) -> list[TicketDecided]:

@@ -16,6 +16,7 @@ from pcsx.cib.running_state import TransientKind, kind_of
 from pcsx.cib.saved_attributes import BY_SHELL, REFRESH_MS, SavedAttributes, carried, is_carried
 from pcsx.cib.status import placed
 from pcsx.cib.transient import PRIVATE
+from pcsx.cib.uncommitted_tickets import UNCOMMITTED_TICKETS
 from pcsx.daemon.effects import SaveAttributes
 from pcsx.daemon.state.messages import Pairs
 from pcsx.daemon.state.node_states import DONE, PENDING
@@ -65,7 +66,7 @@ class Carryover:
             elif age_ms > FRESH_MS and placed(name)[1].startswith(_SCORE_PREFIX):
                 self._stale_scores[name] = attributes.pop(name)
             # Agents compare private attributes, such as positions in a log, to elect a primary.
-            elif age_ms > FRESH_MS and name.startswith(PRIVATE):
+            elif age_ms > FRESH_MS and name.startswith(PRIVATE) and name != UNCOMMITTED_TICKETS:
                 del attributes[name]
         self._inherited = set(attributes)
         return tuple(attributes.items())

@@ -64,6 +64,7 @@ from pcsx.daemon.executor.port import (
     AllStopped,
     Cancelled,
     DropPendingOrders,
+    EndRole,
     ExecuteOrder,
     ExecutorEffect,
     ExecutorEvent,
@@ -78,6 +79,7 @@ from pcsx.daemon.executor.port import (
 )
 from pcsx.daemon.executor.rejected_starts import RejectedStarts
 from pcsx.daemon.executor.throttle import BATCHES_MAX, SLOW_AFTER_MS
+from pcsx.daemon.executor.unprobed import probe as own_probe
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord, OrderId
 from pcsx.pe.reprobe_scopes import PARTING, PURPOSE, SEARCH
@@ -363,6 +365,8 @@ class Executor:
                 effects = self._drop_pending_orders()
             case StopAll():
                 effects = self._stop_all(event, now)
+            case EndRole():
+                effects = self._end_role(event, now)
             case Resume():
                 self._stopping = None
                 effects = []
@@ -1005,7 +1009,25 @@ class Executor:
         """
         return {id: order for id, order in self._active.items() if order.agent[0] != "stonith"}
 
+    @property
+    def started(self) -> list[str]:
+        """Return the resources that this or an earlier run of the daemon has started or found."""
+        return [name for name, how in self._started.items() if how.tracked or name in self._active]
+
+    def may_be_promoted(self, name: str) -> bool:
+        """Return whether the instance *name* was promoted here, and may still be."""
+        return self._roles.may_be_promoted(name)
+
     # --- stopping without a DC ---
+
+    def _end_role(self, event: EndRole, now: Now) -> list[ExecutorEffect]:
+        name, task, started = event.resource, event.task, self._started[event.resource]
+        order = self._active.get(name) or own_probe(name, started.agent, started.params)
+        meta = {**dict(order.meta), "timeout": str(event.timeout_ms)}
+        order = replace(order, params=started.params, meta=tuple(meta.items()))
+        effects = self._end_recurring(self._resources.setdefault(name, _Resource()))
+        self._queue_own(order, task, event.timeout_ms, now)
+        return effects
 
     def _abandon(self, why: str) -> list[ExecutorEffect]:
         effects: list[ExecutorEffect] = []
@@ -1116,12 +1138,16 @@ class Executor:
     def _queue_stop(self, name: str, stopping: _Stopping, now: Now) -> None:
         stopping.tried.add(name)
         limit_ms = dict(stopping.event.limits).get(_primitive_id(name), stopping.event.timeout_ms)
-        stop = replace(
-            self._active[name], term=self.term, transition=-1, action=-1, task="stop",
-            key=f"{name}_stop_0", interval_ms=0, timeout_ms=limit_ms, target_rc=None,
+        self._queue_own(self._active[name], "stop", limit_ms, now)
+
+    def _queue_own(self, last: ActionOrder, task: str, timeout_ms: int, now: Now) -> None:
+        """Queue a *task* that no DC has ordered, for the resource of the *last* order."""
+        order = replace(
+            last, term=self.term, transition=-1, action=-1, task=task,
+            key=f"{last.resource}_{task}_0", interval_ms=0, timeout_ms=timeout_ms, target_rc=None,
         )  # fmt: skip
         self._calls += 1
-        self._enqueue(name, _Operation(stop, self._calls, now.ms))
+        self._enqueue(order.resource, _Operation(order, self._calls, now.ms))
 
 
 def _as_in_flight(name: str, operation: _Operation, now: Now, *, waiting: bool) -> InFlight:

@@ -27,6 +27,11 @@ class KnownRoles:
     def __init__(self) -> None:
         self._unpromoted: set[str] = set()
         self._promoted: set[str] = set()
+        self._ever_promoted: set[str] = set()
+
+    def may_be_promoted(self, resource: str) -> bool:
+        """Return whether *resource* was promoted, and nothing has shown since that it is not."""
+        return resource in self._ever_promoted and resource not in self._unpromoted
 
     def is_promoted(self, resource: str) -> bool:
         """Return whether the last operation that shows the role of *resource* left it promoted."""
@@ -44,6 +49,7 @@ class KnownRoles:
             self._promoted.discard(name)
         if task == "promote" or code in (RUNNING_PROMOTED, FAILED_PROMOTED):
             self._unpromoted.discard(name)
+            self._ever_promoted.add(name)
         elif outcome.status == OperationStatus.DONE and (task, code) in _UNPROMOTED:
             self._unpromoted.add(name)
         may_be_promoted = task == "stop" and name not in self._unpromoted

@@ -64,6 +64,15 @@ class StopAll:
 
 
 @dataclass(frozen=True, slots=True)
+class EndRole:
+    """Run *task*, `stop` or `demote`, without a DC. *resource* is one of `Executor.started`."""
+
+    resource: str
+    task: str
+    timeout_ms: int
+
+
+@dataclass(frozen=True, slots=True)
 class Resume:
     """Accept orders again."""
 
@@ -73,6 +82,7 @@ ExecutorEvent = (
     | AbandonOrders
     | DropPendingOrders
     | StopAll
+    | EndRole
     | Resume
     | ChildExited
     | UnitChanged

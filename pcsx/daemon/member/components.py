@@ -62,6 +62,8 @@ from pcsx.daemon.member.remote_reports import RemoteReports
 from pcsx.daemon.member.shutdown import Shutdown
 from pcsx.daemon.member.state_repair import StateRepair
 from pcsx.daemon.member.state_writer import StateWriter
+from pcsx.daemon.member.stop_deadlines import StopDeadlines
+from pcsx.daemon.member.ticket_keeper import TicketKeeper
 from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.daemon.ports.member import MemberPort
@@ -182,8 +184,12 @@ class MemberComponents:
         self.controller = parts.add_machine(controller, member_port.control)
         self.loss_planner = add(LossPlanner(state))
         self.leader_wait = add(LeaderWait(writer, member_port))
+        self.ticket_keeper = TicketKeeper(state, local, self._own_report, proposals, member_port)
+        stops = add(StopDeadlines(state, self.ticket_keeper, local, member_port))
         self.remotes = add(
-            MemberRemotes(state, ring, local, takeover, own, job_ids, member_port, boot)
+            MemberRemotes(
+                state, ring, local, takeover, own, job_ids, member_port, boot, stops.for_node
+            )
         )
         self.forwards = add(Forwards(boot, state, proposals, member_port))
         self.shutdown = add(Shutdown(writer, ring, local, fences.fencer, takeover, member_port))
@@ -209,6 +215,7 @@ class MemberComponents:
         add(BrokenPaths(writer, ring.views.peers, own_report))
         self._add_history_parts(job_ids)
         add(NodeReports(writer, takeover, self.alert_events, member_port, self._in_transition))
+        add(self.ticket_keeper)  # it reads the attributes that `NodeReports` has stored
         self.pacemaker_guard = add(PacemakerGuard(writer, own_report, member_port))
         add(Forecasts(state, own_report, job_ids, lambda: controller.at_rest))
         probes = add(ReachProbes(state, own_report, job_ids))

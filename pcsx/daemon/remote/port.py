@@ -8,6 +8,7 @@ from typing import Any
 from pcsx.agents.types import Exit
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.executor.own_stops import StopDeadline
 from pcsx.daemon.state.messages import ViewMessage
 from pcsx.values import Now
 
@@ -38,3 +39,6 @@ ConnectionEffect = Effect | ConnectionEnded | Report | ConnectionFailed
 ConnectionEventHandler = Callable[[Any, Now], list[ConnectionEffect]]
 Numbers = Callable[[ConnectionEventHandler], Iterator[int]]
 """Yields stream and child ids, whose events are passed to the given callback."""
+
+DeadlineSource = Callable[[int, Now], list[StopDeadline]]
+"""Returns by when the resources on the remote node with this id must stop."""

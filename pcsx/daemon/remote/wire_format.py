@@ -12,8 +12,9 @@ several members connect, the remote node obeys the highest `Claim`. The requests
     answer   the reply to `asks`
     bye      the daemon, which has sent `leaving`, may exit
 
-Three need no `attend`: `present` (answered with the boot's number), `release` (leave the cluster;
-answered with `released`, the resources that failed to stop) and `cipher` (`ports/suite_report.py`).
+Four need no `attend`: `deadlines` (the stops that a partition without quorum asks for), `present`
+(answered with the boot's number), `release` (leave the cluster; answered with `released`, the
+resources that failed to stop) and `cipher` (`ports/suite_report.py`).
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from dataclasses import replace
 from typing import Final, NotRequired, Required, TypedDict
 
 from pcsx.common.lean import dataclass
+from pcsx.daemon.executor.own_stops import StopDeadline
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.messages import ViewMessage
 from pcsx.daemon.state.records import ActionOrder
@@ -63,6 +65,8 @@ class ToRemote(TypedDict, total=False):
     term: int  # the leader's Raft term
     left_ms: int  # the lease ends at `stamp + left_ms`, so a delay in transit cannot extend it
     stamp: int  # the remote node's own time, echoed from `pong` or from the reply to `attend`
+    # lease, deadlines
+    deadlines: list[StopDeadline]  # they replace all earlier ones; release 0.5 ignores them
     # orders, tell
     orders: str  # an encoded `Orders`
     message: str  # the encoded message of a `tell`

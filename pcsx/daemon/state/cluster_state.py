@@ -46,6 +46,8 @@ from pcsx.cib.status import (
     Situation,
     left_alone,
 )
+from pcsx.cib.tickets import State
+from pcsx.cib.uncommitted_tickets import UncommittedChange, apply_changes, changes_in
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.fence_limits import (
     causes_of,
@@ -414,9 +416,10 @@ class ClusterState:
     def document(self, *, as_committed: bool = False) -> Cib:
         """Return the CIB with the status section of all nodes, as the scheduler reads it.
 
-        With *as_committed*, the configuration section is the one that users edit.
+        It has all remote nodes even without quorum, or their resources would look stopped. With
+        *as_committed*, the configuration section is the one that users edit.
         """
-        situation = self.situation()
+        situation = self.situation(has_all_remotes=True)
         if as_committed:
             committed = self._with_watchdog(self.ledger.replica.cib)
             situation = replace(situation, configuration=committed)
@@ -437,20 +440,22 @@ class ClusterState:
                     return True
         return False
 
-    def situation(self) -> Situation:
+    def situation(self, *, has_all_remotes: bool = False) -> Situation:
         """Return the scheduler's input: the parts of `document`, not yet joined.
 
         A node's history of a remote connection is dropped if that connection cannot be relied on,
         so that the scheduler does not count it as running there.
         """
         states: list[NodeStateRecord] = []
+        remotes = self.ledger.remotes.entries if has_all_remotes else self.remotes
         # The order matters: `_configuration` updates `_bundles`.
-        configuration, bundles = self._configuration(), self._bundles
-        remotes = self.remotes
+        configuration, bundles = self._configuration(remotes), self._bundles
         if remotes:
             configuration = self._without_absent(configuration)
             remotes = [entry for entry in remotes if not self._is_idle_guest(entry)]
         connected, cut_off = {remote.name for remote in remotes}, self._disconnected_bundle_nodes()
+        if has_all_remotes and not self.quorum.quorate:
+            cut_off = set()
         replicas = self.replica_attributes()
         for node in self.config.nodes:
             state = self.node_table.state(
@@ -482,13 +487,22 @@ class ClusterState:
                 ("have_quorum", "1" if self.quorum.quorate else "0"),
                 ("dc_uuid", str(self.dc) if self.dc else ""),
             ),
-            tuple(
-                (name, tuple(sorted(state.items())))
-                for name, state in sorted(self.ledger.tickets.items())
-                if not is_record(name)
-            ),
+            tuple((name, tuple(sorted(state.items()))) for name, state in self.tickets.items()),
             "".join(entry.text for entry in self.unfinished_removals()),
         )
+
+    @property
+    def tickets(self) -> dict[str, State]:
+        """Return the state of each ticket in this partition, with the uncommitted changes."""
+        states = sorted(self.ledger.tickets.items())
+        committed = {name: state for name, state in states if not is_record(name)}
+        return apply_changes(committed, self.uncommitted_tickets)
+
+    @property
+    def uncommitted_tickets(self) -> list[UncommittedChange]:
+        """Return the ticket changes that the members have accepted without a commit."""
+        nodes = (self.node_table.nodes.get(id) for id in self.members)
+        return [change for node in nodes if node for change in changes_in(node.attributes)]
 
     def replica_attributes(self) -> dict[str, dict[str, str]]:
         """Return what the scheduler is told about replicated services, by node id."""
@@ -589,22 +603,27 @@ class ClusterState:
             node.is_shown and WATCHDOG in node.attributes for node in self.node_table.nodes.values()
         )
 
-    def _configuration(self) -> Cib:
-        """Return the committed configuration with the effective `no-quorum-policy`.
-
-        The lone node of a two-node cluster keeps its resources and starts nothing, whatever the
-        policy says. The other node may take them over once it has fenced this one.
-        """
-        cib = self._with_watchdog(self._local_part())
+    def _configuration(self, remotes: Iterable[RemoteEntry]) -> Cib:
+        """Return the committed configuration with the effective `no-quorum-policy`."""
+        cib = self._with_watchdog(self._local_part(frozenset(remote.name for remote in remotes)))
         if self.quorum.quorate:
             return cib
+        is_configured = self.no_quorum_policy is self.options.no_quorum_policy
+        return cib if is_configured else self._with_policy(cib, self.no_quorum_policy.value)
+
+    @property
+    def no_quorum_policy(self) -> QuorumPolicy:
+        """Return the policy that applies while this partition has no quorum.
+
+        The lone node of a two-node cluster keeps its resources and starts nothing, whatever the
+        option says. The other node may take them over once it has fenced this one.
+        """
         policy = self.options.no_quorum_policy
-        if self.awaits_leader and policy in (QuorumPolicy.STOP, QuorumPolicy.DEMOTE):
-            return self._with_policy(cib, "freeze")
-        if not self.freezes_alone:
-            # No node fences without quorum, so under `fence` each node stops its own resources.
-            return self._with_policy(cib, "stop") if policy is QuorumPolicy.FENCE else cib
-        return self._with_policy(cib, "freeze")
+        is_delayed = self.awaits_leader and policy in (QuorumPolicy.STOP, QuorumPolicy.DEMOTE)
+        if is_delayed or self.freezes_alone:
+            return QuorumPolicy.FREEZE
+        # No node fences without quorum, so under `fence` each node stops its own resources.
+        return QuorumPolicy.STOP if policy is QuorumPolicy.FENCE else policy
 
     @property
     def freezes_alone(self) -> bool:
@@ -623,7 +642,7 @@ class ClusterState:
     def _with_watchdog(self, cib: Cib) -> Cib:
         return set_properties(cib, {"have-watchdog": "true"}) if self.has_watchdog else cib
 
-    def _local_part(self) -> Cib:
+    def _local_part(self, remotes: frozenset[str]) -> Cib:
         """Return the committed configuration without the nodes that this partition cannot use.
 
         A renamed node gets its new name here, although the CIB may follow a moment later. Otherwise
@@ -632,7 +651,7 @@ class ClusterState:
         """
         cib = self.effective_cib
         members = {str(node.name): str(node.id) for node in self.config.nodes}
-        cached, remotes = self._local_cache, frozenset(remote.name for remote in self.remotes)
+        cached = self._local_cache
         if cached is None or cached[0] is not cib or cached[1:3] != (members, remotes):
             self._bundles = inactive_bundles(cib, remotes)
             local = local_part(with_ring_nodes(cib, members), frozenset(members.values()), remotes)

@@ -7,11 +7,12 @@ ticket manager that calls `crm_ticket`.
 from __future__ import annotations
 
 import time
+from datetime import UTC, datetime
 
 from pcsx.change.intent import Intent
 from pcsx.cib import tickets
 from pcsx.cib.document import Cib
-from pcsx.errors import Finding
+from pcsx.errors import Failed, Finding, NoQuorum
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -31,6 +32,8 @@ command = CommandGroup(
     default="show",
 )
 
+_STILL_RUNNING_HINT = "Do not grant the ticket at another site until that resource has stopped."
+
 
 def _change(run: Run, words: list[str], word: str) -> bool:
     """Change the ticket as the command *word* says, and return whether anything changed."""
@@ -39,15 +42,70 @@ def _change(run: Run, words: list[str], word: str) -> bool:
     change = tickets.change_of(word, words[0])
     run.judge(change.findings())
     run.judge(_risks(run.cib(), change))
+    if run.is_live and word in ("revoke", "cleanup"):
+        run.judge(_stuck_findings(run.cib(), change.ticket))
     if not run.is_live or run.flag("dry-run"):
         return run.change(lambda cib: tickets.changed(cib, change, int(time.time())))
     from pcsx.protocol import TicketSet
 
     request = TicketSet(change.ticket, change.put, change.dropped, change.forgotten)
-    run.changed = bool(run.source.call(request)["changed"])
+    reply = run.source.call(request)
+    run.changed = bool(reply["changed"])
+    if reply.get("uncommitted"):
+        # Success would tell a script that it can grant the ticket at another site.
+        raise NoQuorum(
+            f"the nodes that are online have given up the ticket {change.ticket}, but they have no "
+            "quorum. Make sure that the other nodes are off before you grant it elsewhere"
+        )
     if word in ("grant", "activate"):
         run.wanted.names.update(tickets.dependents_of(run.cib()).get(change.ticket, ()))
+    elif word == "standby" or run.wait_s is not None:
+        _require_stopped(run, change.ticket, is_standby=word == "standby")
     return run.changed
+
+
+def _stuck_findings(cib: Cib, ticket: str) -> list[Finding]:
+    """Return an error for each resource that would keep running if *ticket* were revoked."""
+    if cib.tree.get("have-quorum") != "1":
+        return []  # the nodes that are online must still stop, and the command fails afterwards
+    texts = _describe_users(cib, ticket, is_standby=False, only_stuck=True)
+    return [
+        Finding.error("ticket-loss", ticket, text, hint=_STILL_RUNNING_HINT, force="ticket-loss")
+        for text in texts
+    ]
+
+
+def _require_stopped(run: Run, ticket: str, *, is_standby: bool) -> None:
+    """Fail if a resource that needs *ticket* will not stop, or has not stopped after `--wait`."""
+    running = _describe_users(run.cib(), ticket, is_standby=is_standby, only_stuck=True)
+    if not running and run.wait_s is not None:
+        run.settle()
+        run.reread()
+        running = _describe_users(run.cib(), ticket, is_standby=is_standby, only_stuck=False)
+    if running:
+        raise Failed("\n".join(running), _STILL_RUNNING_HINT)
+
+
+def _describe_users(cib: Cib, ticket: str, *, is_standby: bool, only_stuck: bool) -> list[str]:
+    """Return a sentence for each running resource that needs *ticket*.
+
+    With *only_stuck*, leave out those that the cluster is able to stop.
+    """
+    from pcsx.pe.read.working_set import working_set
+    from pcsx.status.ticket_status import ticket_users
+
+    sentences = []
+    work = working_set(cib, datetime.now(UTC))
+    for rsc in ticket_users(cib, work, ticket, is_standby=is_standby):
+        nodes = ", ".join(node.name for node in rsc.active)
+        if any(node.is_lost or not node.online for node in rsc.active):
+            sentences.append(f"{rsc.base_id} might still be running on the lost node {nodes}")
+        elif not rsc.managed:
+            why = "blocked" if rsc.blocked else "in maintenance" if rsc.maintenance else "unmanaged"
+            sentences.append(f"{rsc.base_id} keeps running on {nodes}, because it is {why}")
+        elif not only_stuck:
+            sentences.append(f"{rsc.base_id} is still running on {nodes}")
+    return sentences
 
 
 def _risks(cib: Cib, change: tickets.TicketChange) -> list[Finding]:

@@ -172,9 +172,10 @@ def _places(value: Status) -> dict[str, str]:
         for node in resource["nodes"]:
             role = resource["role"].lower() + (", failed," if resource["failed"] else "")
             by_role.setdefault(role, []).append(node)
+    unknown = {leaf["name"] for leaf in leaves(value["resources"]) if "unknown_on" in leaf}
     return {
         name: " and ".join(f"{role} on {', '.join(sorted(on))}" for role, on in by_role.items())
-        or "stopped"
+        or ("unknown" if name in unknown else "stopped")
         for name, by_role in roles.items()
     }
 

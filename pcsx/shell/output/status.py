@@ -97,6 +97,8 @@ def summary_line(value: Status) -> str:
     expected, down = len(running_flags), running_flags.count(False)
     if not value["observed"]:
         words.append(_pluralize(counts["instances"], "resource"))
+    elif down and any("unknown_on" in leaf for leaf in _leaves(value["resources"])):
+        words.append(f"{_pluralize(down, 'resource')} not known to be running")
     elif down:
         words.append(f"{_pluralize(down, 'resource')} {'is' if down == 1 else 'are'} down")
     elif expected and _disabled(value["resources"]):
@@ -212,16 +214,18 @@ def _placement(value: Status) -> Iterator[tuple[str, list[str]]]:
     clones: list[str] = []
     devices: list[str] = []
     stopped: list[str] = []
+    unknown: list[str] = []
     for top in value["resources"]:
         leaves = list(_leaves([top]))
         nodes = list(dict.fromkeys(node for leaf in leaves for node in leaf["nodes"]))
         name = top["id"]
         members = [*_stopped_members(leaves)] if nodes and top["kind"] != "bundle" else []
-        stopped += members
+        inactive = unknown if any("unknown_on" in leaf for leaf in leaves) else stopped
+        inactive += members
         if any(leaf["agent"].startswith("stonith:") for leaf in leaves):
             devices.append(name if nodes or top["disabled"] else f"{name} (stopped)")
         elif not nodes:
-            stopped.append(f"{name} (disabled)" if top["disabled"] else name)
+            inactive.append(f"{name} (disabled)" if top["disabled"] else name)
         elif top["kind"] in ("clone", "promotable"):
             failed = {node for leaf in leaves if leaf["failed"] for node in leaf["nodes"]}
             places = " ".join(f"{node}:failed" if node in failed else node for node in nodes)
@@ -244,7 +248,8 @@ def _placement(value: Status) -> Iterator[tuple[str, list[str]]]:
         for ticket in value["tickets"]
     ]
     other_rows = (
-        ("clones", clones), ("fencing", devices), ("stopped", stopped), ("tickets", tickets),
+        ("clones", clones), ("fencing", devices), ("stopped", stopped), ("unknown", unknown),
+        ("tickets", tickets),
     )  # fmt: skip
     yield from ((title, names) for title, names in other_rows if names)
 

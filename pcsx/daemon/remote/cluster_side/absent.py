@@ -5,11 +5,13 @@ waits for a machine that is booting. If a remote node responds from a run of its
 that the log records as ended, it is told so, and restarts. A removed node is told to leave the
 cluster (*release*). A *call* is one connection attempt. Each poll calls a lost node directly and
 through a relaying member, and the first answer wins. `remote/wire_format.py` lists the requests.
+
+A DC without quorum cannot start connections, so it tells all remote nodes what to stop.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from pcsx.cib.evaluate import duration_ms_of
@@ -19,7 +21,7 @@ from pcsx.daemon.events import StreamOpened
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
 from pcsx.daemon.remote.cluster_side.connections import address_of
 from pcsx.daemon.remote.cluster_side.relay import Relays
-from pcsx.daemon.remote.port import ConnectionEffect, Numbers, Report
+from pcsx.daemon.remote.port import ConnectionEffect, DeadlineSource, Numbers, Report
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import RemoteBack
 from pcsx.daemon.state.remote_registry import RemoteEntry
@@ -33,6 +35,7 @@ RELEASE_RETRY_MS: Final = 500
 """Interval between calls to a removed remote node that does not respond, as it may be starting."""
 RELEASE_TIMEOUT_MS: Final = 30_000
 """How long a removed remote node is polled, in ms."""
+_RELEASE: Final = {"ask": "release", "over": 0}
 
 
 @dataclass(slots=True)
@@ -49,8 +52,14 @@ class AbsentRemotes:
     """Calls the absent remote nodes, and reports those that answer."""
 
     def __init__(
-        self, cluster_state: ClusterState, own: Credentials, numbers: Numbers, relays: Relays
+        self,
+        cluster_state: ClusterState,
+        own: Credentials,
+        numbers: Numbers,
+        relays: Relays,
+        deadlines: DeadlineSource,
     ) -> None:
+        self._deadlines = deadlines
         self._cluster_state, self._credentials, self._relays = cluster_state, own, relays
         self._numbers = numbers(self._on_stream_event)
         self._calls: dict[int, tuple[RemoteEntry, Dialogue]] = {}
@@ -75,6 +84,11 @@ class AbsentRemotes:
         cluster_state = self._cluster_state
         if not cluster_state.ledger.remotes or not cluster_state.in_charge:
             return []
+        if not cluster_state.quorum.quorate:
+            remotes = cluster_state.ledger.remotes.entries
+            return [
+                remote for remote in remotes if remote.key and remote.name in cluster_state.implied
+            ]
         return [remote for remote in cluster_state.remotes if cluster_state.is_absent(remote.id)]
 
     def poll(self, now: Now) -> list[ConnectionEffect]:
@@ -87,7 +101,6 @@ class AbsentRemotes:
         if not absent:
             return retries
         effects: list[ConnectionEffect] = retries
-        wall_s = now.wall_s
         release_streams = {pending.stream for pending in self._releases}
         # Close the last round's calls: a machine that has lost power never closes its connections.
         for stream in self._calls.keys() - release_streams:
@@ -96,20 +109,29 @@ class AbsentRemotes:
         # A path is a source of stream ids: an id determines whether its stream is relayed.
         paths = [self._numbers, *self._relays.paths(self._round, 1, self._on_stream_event)]
         for remote in absent:
-            params = self._cluster_state.implied[remote.name].params
-            pause_ms = duration_ms_of(params.get("reconnect_interval"))
-            if wall_s - self._cluster_state.node_table.nodes[remote.id].since_s < pause_ms // 1000:
-                continue
-            last_ended_boot = self._cluster_state.ledger.boots.over.get(remote.id, 0)
-            address = address_of(remote.name, params)
-            for numbers in paths:
-                effects += self._call(remote, address, "present", last_ended_boot, numbers)[1]
+            address = address_of(remote.name, self._cluster_state.implied[remote.name].params)
+            if question := self._question_for(remote, now):
+                for numbers in paths:
+                    effects += self._call(remote, address, question, numbers)[1]
         return effects
+
+    def _question_for(self, remote: RemoteEntry, now: Now) -> Mapping[str, object] | None:
+        """Return the request with which to poll *remote*; None if it is too early."""
+        state = self._cluster_state
+        if not state.quorum.quorate:
+            # A daemon that has just started may be about to learn of a newer grant.
+            if state.awaits_leader:
+                return None
+            return {"ask": "deadlines", "deadlines": self._deadlines(remote.id, now)}
+        pause_ms = duration_ms_of(state.implied[remote.name].params.get("reconnect_interval"))
+        if now.wall_s - state.node_table.nodes[remote.id].since_s < pause_ms // 1000:
+            return None
+        return {"ask": "present", "over": state.ledger.boots.over.get(remote.id, 0)}
 
     def tell_to_leave(self, remote: RemoteEntry, address: Address, now: Now) -> list[Effect]:
         """Tell the machine of the removed *remote* to leave the cluster."""
         self._release_retry_ms = now.ms + RELEASE_RETRY_MS
-        stream, effects = self._call(remote, address, "release", 0, self._numbers)
+        stream, effects = self._call(remote, address, _RELEASE, self._numbers)
         self._releases.append(_Release(remote, address, now.ms + RELEASE_TIMEOUT_MS, stream))
         return effects
 
@@ -126,7 +148,7 @@ class AbsentRemotes:
             for pending in self._releases:
                 if not pending.stream:
                     pending.stream, called = self._call(
-                        pending.remote, pending.address, "release", 0, self._numbers
+                        pending.remote, pending.address, _RELEASE, self._numbers
                     )
                     effects += called
         return effects
@@ -140,15 +162,14 @@ class AbsentRemotes:
         self,
         remote: RemoteEntry,
         address: Address,
-        request_type: str,
-        last_ended_boot: int,
+        question: Mapping[str, object],
         numbers: Iterator[int],
     ) -> tuple[int, list[Effect]]:
         """Return the stream of a new call to *remote*, and the effects that begin it."""
         call = Dialogue(
             numbers, [address], self._credentials.by_node_key(self._cluster_state.config.cluster),
             accepts_key=remote.keys.__contains__,
-            question={"ask": request_type, "over": last_ended_boot},
+            question=dict(question),
         )  # fmt: skip
         effects = call.connect()
         self._calls[call.stream] = (remote, call)

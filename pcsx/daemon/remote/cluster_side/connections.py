@@ -40,6 +40,7 @@ from pcsx.daemon.remote.port import (
     ConnectionEffect,
     ConnectionEnded,
     ConnectionFailed,
+    DeadlineSource,
     Numbers,
     Report,
 )
@@ -142,9 +143,11 @@ class Connections:
         own: Credentials,
         numbers: Numbers,
         relays: Relays,
+        deadlines: DeadlineSource,
         left_running: frozenset[str] = frozenset(),
     ) -> None:
         self._cluster_state, self._ring, self._takeover = cluster_state, ring, takeover
+        self._deadlines = deadlines
         self._left_running = left_running
         """Resources that an earlier boot of this daemon left running, guests' machines included."""
         self._credentials, self._numbers, self._relays = own, numbers, relays
@@ -456,6 +459,8 @@ class Connections:
         ):
             return []
         lease = {"ask": "lease", "term": status.term, "left_ms": status.lease_ms, "stamp": stamp}
+        if deadlines := self._deadlines(connection.remote.id, now):
+            lease["deadlines"] = deadlines
         return list(connection.dialogue.ask(lease))
 
     def _pending_updates(self, connection: _Connection) -> dict[str, object]:

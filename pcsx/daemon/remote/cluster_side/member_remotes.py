@@ -34,6 +34,7 @@ from pcsx.daemon.remote.port import (
     ConnectionEnded,
     ConnectionEventHandler,
     ConnectionFailed,
+    DeadlineSource,
     Report,
 )
 from pcsx.daemon.state import messages
@@ -62,15 +63,16 @@ class MemberRemotes(MemberPart):
         numbers: Callable[[EventHandler], Iterator[int]],
         member_port: MemberPort,
         boot: Boot,
+        deadlines: DeadlineSource,
     ) -> None:
         self._cluster_state, self._local, self._member_port = cluster_state, local, member_port
         self._own, self._numbers = own, numbers
         self.relays = Relays(cluster_state, self._numbers_for, boot)
         self.connections = Connections(
-            cluster_state, ring, takeover, own, self._numbers_for, self.relays,
+            cluster_state, ring, takeover, own, self._numbers_for, self.relays, deadlines,
             frozenset(name for name, _ in local.executor.host.started),
         )  # fmt: skip
-        self.absent = AbsentRemotes(cluster_state, own, self._numbers_for, self.relays)
+        self.absent = AbsentRemotes(cluster_state, own, self._numbers_for, self.relays, deadlines)
         facts = ContainerFacts(
             lambda name: cluster_state.ledger.remotes.named(name),
             cluster_state.last_known,

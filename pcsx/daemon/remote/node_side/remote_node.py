@@ -8,7 +8,8 @@ continue without a connection, and the next cluster node that connects gets the 
 Starts and promotions begin only while the remote node sees the leader's lease over the connection,
 so that a cluster node that is cut off from quorum cannot start anything here. Without fencing, the
 cluster starts the resources elsewhere after a timeout. This node therefore stops them itself when
-leases stop arriving (`_self_stop_ms`), and takes orders again at the next lease.
+leases stop arriving (`_self_stop_ms`), and takes orders again at the next lease. With or without
+fencing, it keeps to the deadlines of tickets and of `no-quorum-policy` (`executor/own_stops.py`).
 
 A boot ends by a shutdown (`_terminate`), because the cluster has recorded it as down
 (`_restart_after_fencing`), or by leaving the cluster (`_release`, `_destroy`).
@@ -52,6 +53,7 @@ from pcsx.daemon.executor.executor import (
     StopAll,
 )
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, MulticastStatus
+from pcsx.daemon.executor.own_stops import OwnStops, StopDeadline
 from pcsx.daemon.executor.throttle import THRESHOLD, jobs_at_once
 from pcsx.daemon.executor.unprobed import left_running
 from pcsx.daemon.owners import Owners
@@ -88,6 +90,8 @@ EXIT_RESTART_AT_ONCE: Final = 11
 """Likewise, but without the pause that follows repeated exits."""
 SHUTDOWN_WAIT_MS: Final = 10_000
 """How long a stopping daemon waits for a cluster node before it stops its resources, in ms."""
+RECONNECT_MS: Final = 10_000
+"""How long a partition with quorum has to take over the connection from one that has lost it."""
 TOOL_TIMEOUT_MS: Final = 20_000
 """How long a tool that an agent calls waits for an answer of a cluster node, in ms."""
 REQUEST_TIMEOUT_MS: Final = 3_600_000
@@ -163,6 +167,7 @@ class RemoteNode:
                 self._send, encode_message,
             )
         )  # fmt: skip
+        self._own_stops = OwnStops(self.local, lambda: self.rules)
         self.claim: Claim = (0, 0, 0)
         self._active_stream = 0
         """The stream of the cluster node that gives orders; 0: none."""
@@ -195,6 +200,7 @@ class RemoteNode:
             due_ms, min((item.until_ms for item in self._pending_requests.values()), default=None)
         )
         due_ms = earlier(due_ms, self.inside.containers.deadline_ms)
+        due_ms = earlier(due_ms, self._own_stops.deadline_ms)
         return earlier(earlier(due_ms, self._self_stop_ms), self._quit_ms)
 
     @property
@@ -275,6 +281,8 @@ class RemoteNode:
                 "no cluster node with quorum is responding, and no fence device can fence this node"
             )
             effects += self._run(self._stop_all_event(why), now)
+        if self._own_stops.deadline_ms is not None and self._own_stops.deadline_ms <= now.ms:
+            effects += self._apply_local_effects(self._own_stops.tick(now), now)
         if self._quit_ms is not None and self._quit_ms <= now.ms:
             self._quit_ms = None
             effects += self._exit_without_cluster(now)
@@ -360,6 +368,9 @@ class RemoteNode:
                 return [*effects, self._report_suite(stream)]
             case "attend":
                 return [*effects, *self._accept_connection(stream, received, now)]
+            case "deadlines":
+                is_accepted = self._accept_deadlines(received["deadlines"], now)
+                return [*effects, *self._send(stream, {"accepted": is_accepted})]
             case "release":
                 return [*effects, *self._release(stream, now)]
         if stream != self._active_stream:
@@ -477,10 +488,22 @@ class RemoteNode:
         """Store the end of the leader's lease, counted from a timestamp of this node."""
         self._confirmed_ms = received["stamp"]
         self._lease = (received["term"], self._confirmed_ms + received["left_ms"])
+        self._own_stops.set_deadlines(received.get("deadlines", ()), self._confirmed_ms)
         if not self._has_self_stopped or self._after_stop is not None:
             return []
         self._has_self_stopped = False
         return self._run(Resume(), now)
+
+    def _accept_deadlines(self, deadlines: list[StopDeadline], now: Now) -> bool:
+        """Adopt the *deadlines* of a partition without quorum, unless another may have quorum."""
+        # Otherwise one cut-off cluster node would stop the services that the others manage here.
+        if now.ms < self._confirmed_ms + keep_ms(self.credentials.config.timers) + RECONNECT_MS:
+            return False
+        # The caller may have been cut off before the maintenance began.
+        if self.credentials.name in self.rules.in_maintenance:
+            return False
+        self._own_stops.set_deadlines(deadlines, now.ms)
+        return True
 
     def _sees_lease(self, term: int, now: Now) -> bool:
         lease_term, lease_end_ms = self._lease
