@@ -79,6 +79,7 @@ nav:
       - reference/options.md
       - reference/messages.md
       - reference/fence-devices.md
+      - reference/operations.md
       - reference/restarts.md
       - reference/security.md
       - reference/testing.md

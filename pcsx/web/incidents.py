@@ -101,6 +101,7 @@ def incidents_in(events: Iterable[EventJson]) -> list[Incident]:
     incidents: list[Incident] = []
     by_lost_node: dict[str, Incident] = {}
     down: dict[str, list[tuple[Incident, Interruption]]] = {}
+    restarted: dict[str, list[tuple[Incident, Interruption]]] = {}
 
     def interrupt(incident: Incident, name: str, node: str) -> None:
         interruption = Interruption(name, node, incident.began_ms)
@@ -117,6 +118,10 @@ def incidents_in(events: Iterable[EventJson]) -> list[Incident]:
             for service in event["services"]:
                 interrupt(incident, service, node)
         elif event["interrupts"]:
+            if (outages := restarted.pop(name, [])) and event["services"]:  # it has not worked
+                down[name] = outages
+                for _, interruption in outages:
+                    interruption.to, interruption.back_ms, interruption.is_open = "", 0, True
             last = down[name][-1][0] if name in down else None
             if last is not None and event["at_ms"] - last.events[-1]["at_ms"] < SAME_INCIDENT_MS:
                 last.events.append(event)
@@ -124,13 +129,15 @@ def incidents_in(events: Iterable[EventJson]) -> list[Incident]:
                 incidents.append(Incident(event["began_ms"], [event]))
                 interrupt(incidents[-1], name, node)
         elif event["ends_outage"] or event["task"] == EventTask.FOUND:
-            outages = down.pop(name, [])
+            outages = restarted[name] = down.pop(name, [])
             for incident, interruption in outages:
                 _close_interruption(incident, interruption, event)
             if outages and outages[0][1].back_ms and not outages[0][0].node:
                 # If the start of a move has failed, the downtime began with the planned stop.
                 first = outages[0][1]
                 first.began_ms = min(first.began_ms, event["at_ms"] - event["away_ms"])
+        elif event["task"] in (EventTask.START, EventTask.RESTART, EventTask.MOVE):
+            restarted.pop(name, None)  # a later start does not belong to that outage
         elif node in by_lost_node and (
             event["kind"] == EventKind.FENCING
             or event["task"] in (EventTask.FENCE, EventTask.ONLINE)
@@ -144,7 +151,11 @@ def incidents_in(events: Iterable[EventJson]) -> list[Incident]:
 def _close_interruption(incident: Incident, interruption: Interruption, event: EventJson) -> None:
     """Record the recovery, if *event* ends an outage that began with *incident*."""
     interruption.is_open = False
-    if event["ends_outage"] and event["at_ms"] - event["away_ms"] <= incident.events[0]["at_ms"]:
+    false_starts = (
+        e for e in incident.events if e["interrupts"] and interruption.name in e["services"]
+    )
+    failed_ms = max(failure["at_ms"] for failure in (incident.events[0], *false_starts))
+    if event["ends_outage"] and event["at_ms"] - event["away_ms"] <= failed_ms:
         interruption.to, interruption.back_ms = event["node"], event["at_ms"]
         interruption.started_ms = event["began_ms"]
         incident.events.append(event)

@@ -21,6 +21,7 @@ from pcsx.daemon.alerts.incident_downtime import with_downtime
 from pcsx.daemon.alerts.incident_message import incident_message, still_down
 from pcsx.daemon.alerts.problem_events import ProblemEvents
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.history.false_starts import has_worked
 from pcsx.daemon.history.history_writer import HistoryWriter
 from pcsx.daemon.history.node_events import wall_ms
 from pcsx.daemon.ports.part import MemberPart
@@ -35,7 +36,7 @@ from pcsx.values import Now
 
 CHECK_MS: Final = 1000
 QUIET_MS: Final = 3000
-"""An incident is over when all services are running again and no event arrived for this long."""
+"""An incident is over when all services work again and no event arrived for this long."""
 UNRESOLVED_MS: Final = 60_000
 """An unresolved incident is reported after this time, and again when its services recover."""
 NEW_FAILURE_MS: Final = 15_000
@@ -122,7 +123,9 @@ class IncidentAlerts(MemberPart):
             ]
             return age_ms >= REPEAT_MS or max(downtimes_ms, default=0) >= UNRESOLVED_MS
         is_quiet = now.ms - self._last_event[1] >= QUIET_MS and self._history_writer.is_settled
-        if is_quiet and not downtimes_ms and self._is_idle():
+        starts = {event.service: event for event in events if event.ends_outage}.values()
+        working = (has_worked(self._cluster_state, start, wall_ms(now)) for start in starts)
+        if is_quiet and not downtimes_ms and self._is_idle() and all(working):
             return True
         return age_ms >= UNRESOLVED_MS and (
             not new_failures or wall_ms(now) - new_failures[0].at_ms >= NEW_FAILURE_MS

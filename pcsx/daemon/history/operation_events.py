@@ -9,11 +9,12 @@ from pcsx.agents import plain
 from pcsx.agents.outcome import OK, RUNNING_PROMOTED
 from pcsx.cib import Cib
 from pcsx.common.history_model import EventKind, EventTask
+from pcsx.daemon.history.false_starts import has_worked
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.event_history import HistoryEvent
 from pcsx.daemon.state.node_states import PENDING, failed, follows_migration
 from pcsx.daemon.state.records import RELOADED, OpRecord
-from pcsx.pe.transition import MOVES
+from pcsx.pe.transition import MOVES, REPORTED
 from pcsx.text import released_texts
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import redacted
@@ -42,6 +43,8 @@ class OperationEvents:
         self._failing: set[tuple[int, str]] = set()
         """The node and resource of each failed monitor, until the resource is stopped or recovers.
         """
+        self._starts: dict[tuple[int, str], HistoryEvent] = {}
+        """The start of each running resource, by node and resource."""
         self._migrated: set[tuple[str, str]] = set()
         """The source node and resource of each migration, whose cleanup stop is not an event."""
         self._migration_began_ms: dict[str, int] = {}
@@ -66,7 +69,16 @@ class OperationEvents:
             key, at_ms, kind, task, state.name_of(node), record.resource, id=record.transition,
             began_ms=at_ms - record.exec_ms, is_instance=self._is_cloned(record.resource),
         )  # fmt: skip
+        start = self._starts.pop((node, record.resource), None)
+        if (kind, task) == (EventKind.DECISION, EventTask.START):
+            self._starts[node, record.resource] = event
         if kind == EventKind.FAILURE:
+            if (
+                start
+                and task in (EventTask.MONITOR, REPORTED)
+                and not has_worked(state, start, at_ms)
+            ):
+                event = replace(event, services=(event.service,))
             return self._failure_event(event, record)
         if task in (EventTask.MIGRATE, EventTask.STAYED):
             began_ms = self._migration_began_ms.pop(record.resource, at_ms)

@@ -66,7 +66,8 @@ class HistoryEvent:
     services: tuple[str, ...] = ()
     """The resources that ran only on a lost node; `ID promoted` for a promoted instance.
 
-    For a problem, the resources that it makes unavailable.
+    For a problem, the resources that it makes unavailable. For a failure, its resource if that
+    has not worked since its start.
     """
     is_instance: bool = False
     """Whether the resource is cloned, so that it never moves."""

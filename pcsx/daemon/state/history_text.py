@@ -86,6 +86,8 @@ def remark_of(event: HistoryEvent) -> str:
     if (event.kind, event.task) == (EventKind.DECISION, EventTask.MIGRATE) and not event.away_ms:
         took_ms = event.at_ms - event.began_ms
         parts.append(f"live, took {duration(took_ms)}" if took_ms > 0 else "live")
+    if event.interrupts and event.services:
+        parts.append("it had not worked since its start")
     if event.times > 1:
         parts.append(f"{event.times} times since {moment(event.first_ms)}")
     return ", ".join(parts)

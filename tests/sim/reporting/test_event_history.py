@@ -12,6 +12,7 @@ from lxml import etree
 
 from pcsx.agents import Exit, Invocation
 from pcsx.protocol import Fence, GetEvents, NextChange, NodeStop, QuorumUpdate
+from pcsx.web.incidents import incidents_in
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
 from tests.sim.machine import Machine
@@ -297,3 +298,22 @@ def test_an_orderly_stop_is_no_failure(outside: Outside):
     assert f"n{home} has left the cluster" in found, found
     assert f"move web: n{home} -> {made.active('web')[0]}" in found
     assert not any(f"n{home} is lost" in text or text.startswith("stop web") for text in found)
+
+
+@pytest.mark.sample(3)
+@pytest.mark.parametrize(
+    ("up_ms", "check", "count"), [(3500, "", 1), (9000, "", 2), (9000, "tcp://a:1", 1)]
+)
+def test_outage_ends_only_when_the_service_works(outside: Outside, up_ms, check, count):
+    cluster, home = started()
+    if check:
+        pair = etree.Element("nvpair", id="c", name="pcsx-check-1", value=check)
+        cluster.commit(home, lambda root: root.find(".//*[@id='a']").append(pair))
+    for _ in range(2):
+        del cluster.machines[home].services["web"]
+        cluster.until(lambda: bool(cluster.active("web")), 5000)
+        cluster.run(up_ms)
+    incidents = incidents_in(events(cluster, home))
+    (outage,) = incidents[0].interruptions
+    assert len(incidents) == count and (outage.back_ms - outage.began_ms > up_ms) == (count == 1)
+    assert bool(outside.messages) == (count == 2)
