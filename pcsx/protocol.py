@@ -793,10 +793,14 @@ class RemoteRecord(Request[dict[str, object]], do="remote-record"):
 
 
 class RemoteRemove(Request[dict[str, object]], do="remote-remove"):
-    """Remove the remote node *name*, whose connection was deleted, and unconfigure its daemon."""
+    """Remove the remote node *name*, whose connection was deleted, and unconfigure its daemon.
+
+    With *force*, an unreachable node is removed even if it may still be running resources.
+    """
 
     name: str
     address: str = ""
+    force: bool = False
 
 
 class ProcessShow(Request[dict[str, object]], do="process-show", only_reads=True):

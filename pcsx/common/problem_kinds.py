@@ -16,7 +16,7 @@ ProblemCode = Literal[
     "node-joining", "node-offline", "node-standby", "left-running", "locks-blocked", "migration",
     "orphan", "blocked", "multiple-active", "not-running", "unpromoted", "health",
     "failed-operation", "check-failing", "check-never-passed", "checks-not-running",
-    "alert-failing", "readiness", "ticket-lost",
+    "alert-failing", "readiness", "ticket-lost", "held",
 ]  # fmt: skip
 
 NO_DEVICE_HINT: Final = (
@@ -180,6 +180,10 @@ EXTRA_INSTANCE = _kind("extra-instance", "extra-copy", "warning",
     "A cloned resource is running on a node where the cluster did not start it.")
 MULTIPLE_ACTIVE = _kind("multiple-active", "multiple-active", "critical", "pcsx why {resource}",
     "A resource is active on more than one node.")
+HELD = _kind("held", "held", "critical", "{commands}",
+    "A service might be running on an unreachable node. Power it off before you confirm it.")
+HELD_BY_PROBE = _kind("held-by-probe", "held", "critical", "pcsx resource refresh {resource}",
+    "A service is not started again, because a probe cannot show that it has stopped.")
 NO_CARRIER = _kind("no-carrier", "readiness", "critical",
     "pcsx resource check add {resource} link:{interface}",
     "A virtual IP is on an interface that has no carrier.")

@@ -68,13 +68,27 @@ class Postpone:
 
 
 @dataclass(frozen=True, slots=True)
+class Retry:
+    """Perform the action now, if it is still postponed."""
+
+    action: int
+
+
+@dataclass(frozen=True, slots=True)
+class Skip:
+    """The action must not be done. Its followers are given up, and all other actions go on."""
+
+    action: int
+
+
+@dataclass(frozen=True, slots=True)
 class Abort:
     """The situation changed: start no more actions, and end when the running ones have returned."""
 
     why: str
 
 
-RunEvent = RunBegins | ActionConfirmed | Fail | Postpone | Abort | Tick
+RunEvent = RunBegins | ActionConfirmed | Fail | Postpone | Retry | Skip | Abort | Tick
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,6 +189,13 @@ class TransitionRun:
                 self._fail(action, why)
             case Postpone(action):
                 self.postponed.add(action)
+            case Retry(action):
+                if action in self.postponed:
+                    self.postponed.remove(action)
+                    return [Perform(self.actions[action])]
+            case Skip(action):
+                self._mark_returned(action)
+                self._give_up([action])
             case Abort(why):
                 self._abort(why)
             case Tick():

@@ -24,6 +24,9 @@ OLDEST_LEVEL: Final = 5
 FEATURES: Final[Range] = (OLDEST_LEVEL, 6)
 """The levels that this release speaks."""
 
+OWNERSHIP: Final = 6
+"""From this level on, the log records the node of each resource that must run only once."""
+
 PROBLEM_KINDS: Final = 6
 """From this level on, the event history identifies a problem by its code and subject."""
 

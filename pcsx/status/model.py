@@ -107,6 +107,18 @@ class ExtraCopy(TypedDict):
     role: str
 
 
+class HeldResource(TypedDict):
+    """A resource that is not `Started` or `Promoted` elsewhere, as it might be so on `node`."""
+
+    resource: str
+    role: Literal["Started", "Promoted"]
+    node: str
+    connection: str
+    """The resource that defines the remote or guest node; empty if there is none."""
+    reachable: bool
+    """Whether the cluster can probe the node."""
+
+
 class CopySearchReply(TypedDict):
     """The reply to `SearchCopies`."""
 
@@ -142,6 +154,7 @@ class ClusterDetails(TypedDict, total=False):
     alerts_waiting: int
     unconfirmed: list[PendingUndo]
     extra_copies: list[ExtraCopy]
+    held: list[HeldResource]
     beside_pacemaker: list[str]
     """The nodes on which Pacemaker is running too."""
     missing_addresses: list[MissingAddress]

@@ -23,6 +23,7 @@ from pcsx.status.fencing_problems import (
 )
 from pcsx.status.fencing_status import lone_node_problems
 from pcsx.status.guest_status import migration_problem
+from pcsx.status.holds import hold_problems
 from pcsx.status.model import AlertFault, Status, leaves
 from pcsx.status.node_problems import node_problems
 from pcsx.status.replica_problems import replica_problems
@@ -60,6 +61,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     if fault := cluster.get("scheduler_fault"):
         yield new_problem(kinds.SCHEDULER_FAULT, f"{fault}.")
     yield from extra_copy_problems(status)
+    yield from hold_problems(status)
     yield from fencing_setup_problems(status)
     yield from limit_problems(status)
     if cluster["maintenance"]:

@@ -226,6 +226,7 @@ def test_recovery_without_fencing_is_caught(law: str, monkeypatch: pytest.Monkey
     """A rule broken on purpose: whoever is away counts as off. Nothing is over, then two run."""
     if law == "S1":
         monkeypatch.setattr(Judge, "_is_recovered_in_time", lambda *_: None)
+    monkeypatch.setattr("pcsx.daemon.controller.controller.OWNERSHIP", 99)  # it would prevent both
     honest = ClusterState.is_clean_down
 
     def careless(cluster_state: ClusterState, id: int) -> bool:

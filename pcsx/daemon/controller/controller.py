@@ -21,6 +21,7 @@ from pcsx.daemon.controller.admissions import Admissions
 from pcsx.daemon.controller.awaited_nodes import AwaitedNodes
 from pcsx.daemon.controller.fencing_cases import FencingCases
 from pcsx.daemon.controller.inherited_orders import InheritedOrders
+from pcsx.daemon.controller.interlock import Interlock
 from pcsx.daemon.controller.live_migrations import (
     moving,
     probe_migration_targets,
@@ -43,6 +44,7 @@ from pcsx.daemon.ports.controller import (
     ActionAnswered,
     CaseClosed,
     CaseOpened,
+    ClaimsCommitted,
     ControllerEffect,
     ControllerEvent,
     ControllerIdle,
@@ -59,6 +61,7 @@ from pcsx.pe import ActionKind, GraphAction, Transition, transition_lines
 from pcsx.pe.brief import needs_next_plan
 from pcsx.pe.run import busy_with
 from pcsx.pe.unknown import with_safe_orders
+from pcsx.ring.feature_levels import OWNERSHIP
 from pcsx.ring.port import Note, Priority
 from pcsx.status.dc_waits import describe_waits, fencing_wait, plain_wait
 from pcsx.status.model import DcWait
@@ -120,6 +123,8 @@ class Controller:
         if self.runs or self._inherited.operations:
             status_ms = self._last_step_ms + SLOW_MS // 3
             moments += [*self.runs.deadlines_ms, self._inherited.deadline_ms, status_ms]
+        if self.runs.interlock is not None:
+            moments.append(self.runs.interlock.deadline_ms)
         if not self.is_planning:
             moments.append(self._plans.recheck_ms)
         return min((moment for moment in moments if moment is not None), default=None)
@@ -168,10 +173,13 @@ class Controller:
             self._plans.record_change(now, is_delayed=False)
             effects += probe_migration_targets(self.cluster_state)
             effects.append(Note("controller", f"acting as DC, term {self.cluster_state.term}"))
+        self._take_evidence(event, now)
         effects += self._handle(event, now)
         if is_new_dc or isinstance(event, ReplanNeeded | MembershipChanged | Planned):
             effects += self._reprobes.update_scopes(now)
+        effects += self.runs.resume_committed(now)
         effects += self.runs.resume_throttled(now)
+        effects += self._advance_interlock(now)
         effects += self._report_idle()
         effects += self._admissions.entries_to_commit(now, at_rest=self.at_rest)
         effects += self.runs.leaving.release_recorded()
@@ -197,6 +205,26 @@ class Controller:
     def _can_fence(self) -> bool:
         return self.cluster_state.quorum.quorate and self.cluster_state.all_heard
 
+    # --- the ownership record ---------------------------------------------------------------------
+
+    def _take_evidence(self, event: ControllerEvent, now: Now) -> None:
+        state, runs = self.cluster_state, self.runs
+        # Without quorum nothing can be committed, and only `unsafe-two-node` allows a start.
+        if runs.interlock is None and state.quorum.quorate and state.config.level >= OWNERSHIP:
+            runs.interlock = Interlock(state, runs.is_running, now)
+        if runs.interlock is not None:
+            runs.interlock.observe(event, now)
+
+    def _advance_interlock(self, now: Now) -> list[ControllerEffect]:
+        if (interlock := self.runs.interlock) is None:
+            return []
+        is_busy = self.runs or self._plans.is_needed or self.is_planning
+        effects = interlock.advance(now, is_idle=not is_busy)
+        if interlock.held.is_plan_needed:
+            interlock.held.is_plan_needed = False
+            self._plans.follow_up()
+        return effects
+
     # --- events -----------------------------------------------------------------------------------
 
     def _handle(self, event: ControllerEvent, now: Now) -> list[ControllerEffect]:
@@ -216,6 +244,8 @@ class Controller:
                 return self.runs.apply(self.runs.fencing.on_case_closed(case, now), now)
             case FenceReported(node, result):
                 return [*self._cases.handle_result(node, result, now)]
+            case ClaimsCommitted():
+                return []
             case Planned():
                 return self._on_planned(event, now)
             case Tick():
@@ -285,6 +315,8 @@ class Controller:
             self.at_rest = False
             return []
         if not self._has_run or self._plans.is_needed or self.is_planning or self.faults.failure:
+            return []
+        if self.runs.interlock is not None and self.runs.interlock.held.is_probing:
             return []
         self._has_run, self.at_rest = False, not any(moving(self.cluster_state))
         if not self.at_rest:

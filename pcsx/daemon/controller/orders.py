@@ -23,6 +23,14 @@ def member_of(action: GraphAction, config: RingConfig) -> RingNode | None:
     return next((node for node in config.nodes if str(node.id) == action.node_id), None)
 
 
+def target_of(action: GraphAction, cluster_state: ClusterState) -> int:
+    """Return the node on which *action* runs, a remote one if it has a router; 0 if unknown."""
+    if (target := cluster_state.id_of(action.node or "")) or action.router:
+        return target
+    member = member_of(action, cluster_state.config)
+    return 0 if member is None else member.id
+
+
 def order_of(action: GraphAction, term: int, transition: int) -> ActionOrder:
     """Return the order for *action*, from the DC of *term*."""
     return ActionOrder(

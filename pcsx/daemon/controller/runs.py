@@ -13,10 +13,11 @@ from collections.abc import Iterable, Iterator
 from pcsx.agents import plain
 from pcsx.daemon.controller.admissions import Admissions
 from pcsx.daemon.controller.fencing_cases import FencingActions, FencingStep
+from pcsx.daemon.controller.interlock import Clearance, Interlock
 from pcsx.daemon.controller.leaving_nodes import LeavingNodes
 from pcsx.daemon.controller.live_migrations import was_sent_to
 from pcsx.daemon.controller.operation_waits import RunningOperation
-from pcsx.daemon.controller.orders import failure_deletions, member_of, order_of
+from pcsx.daemon.controller.orders import failure_deletions, member_of, order_of, target_of
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.controller.plan_requests import PlanRequests
 from pcsx.daemon.controller.post_notifications import PostNotifications
@@ -39,8 +40,10 @@ from pcsx.pe.run import (
     Fail,
     Perform,
     Postpone,
+    Retry,
     RunBegins,
     RunEvent,
+    Skip,
     TransitionRun,
     migration_nodes,
 )
@@ -60,6 +63,9 @@ class _Run(TransitionRun):
         """For each ordered action, the node that executes it and that node's boot."""
         self.awaited = 0
         """The size of `busy` when a plan last had to leave it alone; 0 if none has."""
+        self.uncommitted: list[int] = []
+        """The actions that are postponed until their claims are committed."""
+        self.has_held_actions = False
 
 
 class Runs:
@@ -81,6 +87,8 @@ class Runs:
         self._inherited_migrations: list[str | None] = []
         self.fencing = FencingActions(cluster_state, self._has_postponed)
         self.leaving = LeavingNodes(cluster_state, admissions)
+        self.interlock: Interlock | None = None
+        """None without quorum, and while a node of release 0.5 may become the DC."""
 
     def __len__(self) -> int:
         """Return the number of runs."""
@@ -88,8 +96,11 @@ class Runs:
 
     @property
     def deadlines_ms(self) -> list[int]:
-        """Return when the next action of each run times out."""
-        return [ms for run in self._runs.values() if (ms := run.deadline_ms) is not None]
+        """Return when the next action of each run times out, or stops waiting for a commit."""
+        moments = [run.deadline_ms for run in self._runs.values()]
+        if self.interlock is not None and any(run.uncommitted for run in self._runs.values()):
+            moments.append(self.interlock.wait_until_ms)
+        return [moment for moment in moments if moment is not None]
 
     @property
     def operations(self) -> Iterator[RunningOperation]:
@@ -121,6 +132,7 @@ class Runs:
         self._runs.clear()
         self._load, self._inherited_migrations = ClusterLoad(), []
         self.fencing.clear()
+        self.interlock = None
 
     def reserve(self, inherited: Iterable[GraphAction]) -> list[Busy]:
         """Return what the next plan must leave alone, and request a follow-up when any is free.
@@ -143,6 +155,8 @@ class Runs:
         """Begin to run *transition*. If it *is_partial*, its results lead to further actions."""
         self._runs[number] = run = _Run(number, transition, self._load)
         run.awaited = len(run.busy) if is_partial else 0
+        if self.interlock is not None:
+            self.interlock.begin(number, transition.actions)
         return self._advance(run, RunBegins(), now)
 
     def abort(self, why: str, now: Now) -> list[ControllerEffect]:
@@ -157,6 +171,16 @@ class Runs:
         """Start the actions for which other runs have made room, those of the newest run first."""
         runs = [run for run in reversed(self._runs.values()) if run.is_throttled]
         return self.apply((RunStep(run, Tick()) for run in runs), now)
+
+    def resume_committed(self, now: Now) -> list[ControllerEffect]:
+        """Check the actions that wait for a commit again, once it is done or overdue."""
+        if self.interlock is None or now.ms < (self.interlock.wait_until_ms or 0):
+            return []
+        effects: list[ControllerEffect] = []
+        for run in [run for run in self._runs.values() if run.uncommitted]:
+            actions, run.uncommitted = run.uncommitted, []
+            effects += self._advance_all(run, [*map(Retry, actions)], now)
+        return effects
 
     def apply(self, steps: Iterable[FencingStep], now: Now) -> list[ControllerEffect]:
         """Apply each of *steps* before the next is generated, because it may end a run."""
@@ -221,12 +245,15 @@ class Runs:
     # --- one run ----------------------------------------------------------------------------------
 
     def _advance(self, run: _Run, event: RunEvent, now: Now) -> list[ControllerEffect]:
-        """Pass *event* to *run*, and start the actions that can follow."""
+        return self._advance_all(run, [event], now)
+
+    def _advance_all(self, run: _Run, events: list[RunEvent], now: Now) -> list[ControllerEffect]:
+        """Pass *events* to *run*, and start the actions that can follow."""
         if run.over:
             return []
         effects: list[ControllerEffect] = []
         orders: dict[int, list[ActionOrder]] = {}
-        events, failures = [event], len(run.failed)
+        failures = len(run.failed)
         while events:
             for effect in run.step(events.pop(0), now):
                 if isinstance(effect, Perform):
@@ -255,11 +282,7 @@ class Runs:
     ) -> list[ControllerEffect | RunStep]:
         """Begin *action*: add it to its node's *orders*, or return what else it takes."""
         state = self._cluster_state
-        member = member_of(action, state.config)
-        # The target is a remote node if the action has a router.
-        target = state.id_of(action.node or "")
-        if not target and member is not None and not action.router:
-            target = member.id
+        member, target = member_of(action, state.config), target_of(action, state)
         text = "fence" if action.task == "stonith" else f"{action.task} {action.resource or ''} on"
         progress = RunProgress(f"{text} {action.node}", run.done_count, run.total_count)
         confirmed = RunStep(run, ActionConfirmed(action.id))
@@ -287,9 +310,25 @@ class Runs:
                 # The node is offline, so the members delete its shutdown lock themselves.
                 cleanup = CleanupRequested(member.id, action.resource or "", refresh=True)
                 return [progress, MulticastOrder(cleanup), confirmed]
+        if (refusal := self._check_ownership(run, action, now)) is not None:
+            return [RunStep(run, refusal)]
         orders.setdefault(member.id, []).append(order_of(action, state.order_term, run.number))
         run.ordered[action.id] = (target, state.node_table.nodes[target].boot.counter)
         return [progress, *run.notifications.announce_after(action.id, run.number, state)]
+
+    def _check_ownership(self, run: _Run, action: GraphAction, now: Now) -> Postpone | Skip | None:
+        """Return what becomes of *action* if the interlock does not allow it now."""
+        if self.interlock is None:
+            return None
+        match self.interlock.check(action, run.number, now):
+            case Clearance.GRANTED:
+                return None
+            case Clearance.AWAITS_COMMIT:
+                run.uncommitted.append(action.id)
+                return Postpone(action.id)
+            case Clearance.HELD:
+                run.has_held_actions = True
+                return Skip(action.id)
 
     def _forget_ended_actions(self, run: _Run) -> None:
         self.fencing.forget(run)
@@ -298,6 +337,8 @@ class Runs:
     def _finish(self, run: _Run) -> list[ControllerEffect]:
         """Remove *run*, which has ended, and record how."""
         del self._runs[run.number]
+        if self.interlock is not None:
+            self.interlock.end(run.number)
         if any(run.actions[id].task == "stonith" for id in run.done):
             # Fencing erases a node's history. Its resources that the plan had to leave alone,
             # because they were blocked or the node was in maintenance, can now be recovered.
@@ -309,6 +350,7 @@ class Runs:
         text = f"transition {run.number} " + (f"stopped: {outcome}" if outcome else "complete")
         if run.aborted or not blocked:
             return [*effects, Note("controller", text)] if run.actions else effects
-        if run.done_count:
+        # A plan for a held action would repeat the notifications before it without end.
+        if run.done_count and not run.has_held_actions:
             self._plans.follow_up()  # the completed actions may have broken the ordering loop
         return [*effects, Note("controller", text, Priority.WARNING)]

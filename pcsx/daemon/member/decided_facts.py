@@ -40,6 +40,7 @@ from pcsx.daemon.state.ledger import (
     FencedAlone,
     FenceIntent,
 )
+from pcsx.daemon.state.ownership import ClaimsChanged
 from pcsx.ring import port
 from pcsx.text.redact import redacted_command
 from pcsx.values import Now
@@ -105,6 +106,8 @@ class DecidedFacts(MemberPart):
                 effects += self._on_case_closed(case, now)
             case FencedAlone():
                 effects += self._on_case_closed(index, now)
+            case ClaimsChanged():
+                effects += self._member_port.control(dc.ClaimsCommitted(), now)
             case ledger.TicketDecided():
                 effects += self._on_ticket_changed(fact, now)
             case CausesForgotten(resources):

@@ -76,6 +76,11 @@ class CaseClosed:
 
 
 @dataclass(frozen=True, slots=True)
+class ClaimsCommitted:
+    """A change of the ownership record is committed."""
+
+
+@dataclass(frozen=True, slots=True)
 class FenceReported:
     """*node* reports the result of a fencing case that it carried out."""
 
@@ -98,6 +103,7 @@ ControllerEvent = (
     | ActionAnswered
     | CaseOpened
     | CaseClosed
+    | ClaimsCommitted
     | FenceReported
     | Planned
     | Tick

@@ -125,9 +125,7 @@ def confirm(context: RequestContext, request: ConfirmFence, now: Now) -> list[Ef
 
 def _target_named(cluster_state: ClusterState, name: str) -> int:
     """Return the id of the cluster node or remote node *name*; raise `Refused` if there is none."""
-    if cluster_state.is_standalone_remote(name) and (id := cluster_state.id_of(name)):
-        return id
-    return node_named(cluster_state.config, name).id
+    return cluster_state.id_of(name) or node_named(cluster_state.config, name).id
 
 
 def _confirm_alone(context: RequestContext, request: ConfirmFence, now: Now) -> list[Effect]:

@@ -113,6 +113,8 @@ def remove(context: RequestContext, request: RemoteRemove, now: Now) -> list[Eff
                 )
             raise Failed(f"the connection to {request.name} is still configured", hint)
         _require_drained(member, remote)
+        if not request.force:
+            _require_no_claims(member, remote)
         split = split_address(
             request.address, member.cluster_state.config.nodes[0].addresses[0].port
         )
@@ -131,6 +133,22 @@ def remove(context: RequestContext, request: RemoteRemove, now: Now) -> list[Eff
         return [*effects, *member.proposals.propose(fact, now, on_proposed)]
 
     return context.on_leader(serve, now)
+
+
+def _require_no_claims(member: Member, remote: RemoteEntry) -> None:
+    """Refuse to forget a node that may be running resources, because that releases its claims."""
+    if (interlock := member.controller.runs.interlock) is not None:
+        resources = interlock.resources_on(remote.id)
+    else:
+        resources = sorted({c.resource for c in member.ledger.claims if c.node == remote.id})
+    if resources:
+        kind = "guest" if remote.name in member.ledger.remotes.machines else "remote"
+        raise Failed(
+            f"{remote.name} is no longer configured, but was not removed because it might still be "
+            f"running {', '.join(resources)}",
+            f"Make sure that it is off, and then run: pcsx stonith confirm {remote.name}; pcsx "
+            f"cluster node delete-{kind} {remote.name}",
+        )
 
 
 def _require_drained(member: Member, remote: RemoteEntry) -> None:

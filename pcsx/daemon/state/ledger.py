@@ -2,8 +2,8 @@
 
 The `Ledger` holds everything that the cluster stores durably, apart from the ring's own
 configuration: the CIB, fencing cases, admitted and ended boots (runs of a node's daemon), tickets,
-keys, remote nodes and the event history. Every node applies the same facts in the same order, so
-the ledger is equal everywhere. Its `snapshot` is part of the log's snapshot.
+keys, remote nodes, claims and the event history. Every node applies the same facts in the same
+order, so the ledger is equal everywhere. Its `snapshot` is part of the log's snapshot.
 
 The ledger makes no decisions. The leader decides, and commits the result as a fact.
 
@@ -33,6 +33,7 @@ from pcsx.daemon.state.compression import packed, unpacked
 from pcsx.daemon.state.event_history import EventHistory, HistoryEvent, HistoryWritten
 from pcsx.daemon.state.failure_fencings import CausesForgotten, FailureFencings, FencingCause
 from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered, Incidents
+from pcsx.daemon.state.ownership import Claim, ClaimsChanged, OwnershipRecord
 from pcsx.daemon.state.remote_registry import (
     RemoteAdded,
     RemoteKeyAdded,
@@ -247,6 +248,7 @@ Fact = (
     | HistoryWritten
     | IncidentComposed
     | IncidentDelivered
+    | ClaimsChanged
 )
 
 _CODEC: Final[Codec[Fact]] = Codec(
@@ -282,6 +284,8 @@ _CODEC: Final[Codec[Fact]] = Codec(
         75: DeadlineMoved,
         76: StandbyFailed,
         83: UnprovenChecks,
+        # From level 6 on:
+        95: ClaimsChanged,
     },
 )
 
@@ -317,7 +321,7 @@ class Fencing:
     delay_ms: int = 0
 
 
-def _to_row(value: HistoryEvent | IncidentComposed) -> list[object]:
+def _to_row(value: HistoryEvent | IncidentComposed | Claim) -> list[object]:
     """Return the fields of *value*. Unlike `astuple`, this takes no time to copy them."""
     return [getattr(value, name) for name in value.__slots__]
 
@@ -376,6 +380,7 @@ class Ledger:
         self.trust = KeyAndTokenState()
         self.index = 0
         self.boots = Boots()
+        self.claims = OwnershipRecord()
         self.tickets: dict[str, dict[str, str]] = {}
         """The state of each ticket known at this site."""
         self.remotes = RemoteRegistry()
@@ -430,6 +435,8 @@ class Ledger:
                 self.incidents.add(added if fact.is_reported else ())
             case IncidentComposed() | IncidentDelivered():
                 self.incidents.apply(fact)
+            case ClaimsChanged():
+                self.claims.apply(fact)
             case TicketDecided():
                 self._change_ticket(fact)
             case RemoteKeyAdded():
@@ -549,6 +556,8 @@ class Ledger:
             plain["standby_failures"] = [astuple(failure) for _, failure in failures]
         if self.unproven_checks:
             plain["unproven_checks"] = sorted(self.unproven_checks)
+        if claims := sorted(self.claims, key=lambda claim: claim.key):
+            plain["claims"] = claims
         if self.event_history.count:
             plain["story"] = self.event_history.to_json()  # the key that release 0.3 chose
             plain["incidents"] = self.incidents.to_json()
@@ -586,6 +595,7 @@ class Ledger:
         ledger.failure_fencings = FailureFencings(plain.get("failure_fencings", ()))
         ledger.standby_failures = restore_failures(plain.get("standby_failures", ()))
         ledger.unproven_checks = set(plain.get("unproven_checks", ()))
+        ledger.claims = OwnershipRecord(Claim(*row) for row in plain.get("claims", ()))
         if "story" in plain:
             ledger.event_history = EventHistory.from_json(plain["story"])
             ledger.incidents = Incidents(plain["incidents"])

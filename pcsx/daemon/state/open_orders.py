@@ -66,6 +66,10 @@ class OpenOrders:
                 }
             self._open[node, order.id] = OpenOrder(node, order, now.ms)
 
+    def has(self, node: int, id: OrderId) -> bool:
+        """Return whether the order *id* to *node* has no result yet."""
+        return (node, id) in self._open
+
     def addressee(self, id: OrderId, sender: int, remotes: Iterable[int]) -> int:
         """Return the node whose order *sender* has answered.
 

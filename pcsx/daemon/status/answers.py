@@ -16,6 +16,7 @@ from pcsx.cib.fencing import Device, Devices
 from pcsx.cib.remote import NodeKind
 from pcsx.daemon.changes.unconfirmed_changes import pending_undos
 from pcsx.daemon.controller.controller import Controller
+from pcsx.daemon.controller.held_actions import held_resources_of
 from pcsx.daemon.controller.scheduler_faults import scheduler_fault_of
 from pcsx.daemon.executor.local_node import TOOLS
 from pcsx.daemon.fencing.case_json import fencing_of
@@ -87,6 +88,7 @@ def cluster_of(
         "waits_for": describe_waits(waits),
         "scheduler_fault": scheduler_fault_of(cluster_state),
         "extra_copies": extra_copies_of(cluster_state),
+        "held": held_resources_of(cluster_state),
         "alert_faults": [*_alert_faults(cluster_state)],
         "alerts_waiting": len(cluster_state.ledger.incidents.outbox),
         "unconfirmed": pending_undos(cluster_state.ledger),

@@ -145,6 +145,7 @@ def _add_live_facts(run: Run, explanation: CibExplanation) -> None:
     explanation.fencing = live["cluster"].get("fencing", {})
     explanation.silent = [node["name"] for node in live["nodes"] if node.get("why") != "left"]
     explanation.start_faults = start_faults(live)
+    explanation.holds = live["cluster"].get("held", [])
     is_complete = all(node["online"] for node in live["nodes"])
     if not is_complete and not explanation.work.options.fencing_enabled:
         explanation.takeover_waits = {

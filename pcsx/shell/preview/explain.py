@@ -35,7 +35,8 @@ from pcsx.pe.why import Explainer, Explanation, Statement, StatementCode, as_lin
 from pcsx.shell.core.run import Run
 from pcsx.shell.sources.memory import MemorySource
 from pcsx.status.fencing_status import fencing_explanation, fencing_hold_reason
-from pcsx.status.model import FencingSummary
+from pcsx.status.holds import describe_hold
+from pcsx.status.model import FencingSummary, HeldResource
 
 NOT_CONFIGURED: Final = 6
 """The exit code of an agent whose parameters are missing or invalid."""
@@ -70,6 +71,8 @@ class CibExplanation:
         """The nodes that went offline without a clean stop, if a running cluster reports them."""
         self.takeover_waits: Mapping[str, str] = {}
         """What the status says about each node that a cluster without fencing is waiting for."""
+        self.holds: Collection[HeldResource] = ()
+        """What the ownership record of a running cluster holds back."""
         self.start_faults: Mapping[tuple[str, str], str] = {}
         """Why a start would fail, by resource and node, if a running cluster reports it."""
         self.data: dict[str, object] = {"wall": wall.isoformat(timespec="seconds")}
@@ -110,6 +113,7 @@ class CibExplanation:
         ]
         lines = as_lines(explanations)
         waits = self._fencing_waits(primitives) | self._takeover_waits(primitives)
+        waits |= self._ownership_waits(primitives)
         lines += [f"  {text}" for text in waits.values()]
         depends_on: list[Explanation] = []
         for other in dict.fromkeys(name for entry in explanations for name in entry.rests_on):
@@ -196,6 +200,15 @@ class CibExplanation:
         is_starting = any(rsc.assigned is not None and not rsc.active for rsc in primitives)
         return {
             name: text for name, text in self.takeover_waits.items() if is_starting or name in hosts
+        }
+
+    def _ownership_waits(self, primitives: list[Primitive]) -> dict[str, str]:
+        """Return the same for nodes that have a claim to one of *primitives*."""
+        names = {name for rsc in primitives for name in (rsc.id, rsc.base_id)}
+        return {
+            hold["node"]: f"{describe_hold([hold])}. See pcsx status."
+            for hold in self.holds
+            if hold["resource"] in names
         }
 
     def _explain_fencing(self, name: str) -> str:

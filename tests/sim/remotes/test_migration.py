@@ -31,7 +31,7 @@ def migrating_to_remote(takes_ms: int) -> RemoteCluster:
     made = with_remote()
     made.faults = Faults(agent_ms=(takes_ms, takes_ms))
     made.prefer("db", "n4", "500")
-    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+    made.until(lambda: "db" in made.migrating, 5000, 10)
     made.run(1000)
     return made
 
@@ -124,7 +124,7 @@ def test_a_service_runs_once_although_it_arrived_by_a_failed_migration(target_ha
     made = with_remote()
     made.faults = Faults(agent_ms=(4000, 4000), migration_fails=1, migration_failures=("arrived",))
     made.prefer("db", "n4", "500")
-    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+    made.until(lambda: "db" in made.migrating, 5000, 10)
     made.run(1000)
     made.faults = Faults(fence_fails=1)
     if target_hangs:

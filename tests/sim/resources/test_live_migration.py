@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 
 from pcsx.daemon.member.received_orders import ReceivedOrders
@@ -83,7 +85,7 @@ def call_off_migration(made: Cluster, source: str) -> None:
     The last daemon restarts meanwhile, because only a membership change interrupts a migration.
     """
     made.commit(1, lambda tree: set_standby(tree, source, "on"))
-    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+    made.until(lambda: "db" in made.migrating, 5000, 10)
     made.commit(1, lambda tree: set_standby(tree, source, "off"))
     last = max(made.machines)
     made.kill(last)
@@ -214,10 +216,10 @@ def running_on_n2(*, may_run_on_n1: bool = True) -> Cluster:
 
 
 def begin_migration(made: Cluster) -> None:
-    """Put n2 in standby, and return when the migration, which takes 4 s, has been planned."""
+    """Put n2 in standby, and return when the migration, which takes 4 s, has begun."""
     made.faults = Faults(agent_ms=(4000, 4000))
     made.commit(2, lambda tree: set_standby(tree, "n2", "on"))
-    made.until(lambda: any("migrate db" in line for line in made.story), 5000, 10)
+    made.until(lambda: "db" in made.migrating, 5000, 10)
 
 
 @pytest.mark.parametrize("after_ms", [1000, 3500])
@@ -265,7 +267,8 @@ def test_a_service_runs_once_although_only_its_lost_target_remembers_the_migrati
 ) -> None:
     """A target that is cut off probes and stops the service before it has arrived."""
     made = running_on_n2()
-    begin_migration(made)
+    with patch("tests.sim.moves._carry_out"):  # by chance, it would arrive at once
+        begin_migration(made)
     made.run(1000)
     made.faults = Faults(fence_fails=1)
     if target == "frozen":

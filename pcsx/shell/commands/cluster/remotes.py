@@ -146,7 +146,8 @@ def delete_remote(run: Run, words: list[str]) -> None:
 def _remove_leftover(run: Run, name: str, kind: str) -> None:
     """Remove the machine *name* if it is still enrolled although it is no longer configured."""
     may_remove = run.is_live and not run.flag("dry-run") and not _find_connections(run.cib(), name)
-    if may_remove and "already" not in run.source.call(RemoteRemove(name, _address(name, ""))):
+    request = RemoteRemove(name, _address(name, ""), force=run.force)
+    if may_remove and "already" not in run.source.call(request):
         run.note(
             f"If '{name}' is not the {kind} node's address, run this on that machine: pcsx "
             "cluster destroy"
@@ -159,7 +160,7 @@ def _release(run: Run, name: str, host: str, port: str) -> None:
     """Remove the node *name*, so that its machine is waiting to join a cluster again."""
     if run.is_live and not run.flag("dry-run"):
         run.settle(SETTLE_S)  # resources there are stopped first
-        run.source.call(RemoteRemove(name, _address(host, port)))
+        run.source.call(RemoteRemove(name, _address(host, port), force=run.force))
 
 
 def _address(host: str, port: str) -> str:

@@ -1,0 +1,228 @@
+"""Keeps the DC's copy of the ownership record in step with what the nodes report.
+
+The rules are in `state/ownership.py`. This module gathers the facts for them from the cluster
+state, before anything is filtered for the scheduler.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from pcsx.cib.exclusive import ExclusiveResources, exclusive_resources
+from pcsx.cib.remote import NodeKind, containers_of
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.node_states import PENDING, SHUTDOWN
+from pcsx.daemon.state.ownership import (
+    Claim,
+    Holder,
+    OwnershipRecord,
+    Role,
+    is_released,
+    role_of,
+    shows_active,
+)
+from pcsx.daemon.state.records import STARTS, OpRecord, OrderId
+
+
+class ClaimEvidence:
+    """The claims that are valid now. *is_running* returns whether a run awaits an order."""
+
+    def __init__(self, cluster_state: ClusterState, is_running: Callable[[OrderId], bool]) -> None:
+        self._cluster_state, self._is_running = cluster_state, is_running
+        self.record = OwnershipRecord(cluster_state.ledger.claims)
+        self.is_changed = False
+        """Whether `record` has changed since the log last got its changes."""
+        self.transition = 0
+        """The number of this DC's newest transition."""
+        self._starts: dict[tuple[str, int], OrderId] = {}
+        """The last start, promotion or migration that was ordered, by resource and node."""
+        self.inherit_starts()
+        # The log does not show when a former DC's migration ended.
+        for claim in [claim for claim in self.record if claim.is_incoming]:
+            self._renew(claim)
+
+    @property
+    def exclusive(self) -> ExclusiveResources:
+        """Return which resources need claims."""
+        return exclusive_resources(self._cluster_state.ledger.replica.cib)
+
+    def add(self, claim: Claim) -> None:
+        """Add *claim* to the record."""
+        self.record.add(claim)
+        self.is_changed = True
+
+    def record_start(self, resource: str, node: int, order: OrderId) -> None:
+        """Record that *order* is about to make *resource* run, whatever *node*'s history shows."""
+        self._starts[resource, node] = order
+
+    def inherit_starts(self) -> None:
+        """Record the unanswered starts of earlier views and DCs, and forget the answered ones."""
+        self._starts = {key: id for key, id in self._starts.items() if self._is_running(id)}
+        for pending in self._cluster_state.open_orders.orders:
+            if pending.order.task in STARTS:
+                self._starts.setdefault((pending.order.resource, pending.node), pending.order.id)
+
+    def record_probe(self, claim: Claim) -> None:
+        """Record that a probe for *claim* has confirmed or corrected its holder's history."""
+        # If the claim was renewed meanwhile, the resource may have arrived after the probe.
+        if self.record.find(claim) == claim:
+            self._starts.pop((claim.resource, claim.node), None)
+            self.add(Claim(*claim.key, transition=-1))  # even a stop without a DC counts now
+            self.review(claim.role)
+
+    # --- new claims -------------------------------------------------------------------------------
+
+    def adopt(self, resource: str, node: int) -> None:
+        """Claim *resource* for *node* if it is running there, whoever has started it."""
+        last = self._last_record(resource, node)
+        if last is None:
+            return
+        for promoted in (False, True):
+            if not shows_active(last, promoted=promoted):
+                continue
+            claim = Claim(resource, promoted, node, last.term, last.transition)
+            if self.record.covers(claim) or self.is_migrating(claim):
+                continue
+            # The history of an unreachable guest may be from before its machine was restarted.
+            is_current = self.holder(node).is_reachable
+            if is_current and self.exclusive.must_run_once(resource, promoted=promoted):
+                self.add(claim)
+
+    def adopt_all(self) -> None:
+        """Claim all that is running without a claim, as after an upgrade."""
+        for id, node in self._cluster_state.node_table.nodes.items():
+            for resource in node.history.resources:
+                self.adopt(resource, id)
+
+    # --- releases ---------------------------------------------------------------------------------
+
+    def review_all(self) -> None:
+        """Release all claims that evidence has ended."""
+        for role in dict.fromkeys(claim.role for claim in self.record):
+            self.review(role)
+
+    def review_resource(self, resource: str) -> None:
+        """Release the claims to *resource* and to its promoted role that evidence has ended."""
+        for promoted in (False, True):
+            self.review(role_of(resource, promoted=promoted))
+
+    def review(self, role: Role) -> None:
+        """Release the claims to *role* that evidence has ended."""
+        for claim in self.record.claims_to(role):
+            if self.is_migrating(claim):
+                self._renew(claim)
+        ended = [claim for claim in self.record.claims_to(role) if self._has_ended(claim)]
+        for claim in ended:
+            self.record.release(claim)
+            self.is_changed = True
+        if not ended:
+            return
+        # Once a machine starts again, nothing shows any more that its services have ended.
+        for guest in self._cluster_state.ledger.remotes.by_id:
+            if role[0] in self._machines_of(guest):
+                for inner in [claim for claim in self.record if claim.node == guest]:
+                    self.review(inner.role)
+
+    def _renew(self, claim: Claim) -> None:
+        """Disregard all probes and stops so far, because the resource may arrive after them."""
+        state = self._cluster_state
+        newest = max(self.transition, state.last_transition)
+        self.record.add(replace(claim, term=state.order_term, transition=newest + 1))
+
+    def _has_ended(self, claim: Claim, guests: tuple[int, ...] = ()) -> bool:
+        holder, exclusive = self.holder(claim.node, guests), self.exclusive
+        last = self._last_record(claim.resource, claim.node)
+        if exclusive.is_configured(claim.resource):
+            if not exclusive.must_run_once(claim.resource, promoted=claim.promoted):
+                return True
+        elif holder.is_reachable and last is None:
+            return True  # deleted and then cleaned up, which releases a service on purpose
+        if self._is_starting(claim):
+            last = None
+        has_moved = any(
+            (other.term, other.transition) > (claim.term, claim.transition)
+            for other in self.record.conflicts([claim])
+        )
+        return is_released(claim, holder, last, has_moved=has_moved)
+
+    def is_migrating(self, claim: Claim) -> bool:
+        """Return whether another holder may still be sending the resource to that of *claim*."""
+        stored = self.record.find(claim)
+        if stored is None or not stored.is_incoming:
+            return False
+        for source in self.record.conflicts([claim]):
+            last = self._last_record(source.resource, source.node)
+            is_sending = last is not None and (last.task, last.status) == ("migrate_to", PENDING)
+            if is_sending or self._is_starting(source) or not self.holder(source.node).is_reachable:
+                return True
+        return False
+
+    def _is_starting(self, claim: Claim) -> bool:
+        order = self._starts.get((claim.resource, claim.node))
+        if order is None:
+            return False
+        return self._is_running(order) or self._cluster_state.open_orders.has(claim.node, order)
+
+    def _last_record(self, resource: str, node: int) -> OpRecord | None:
+        """Return the last one-off operation, unless a monitor has found *resource* active since."""
+        node_state = self._cluster_state.node_table.nodes.get(node)
+        if node_state is None:
+            return None
+        newest = node_state.history.newest(resource)
+        if newest is None or not newest.interval_ms:
+            return newest
+        is_promoted = shows_active(newest, promoted=True)
+        is_as_expected = newest.rc == newest.target_rc and shows_active(newest, promoted=False)
+        return newest if is_promoted or is_as_expected else node_state.history.last_action(resource)
+
+    # --- holders ----------------------------------------------------------------------------------
+
+    def holder(self, id: int, guests: tuple[int, ...] = ()) -> Holder:
+        """Return what is known about the node *id*, which hosts the nested *guests*."""
+        state = self._cluster_state
+        if self._is_down(id, guests):
+            return Holder.DOWN
+        node = state.node_table.nodes.get(id)
+        if node is None:
+            return Holder.UNREACHABLE
+        if node.present and id in state.members:
+            return Holder.MEMBER
+        if node.present and not state.is_ghost(state.attended.get(id, 0)):
+            return Holder.CONNECTED
+        is_drained = SHUTDOWN in node.attributes and node.boot.counter == state.newest_boot(id)
+        return Holder.DRAINED if is_drained else Holder.UNREACHABLE
+
+    def _is_down(self, id: int, guests: tuple[int, ...]) -> bool:
+        state = self._cluster_state
+        # A node is removed only once it is empty, or on an administrator's word that it is off.
+        if not state.knows(id) or state.ledger.boots.is_over(id, state.newest_boot(id)):
+            return True
+        if machines := self._machines_of(id):
+            is_own_host = id in guests  # a probe in the guest has reported its machine as running
+            return is_own_host or not any(self._may_run(name, (*guests, id)) for name in machines)
+        node = state.node_table.nodes.get(id)
+        is_unseen = node is None or not node.boot.counter
+        return is_unseen and id not in state.members and not state.options.startup_fencing
+
+    def _may_run(self, machine: str, guests: tuple[int, ...]) -> bool:
+        """Return whether the virtual machine or container *machine* may be running anywhere."""
+        claims = self.record.claims_to(role_of(machine, promoted=False))
+        if not all(self._has_ended(claim, guests) for claim in claims):
+            return True
+        return any(  # it has no claim yet, or needs none
+            node.history.may_run(machine) and not self._is_down(id, guests)
+            for id, node in self._cluster_state.node_table.nodes.items()
+        )
+
+    def _machines_of(self, id: int) -> tuple[str, ...]:
+        """Return the ids that the machine of a guest or bundle node may have; none for others."""
+        remotes = self._cluster_state.ledger.remotes
+        remote = remotes.by_id.get(id)
+        if remote is None:
+            return ()
+        if not remote.key:
+            return containers_of(remote.name)
+        if (node := self._cluster_state.implied.get(remote.name)) is not None:
+            return (node.resource,) if node.kind is NodeKind.GUEST else ()
+        return (remotes.machines[remote.name],) if remote.name in remotes.machines else ()

@@ -1,0 +1,54 @@
+"""Report the starts and promotions that the ownership record holds back, and the way out."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
+from pcsx.status.model import HeldResource, Status, leaves
+from pcsx.text.listing import listed
+
+
+def describe_hold(holds: Sequence[HeldResource]) -> str:
+    """Return a sentence without its full stop about *holds*, which have one node and role."""
+    names, node = listed([hold["resource"] for hold in holds]), holds[0]["node"]
+    is_promotion = holds[0]["role"] == "Promoted"
+    action, state = ("promoted", "promoted") if is_promotion else ("started", "running")
+    pronoun = "it" if len(holds) == 1 else "they"
+    reach = "" if holds[0]["reachable"] else ", which the cluster cannot reach"
+    return (
+        f"{names} will not be {action} elsewhere, because {pronoun} might still be {state} on "
+        f"{node}{reach}"
+    )
+
+
+def hold_problems(status: Status) -> Iterator[Problem]:
+    """Report what is held back, once for each node and role."""
+    groups: dict[tuple[str, str], list[HeldResource]] = {}
+    for hold in status["cluster"].get("held", ()):
+        groups.setdefault((hold["node"], hold["role"]), []).append(hold)
+    for (node, _), holds in groups.items():
+        text, names = describe_hold(holds), [hold["resource"] for hold in holds]
+        if holds[0]["reachable"]:
+            text += ". Stop the service on that node, or have the cluster detect it again."
+            yield new_problem(kinds.HELD_BY_PROBE, text, nodes=[node], resources=names)
+            continue
+        text += ". Reconnect that node, or power it off and then confirm that it is off."
+        commands = [*_reconnect_commands(holds[0], status), f"pcsx stonith confirm {node}"]
+        yield new_problem(
+            kinds.HELD, text, nodes=[node], resources=names, commands="\n".join(commands)
+        )
+
+
+def _reconnect_commands(hold: HeldResource, status: Status) -> Iterator[str]:
+    in_maintenance = {node["name"] for node in status["nodes"] if node["maintenance"]}
+    for resource in leaves(status["resources"]):
+        if resource["id"] != hold["connection"]:
+            continue
+        if hosts := in_maintenance.intersection(resource["nodes"]):
+            yield f"pcsx node unmaintenance {' '.join(sorted(hosts))}"
+        elif not resource["managed"]:
+            yield f"pcsx resource manage {resource['id']}"
+        else:
+            yield f"pcsx why {resource['id']}"

@@ -1,0 +1,242 @@
+"""The ownership record prevents a second copy whatever the scheduler believes, and no recovery."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pcsx.daemon.controller import controller
+from pcsx.daemon.controller.interlock import COMMIT_WAIT_MS
+from pcsx.daemon.state.ledger import Ledger, decode
+from pcsx.daemon.state.node_states import NodeHistory
+from pcsx.daemon.state.ownership import ClaimsChanged
+from pcsx.ring.port import EntryKind
+from tests.sim.chaos import EXCLUSIVE, RESOURCES
+from tests.sim.cluster import NEW, RELEASE_0_5, Cluster
+from tests.sim.judge import Violation
+from tests.sim.remotes.world import append_to
+from tests.sim.reporting.test_recovery_status import state
+from tests.sim.resources.test_left_running import set_meta
+from tests.sim.roles import RoleCluster
+
+
+def started(kind=Cluster, features=NEW, count=3, **more) -> Cluster:
+    made = kind(1, count, resources=RESOURCES, **more)
+    for machine in made.machines.values():
+        machine.features = features
+    made.judge.exclusive = set(EXCLUSIVE)
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    made.run(1200)
+    return made
+
+
+def holders(made: Cluster, resource: str, *, promoted: bool = False) -> list[str]:
+    """Return the nodes that have a committed claim to *resource*."""
+    known = made.members()[0].node.member.cluster_state
+    claims = known.ledger.claims.claims_to((resource, promoted))
+    return sorted(known.name_of(claim.node) for claim in claims)
+
+
+def holds(made: Cluster) -> list[tuple[list[str], str]]:
+    """Return the resources and the advice of each hold in the status, on which all nodes agree."""
+    first, *others = (
+        [(p["resources"], p["next"]) for p in state(made, m.id)["problems"] if p["code"] == "held"]
+        for m in made.members()
+    )
+    assert all(other == first for other in others)
+    return first
+
+
+def entries(made: Cluster) -> list[ClaimsChanged]:
+    stored = (entry for entry in made.members()[0].disk.entries if entry.kind is EntryKind.APP)
+    facts = (decode(entry.payload) for entry in stored)
+    return [fact for fact in facts if isinstance(fact, ClaimsChanged)]
+
+
+def home_and_other(made: Cluster, resource: str):
+    home = next(m for m in made.machines.values() if resource in m.services)
+    return home, next(m for m in made.machines.values() if m is not home)
+
+
+def move(made: Cluster, resource: str, node: str, role: str = "Started") -> None:
+    wish = f'<rsc_location id="move" rsc="{resource}" node="{node}" role="{role}" score="900"/>'
+    made.commit(1, lambda tree: append_to(tree, "configuration/constraints", wish))
+
+
+def forget(monkeypatch, resource: str, node: str, rc: int = 7) -> None:
+    """Show the scheduler only a probe with *rc* in place of the history of *resource* on *node*."""
+    xml = NodeHistory.xml
+
+    def forgetful(history, name, cluster):
+        if name != node or (last := history.last_action(resource)) is None:
+            return xml(history, name, cluster)
+        probe = replace(last, task="monitor", key=f"{resource}_monitor_0", rc=rc, status=0)
+        others = (record for record in history.records() if record.resource != resource)
+        return xml(NodeHistory((*others, replace(probe, target_rc=rc))), name, cluster)
+
+    monkeypatch.setattr(NodeHistory, "xml", forgetful)
+
+
+def move_forgotten_service(monkeypatch):
+    made = started()
+    home, other = home_and_other(made, "db")
+    forget(monkeypatch, "db", home.name)
+    move(made, "db", other.name)
+    made.run(2000)
+    return made, home, other
+
+
+def move_forgotten_primary(monkeypatch):
+    made = started(RoleCluster, notify=True)
+    (home,) = made.promoted()
+    forget(monkeypatch, "store", home.name, rc=0)
+    move(made, "stores", "n1" if home.name != "n1" else "n2", "Promoted")
+    made.run(3000)
+    return made, home
+
+
+def test_forgotten_service_is_held_until_a_probe_finds_it_stopped(monkeypatch):
+    made, home, other = move_forgotten_service(monkeypatch)
+    assert made.active("db") == holders(made, "db") == [home.name] and made.at_rest()
+    assert holds(made) == [(["db"], "pcsx resource refresh db")]
+    del home.services["db"]
+    made.until(lambda: made.active("db") == [other.name] and made.at_rest(), 12_000)
+    assert holds(made) == []
+
+
+def test_forgotten_primary_gets_no_rival(monkeypatch):
+    made, home = move_forgotten_primary(monkeypatch)
+    assert made.promoted() == [home] and made.at_rest()
+    assert holds(made) == [(["store"], "pcsx resource refresh store")]
+
+
+@pytest.mark.parametrize("scenario", [move_forgotten_service, move_forgotten_primary])
+def test_judge_fails_if_the_scheduler_forgets_and_the_record_is_off(monkeypatch, scenario):
+    monkeypatch.setattr(controller, "OWNERSHIP", 99)
+    with pytest.raises(Violation, match=r"^S[17] "):
+        scenario(monkeypatch)
+
+
+def test_forgotten_service_stays_held_after_all_daemons_restart(monkeypatch):
+    made, home, _ = move_forgotten_service(monkeypatch)
+    for id in made.machines:
+        made.kill(id)
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    made.run(1000)
+    assert made.active("db") == [home.name] and holds(made)
+
+
+def test_move_of_a_group_commits_once_and_before_its_stops_end():
+    made = started()
+    home, other = home_and_other(made, "vip")
+    made.faults.agent_ms, known = (200, 200), len(entries(made))
+    move(made, "service", other.name)
+    made.until(lambda: not made.active("web"), 1000, 5)
+    assert holders(made, "vip") == holders(made, "web") == sorted((home.name, other.name))
+    made.until(lambda: made.active("web") == [other.name], 1000, 5)
+    assert sum(bool(entry.added) for entry in entries(made)[known:]) == 1
+    made.run(1500)
+    assert holders(made, "vip") == holders(made, "web") == [other.name]
+
+
+def test_start_waits_for_its_commit():
+    made = started()
+    _, other = home_and_other(made, "db")
+    for machine in made.machines.values():
+        machine.disk.slow_ms = 400
+    move(made, "db", other.name)
+    made.until(lambda: made.active("db") == [other.name], COMMIT_WAIT_MS, 5)
+    assert other.name in holders(made, "db")
+
+
+def test_restart_on_the_same_node_commits_nothing():
+    made = started()
+    home, _ = home_and_other(made, "vip")
+    move(made, "service", home.name)
+    made.run(500)
+    made.faults.agent_ms, known = (700, 700), entries(made)
+    del home.services["vip"]
+    made.until(lambda: made.active("vip") == [home.name] and made.at_rest(), 12_000)
+    made.run(1200)
+    assert entries(made) == known != []
+
+
+@pytest.mark.parametrize("count", [2, 3])
+@pytest.mark.parametrize("fault", ["all hang", "the leader's is full"])
+def test_failed_service_moves_although_state_disks_fail(fault, count):
+    made = started(count=count)
+    made.commit(1, lambda tree: set_meta(tree, "primitive", "vip", "migration-threshold", "1"))
+    made.run(1500)
+    home, _ = home_and_other(made, "vip")
+    for machine in made.machines.values():
+        if fault == "all hang":
+            made.hang_disk(machine.id, 60_000)
+        elif machine.node.member.cluster_state.leading:
+            machine.disk.failing = "No space left on device"
+    del home.services["vip"]
+    made.until(lambda: made.active("web") not in ([], [home.name]), 6000 + COMMIT_WAIT_MS)
+
+
+def test_running_services_get_their_claims_after_the_upgrade():
+    made = started(RoleCluster, RELEASE_0_5)
+    known = len(made.story)
+    for machine in made.machines.values():
+        assert entries(made) == []
+        machine.features = NEW
+        made.kill(machine.id)
+        made.boot(machine.id)
+        made.run(500)
+        made.until(made.at_rest, 20_000)
+    made.run(2000)
+    assert all(holders(made, id) == made.active(id) != [] for id in EXCLUSIVE)
+    assert holders(made, "store", promoted=True) == [made.promoted()[0].name]
+    assert holders(made, "sentry") == holders(made, "store") == holders(made, "power") == []
+    assert not any("db start" in line for line in made.story[known:])
+    ledger = made.members()[0].node.member.ledger
+    assert set(Ledger.restored(ledger.snapshot()).claims) == set(ledger.claims)
+
+
+def test_stopped_deleted_cloned_and_released_services_leave_no_claims(typed):
+    made = started()
+    made.judge.exclusive.remove("vip")
+    for command in (
+        "resource delete web",
+        "resource clone service",
+        "property set stop-orphan-resources=false",
+        "resource delete db",
+        "resource refresh db",
+    ):
+        assert holders(made, "db") == made.active("db")
+        ran = typed(made, 1, f"{command} --force")
+        assert ran.status == 0, ran
+        made.run(1500)
+    assert len(made.active("db")) == 1 and len(made.active("vip")) == 3
+    assert list(made.members()[0].node.member.ledger.claims) == []
+
+
+def test_migration_claims_both_ends():
+    made = started()
+    home, other = home_and_other(made, "db")
+    made.commit(1, lambda tree: set_meta(tree, "primitive", "db", "allow-migrate", "true"))
+    made.run(200)
+    made.faults.agent_ms = (1500, 1500)
+    move(made, "db", other.name)
+    for _ in range(2):  # during migrate_to, and during migrate_from
+        made.run(1400)
+        assert holders(made, "db") == sorted((home.name, other.name))
+    made.run(3000)
+    assert made.moved and holders(made, "db") == [other.name]
+
+
+def test_service_that_requires_only_quorum_does_not_wait_for_fencing():
+    made = started()
+    home, _ = home_and_other(made, "db")
+    made.commit(1, lambda tree: set_meta(tree, "primitive", "db", "requires", "quorum"))
+    made.run(200)
+    made.judge.exclusive.remove("db")
+    made.faults.fence_fails = 1
+    made.power_off(home.id)
+    made.until(lambda: bool(made.active("db")), 20_000)
