@@ -23,6 +23,7 @@ from pcsx.daemon.state.ownership import (
     shows_active,
 )
 from pcsx.daemon.state.records import STARTS, OpRecord, OrderId
+from pcsx.ring.transport.frames import ReachReason
 
 
 class ClaimEvidence:
@@ -116,13 +117,16 @@ class ClaimEvidence:
         for claim in ended:
             self.record.release(claim)
             self.is_changed = True
-        if not ended:
-            return
-        # Once a machine starts again, nothing shows any more that its services have ended.
-        for guest in self._cluster_state.ledger.remotes.by_id:
-            if role[0] in self._machines_of(guest):
-                for inner in [claim for claim in self.record if claim.node == guest]:
-                    self.review(inner.role)
+        if ended:
+            # Once a machine starts again, nothing shows any more that its services have ended.
+            for inner in self._claims_inside(role[0]):
+                self.review(inner.role)
+
+    def _claims_inside(self, machine: str) -> list[Claim]:
+        """Return the claims of the guest or bundle node that the resource *machine* runs."""
+        remotes = self._cluster_state.ledger.remotes.by_id
+        guests = [id for id in remotes if machine in self._machines_of(id)]
+        return [claim for claim in self.record if claim.node in guests] if guests else []
 
     def _renew(self, claim: Claim) -> None:
         """Disregard all probes and stops so far, because the resource may arrive after them."""
@@ -137,7 +141,9 @@ class ClaimEvidence:
             if not exclusive.must_run_once(claim.resource, promoted=claim.promoted):
                 return True
         elif holder.is_reachable and last is None:
-            return True  # deleted and then cleaned up, which releases a service on purpose
+            # It was deleted and then cleaned up, which releases a service on purpose. A machine
+            # keeps its claim, or the services that are still running in it would lose theirs.
+            return not self._claims_inside(claim.resource)
         if self._is_starting(claim):
             last = None
         has_moved = any(
@@ -202,6 +208,10 @@ class ClaimEvidence:
             is_own_host = id in guests  # a probe in the guest has reported its machine as running
             return is_own_host or not any(self._may_run(name, (*guests, id)) for name in machines)
         node = state.node_table.nodes.get(id)
+        is_deleted = id in state.ledger.remotes.by_id and state.name_of(id) not in state.implied
+        if is_deleted and node is not None and not state.fencing:
+            # Its connection reports the silence only after the takeover wait.
+            return node.why is ReachReason.SILENCE
         is_unseen = node is None or not node.boot.counter
         return is_unseen and id not in state.members and not state.options.startup_fencing
 

@@ -178,7 +178,7 @@ def is_released(claim: Claim, holder: Holder, last: OpRecord | None, *, has_move
         return True
     if last is None or not shows_inactive(last, promoted=claim.promoted):
         return False
-    if holder is Holder.MEMBER and not claim.is_incoming:
+    if holder in (Holder.MEMBER, Holder.DRAINED) and not claim.is_incoming:
         return True
     # A restart needs no commit, so a former DC may have started the resource again after this stop.
     if holder is Holder.UNREACHABLE and not has_moved:

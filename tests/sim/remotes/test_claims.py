@@ -66,3 +66,11 @@ def test_service_waits_when_the_host_of_an_unmanaged_connection_fails(typed):
     must(typed, made, "resource manage n4")
     made.until(lambda: made.active("db") == ["n4"] and made.at_rest(), 20_000)
     assert holds(made) == []
+
+
+@pytest.mark.parametrize("properties", [(), UNFENCED], ids=["fencing", "no fencing"])
+def test_service_of_a_removed_and_lost_node_is_recovered_as_after_any_loss(typed, properties):
+    made = served(properties=properties)
+    made.partition((1, 2, 3), (4,))
+    must(typed, made, "cluster node delete-remote n4")
+    made.until(lambda: made.active("db") not in ([], ["n4"]), 5000)
