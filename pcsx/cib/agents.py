@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from pcsx.cib.document import Cib, by_sections
 
-ADDRESS_AGENTS: Final = ("IPaddr", "IPaddr2", "IPv6addr")
-"""The types of the agents that add a virtual IP to an interface."""
+ADDRESS_AGENTS: Final = {
+    "virtual-ip": "ip",
+    "IPaddr": "ip",
+    "IPaddr2": "ip",
+    "IPv6addr": "ipv6addr",
+}
+"""The types of the agents that add a virtual IP to an interface, with its parameter's name."""
 VM_AGENT: Final = ("ocf", "pcsx", "vm")
 VIRTUAL_DOMAIN: Final = ("ocf", "heartbeat", "VirtualDomain")
 _SUCCESSORS: Final = {
     VIRTUAL_DOMAIN: VM_AGENT,
     ("ocf", "heartbeat", "redis"): ("ocf", "pcsx", "redis"),
 }
+
+
+def virtual_ip_in(params: Mapping[str, str]) -> str:
+    """Return the address in the *params* of one of the `ADDRESS_AGENTS`, or ""."""
+    return next(filter(None, map(params.get, ADDRESS_AGENTS.values())), "")
 
 
 def is_successor(new: tuple[str, str, str], old: tuple[str, str, str]) -> bool:

@@ -9,13 +9,14 @@ from dataclasses import replace
 from ipaddress import IPv6Address, ip_address
 from typing import Final, NamedTuple
 
+from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agents_everywhere, every_parameter, node_names
 from pcsx.errors import Finding, Refused
 from pcsx.values import count_of
 
 _PARAMETER_OF: Final = {
-    "IPaddr": "ip", "IPaddr2": "ip", "IPv6addr": "ipv6addr", "aliyun-vpc-move-ip": "ip",
+    **ADDRESS_AGENTS, "aliyun-vpc-move-ip": "ip",
     "aws-vpc-move-ip": "ip", "awsvip": "secondary_private_ip", "gcp-vpc-move-route": "ip",
 }  # fmt: skip
 """The parameter with the virtual IP, by the type of the agent."""

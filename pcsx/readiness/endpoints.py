@@ -11,7 +11,7 @@ from datetime import datetime
 from ipaddress import ip_address
 from typing import Final, NamedTuple
 
-from pcsx.cib.agents import ADDRESS_AGENTS
+from pcsx.cib.agents import ADDRESS_AGENTS, virtual_ip_in
 from pcsx.cib.checks import Check
 from pcsx.cib.document import Cib
 from pcsx.pe.read.working_set import working_set
@@ -42,7 +42,7 @@ def find_endpoints(
     for vip in (check for check in checks if check.resource in users):
         id, params = vip.resource, dict(vip.params)
         try:
-            address = str(ip_address(params.get("ip") or params.get("ipv6addr", "")))
+            address = str(ip_address(virtual_ip_in(params)))
         except ValueError:
             continue
         ports = {p for user in users[id] for p in _ports(user, address, listeners[user.resource])}

@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from pcsx.cib.agents import ADDRESS_AGENTS
+from pcsx.cib.agents import ADDRESS_AGENTS, virtual_ip_in
 from pcsx.readiness.model import StartReport
 from pcsx.readiness.reports import FAULTS, INVALID, KINDS, UNCHECKED, reasons_by_place
 from pcsx.readiness.start_checks import Activity, Pairs, RoundResult, StartCheck
@@ -93,7 +93,7 @@ def _released_addresses(
 
 
 def _address_in(params: Pairs) -> str:
-    return dict(params).get("ip") or dict(params).get("ipv6addr", "")
+    return virtual_ip_in(dict(params))
 
 
 def _is_only_unchecked(report: StartReport, id: str) -> bool:

@@ -20,7 +20,7 @@ from itertools import permutations
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
-from pcsx.cib.agents import ADDRESS_AGENTS
+from pcsx.cib.agents import ADDRESS_AGENTS, virtual_ip_in
 from pcsx.cib.checks import ConfiguredCheck, configured
 from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass
@@ -271,7 +271,7 @@ def _build_check(
     for dependency in candidates.prerequisites(rsc):
         values, agent = params_of(candidates.work, dependency, node), dependency.agent[2]
         if agent in ADDRESS_AGENTS:
-            addresses.append(values.get("ip") or values.get("ipv6addr", ""))
+            addresses.append(virtual_ip_in(values))
         elif agent in _NETWORK_AGENTS:
             networks.append(dependency.base_id)
         elif agent in _INERT_AGENTS and dependency.agent[0] == "ocf":

@@ -27,6 +27,9 @@ FEATURES: Final[Range] = (OLDEST_LEVEL, 6)
 OWNERSHIP: Final = 6
 """From this level on, the log records the node of each resource that must run only once."""
 
+VIRTUAL_IP_AGENT: Final = 6
+"""From this level on, all nodes have the agent `ocf:pcsx:virtual-ip`."""
+
 PROBLEM_KINDS: Final = 6
 """From this level on, the event history identifies a problem by its code and subject."""
 

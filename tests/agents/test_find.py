@@ -59,6 +59,7 @@ def test_providers_and_types_are_those_that_are_programs(installed: InstalledAge
         "postgresql",
         "redis",
         "stateful",
+        "virtual-ip",
         "vm",
     ]
     assert installed.types("lsb") == ["web"]
@@ -79,7 +80,7 @@ def test_without_anything_installed_ours_are_all(tmp_path: Path):
     assert found == [
         "ocf:pacemaker:controld", "ocf:pacemaker:ping",
         "ocf:pcsx:dummy", "ocf:pcsx:http", "ocf:pcsx:nfsstate", "ocf:pcsx:postgresql",
-        "ocf:pcsx:redis", "ocf:pcsx:stateful", "ocf:pcsx:vm",
+        "ocf:pcsx:redis", "ocf:pcsx:stateful", "ocf:pcsx:virtual-ip", "ocf:pcsx:vm",
         "stonith:fence_pcsx_demo",
         "stonith:fence_pcsx_ipmi", "stonith:fence_pcsx_redfish",
     ]  # fmt: skip

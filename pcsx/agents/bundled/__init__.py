@@ -15,6 +15,7 @@ RESOURCE_AGENTS: Final = {
     "postgresql": "postgresql/__main__.py",
     "redis": "redis/__main__.py",
     "stateful": "stateful.sh",
+    "virtual-ip": "vip/__main__.py",
     "vm": "vm/__main__.py",
 }
 """The file of each agent `ocf:pcsx:TYPE`, by type."""

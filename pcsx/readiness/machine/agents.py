@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
-from pcsx.cib.agents import VIRTUAL_DOMAIN
+from pcsx.cib.agents import ADDRESS_AGENTS, VIRTUAL_DOMAIN, virtual_ip_in
 from pcsx.pe.transition import GUEST_AGENTS
 from pcsx.readiness.machine import (
     drbd,
@@ -69,6 +69,8 @@ def unmet_by(check: StartCheck, node: MachineFacts) -> Iterator[Unmet]:
     if check.agent in GUEST_AGENTS:
         return _check_guest(check, dict(check.params), node)
     standard, provider, name = check.agent
+    if name in ADDRESS_AGENTS and provider in ("heartbeat", "pcsx"):
+        return _check_virtual_ip(check, dict(check.params), node)
     key = name if provider == "heartbeat" else f"{provider}:{name}"
     agent_check = _CHECKS_BY_AGENT.get(key) if standard == "ocf" else None
     return agent_check(check, dict(check.params), node) if agent_check else iter(())
@@ -88,8 +90,7 @@ def _check_virtual_ip(_check: StartCheck, params: _Params, node: MachineFacts) -
     if params.get("network_namespace"):
         yield Unmet("its network namespace was not checked", is_unknown=True)
     else:
-        ip = params.get("ip") or params.get("ipv6addr", "")
-        yield from needs.interface(node, ip, params.get("nic", ""))
+        yield from needs.interface(node, virtual_ip_in(params), params.get("nic", ""))
 
 
 def device_tag(source: str) -> str:
@@ -248,9 +249,6 @@ def _check_not_started_at_boot(
 
 
 _CHECKS_BY_AGENT: Final[dict[str, _AgentCheck]] = {
-    "IPaddr": _check_virtual_ip,
-    "IPaddr2": _check_virtual_ip,
-    "IPv6addr": _check_virtual_ip,
     "Filesystem": _check_file_system,
     "apache": _check_apache,
     "nginx": _check_nginx,

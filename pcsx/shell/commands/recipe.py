@@ -132,7 +132,7 @@ def run_recipe(run: Run, words: list[str]) -> None:
         values |= recipe.from_cluster(values, session.base)
     gathered, gather_findings = survey.gather(values, session.base)
     values, findings = recipe.template_variables({**values, **gathered}), findings + gather_findings
-    text = recipe.render(values)
+    text = _choose_agents(run, recipe.render(values), session.base)
     names = defined_in(text)
     existing = [name for name in names if session.workspace.find(name)]
     if existing and not run.flag("idempotent"):
@@ -184,6 +184,18 @@ def run_recipe(run: Run, words: list[str]) -> None:
         ComingUp(run, names).wait()
     if recipe.advice is not None and run.changed and not existing and not run.flag("dry-run"):
         run.print(recipe.advice(values))
+
+
+def _choose_agents(run: Run, text: str, cib: Cib) -> str:
+    """Return *text* with agents for its virtual IPs that all nodes have."""
+    from pcsx.protocol import RingStatus
+    from pcsx.ring.feature_levels import VIRTUAL_IP_AGENT
+    from pcsx.shell.crm.recipes import virtual_ip
+
+    is_bundled = True
+    if run.is_live and virtual_ip.AGENT in text:
+        is_bundled = run.source.call(RingStatus())["feature"]["level"] >= VIRTUAL_IP_AGENT
+    return virtual_ip.choose_agents(text, cib, is_bundled_everywhere=is_bundled)
 
 
 def _refuse_unchecked(finding: Finding) -> Finding:

@@ -10,6 +10,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from pcsx.checker.attempts import attempt_of
+from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.cib.checks import Check, configured
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.tree import configuration, primitives, resource, value_of
@@ -28,7 +29,7 @@ def downtime_checks(cib: Cib, id: str) -> Iterator[Check]:
     addresses = [
         address
         for member in (primitives(service) if service is not None else ())
-        if member.get("type") in ("IPaddr", "IPaddr2")
+        if member.get("type") in ADDRESS_AGENTS
         and (address := value_of(member, "instance_attributes", "ip"))
     ]
     for check in (entry.check for entry in configured(cib, id)):

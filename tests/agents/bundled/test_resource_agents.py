@@ -36,7 +36,11 @@ from tests.agents.running import run
 from tests.ports import free_port
 
 AGENTS = sorted(RESOURCE_AGENTS)
-ALONE = [type_ for type_ in AGENTS if type_ not in ("nfsstate", "postgresql", "redis", "vm")]
+ALONE = [
+    type_
+    for type_ in AGENTS
+    if type_ not in ("nfsstate", "postgresql", "redis", "virtual-ip", "vm")
+]
 """The agents that need no cluster and no service; tests/machines runs the others."""
 
 

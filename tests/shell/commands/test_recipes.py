@@ -12,8 +12,10 @@ from pcsx.protocol import RunAgent
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.crm import read
+from pcsx.shell.crm.recipes import virtual_ip
 from pcsx.shell.crm.recipes.catalog import RECIPES
 from pcsx.shell.crm.recipes.survey import NodeSurvey, local_facts
+from tests.pe.small import cluster
 from tests.shell.support import Shell
 
 DEBIAN = {"/etc/os-release": "ID=debian"}
@@ -282,3 +284,21 @@ def test_redis_keeps_the_stock_agent_until_the_user_switches(shell: Shell):
         f"{recipe} --update agent=pcsx",
     )
     assert shell.at("a-server")["provider"] == "pcsx"
+
+
+@pytest.mark.parametrize(
+    ("existing", "is_bundled", "agent"),
+    [
+        ("other", True, "ocf:pcsx:virtual-ip"),
+        ("other", False, "ocf:heartbeat:IPaddr2"),
+        ("vip", True, "ocf:heartbeat:IPaddr2"),
+    ],
+)
+def test_only_a_new_virtual_ip_on_upgraded_nodes_gets_the_bundled_agent(
+    existing, is_bundled, agent
+):
+    cib = cluster(f'<primitive id="{existing}" class="ocf" provider="heartbeat" type="IPaddr2"/>')
+    recipe = RECIPES["virtual-ip"]
+    text = recipe.render(recipe.with_defaults({"id": "vip", "ip": "192.0.2.9"}))
+    chosen = virtual_ip.choose_agents(text, cib, is_bundled_everywhere=is_bundled)
+    assert chosen.startswith(f"primitive vip {agent} params ip=192.0.2.9")

@@ -39,7 +39,7 @@ primitive ${id}-server ocf:heartbeat:galera params wsrep_cluster_address="gcomm:
   timeout=30s
 clone $id ${id}-server meta promotable=true promoted-max=$node_count ordered=true \\
   interleave=true
-?ip primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip \\
+?ip primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip \\
 ?ip_options  $ip_options \\
 ?ip   meta resource-stickiness=100 op monitor interval=10s timeout=20s
 ?ip colocation ${id}-ip-with-server inf: ${id}-ip ${id}:Promoted

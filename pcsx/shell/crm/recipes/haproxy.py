@@ -22,7 +22,7 @@ _VALUES: Final = """ip: the virtual IP
     nic=: the interface for the virtual IP"""
 
 _TEXT: Final = """
-primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip \\
+primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip \\
 ?prefix  cidr_netmask=$prefix \\
 ?nic  nic=$nic \\
   op monitor interval=10s timeout=20s

@@ -58,7 +58,7 @@ def _lines(values: Values) -> Iterator[str]:
     )
     yield f"clone {id} {id}-server meta promotable=true notify=true"
     yield (
-        f"primitive {id}-ip ocf:heartbeat:IPaddr2 params {_format_parameters(address)} "
+        f"primitive {id}-ip ocf:pcsx:virtual-ip params {_format_parameters(address)} "
         "op monitor interval=10s timeout=20s"
     )
     yield f"colocation {id}-ip-with-primary inf: {id}-ip {id}:Promoted"

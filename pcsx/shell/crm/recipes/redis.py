@@ -45,7 +45,7 @@ primitive ${id}-server ocf:heartbeat:redis params config=$config bin=$program po
 # The virtual IP does not wait for the promotion. That is safe, because a replica refuses writes.
 _TEXT: Final = """
 clone $id ${id}-server meta promotable=true notify=true
-primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip \\
+primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip \\
 ?prefix  cidr_netmask=$prefix \\
 ?nic  nic=$nic \\
   op monitor interval=10s timeout=20s

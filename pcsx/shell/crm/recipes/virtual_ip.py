@@ -1,17 +1,23 @@
-"""The recipe `virtual-ip`: a floating IP address."""
+"""The recipe `virtual-ip`, and the choice of the agent for the virtual IPs of all recipes."""
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.read import agents_everywhere
 from pcsx.shell.crm.recipes.recipe import Recipe, service_values
+
+AGENT: Final = "ocf:pcsx:virtual-ip"
+_STOCK_AGENT: Final = "ocf:heartbeat:IPaddr2"
 
 _VALUES: Final = """ip: the IP address
     prefix=: the prefix length of the network, such as 24
     nic=: the network interface"""
 
 _TEXT: Final = """
-primitive $id ocf:heartbeat:IPaddr2 params ip=$ip \\
+primitive $id ocf:pcsx:virtual-ip params ip=$ip \\
 ?prefix  cidr_netmask=$prefix \\
 ?nic  nic=$nic \\
   op monitor interval=10s timeout=20s
@@ -24,3 +30,16 @@ RECIPE: Final = Recipe(
     _TEXT,
     advice=lambda values: f"To see which node currently holds {values['ip']}, run pcsx status.",
 )
+
+
+def choose_agents(text: str, cib: Cib, *, is_bundled_everywhere: bool) -> str:
+    """Return a recipe's *text* with the stock agent where the bundled one must not be used."""
+    existing = dict(agents_everywhere(cib))
+    default = AGENT if is_bundled_everywhere else _STOCK_AGENT
+
+    def choose(line: re.Match[str]) -> str:
+        # A change of the agent would restart the virtual IP, and the services that follow it.
+        is_stock = existing.get(line[1], default) == _STOCK_AGENT
+        return f"primitive {line[1]} {_STOCK_AGENT if is_stock else AGENT}"
+
+    return re.sub(rf"^primitive (\S+) {AGENT}", choose, text, flags=re.MULTILINE)

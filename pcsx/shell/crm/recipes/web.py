@@ -26,7 +26,7 @@ _VALUES: Final = f"""ip: the virtual IP
 
 # Any HTTP status passes, because restarting the server does not fix an application behind it.
 _TEXT: Final = """
-primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip op monitor interval=10s timeout=20s
+primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip op monitor interval=10s timeout=20s
 primitive ${id}-server ocf:heartbeat:apache params configfile=$configfile \\
 ?statusurl  statusurl=$statusurl \\
 ?port  meta pcsx-check-1="http://$host:$port/server-status interval=2s timeout=5s status=200-599" \\

@@ -1,0 +1,1 @@
+"""The agent `ocf:pcsx:virtual-ip`, which needs no other program."""

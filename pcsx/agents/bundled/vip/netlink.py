@@ -1,0 +1,164 @@
+"""Read and change the kernel's interfaces, addresses and TCP connections.
+
+The messages are those of rtnetlink(7) and sock_diag(7). An IP address is its 4 or 16 bytes.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+
+_NETLINK_ROUTE, _NETLINK_SOCK_DIAG = 0, 4
+_NLMSG_ERROR, _NLMSG_DONE = 2, 3
+_NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_DUMP_INTR, _NLM_F_DUMP, _NLM_F_CREATE = 1, 4, 0x10, 0x300, 0x400
+_RTM_GETLINK, _RTM_SETLINK, _RTM_NEWADDR, _RTM_DELADDR, _RTM_GETADDR = 18, 19, 20, 21, 22
+_SOCK_DIAG_BY_FAMILY, _SOCK_DESTROY = 20, 21
+_IFLA_ADDRESS, _IFLA_IFNAME = 1, 3
+_IFA_ADDRESS, _IFA_LOCAL, _IFA_CACHEINFO = 1, 2, 6
+_IFA_F_SECONDARY, _IFA_F_NODAD, _IFA_F_DADFAILED, _IFA_F_PERMANENT = 1, 2, 8, 0x80
+_IFF_UP, _IFF_NOARP = 1, 0x80
+_ARPHRD_ETHER, _ARPHRD_INFINIBAND = 1, 32
+_FOREVER = 0xFFFFFFFF
+_CONNECTED_STATES = sum(1 << state for state in (1, 4, 8, 9))
+"""ESTABLISHED, FIN_WAIT1, CLOSE_WAIT and LAST_ACK, in which the peer may still wait for data."""
+
+_NLMSGHDR = struct.Struct("=IHHII")
+_IFINFOMSG = struct.Struct("=BxHiII")
+_IFADDRMSG = struct.Struct("=BBBBI")
+_RTATTR = struct.Struct("=HH")
+_INET_DIAG_REQ = struct.Struct("=BBxxI48s")
+
+LOOPBACK_INDEX = 1
+
+
+class Interface:
+    """The network interface with this *index*."""
+
+    def __init__(self, index: int) -> None:
+        (message,) = _request(_RTM_GETLINK, _IFINFOMSG.pack(0, 0, index, 0, 0))
+        _, hardware, _, flags, _ = _IFINFOMSG.unpack_from(message)
+        attributes = _decode_attributes(message[_IFINFOMSG.size :])
+        self.index = index
+        self.name = os.fsdecode(attributes[_IFLA_IFNAME].rstrip(b"\0"))
+        self.mac = attributes.get(_IFLA_ADDRESS, b"")
+        self.is_up = bool(flags & _IFF_UP)
+        self.has_neighbours = hardware == _ARPHRD_ETHER and not flags & _IFF_NOARP
+        self.is_infiniband = hardware == _ARPHRD_INFINIBAND
+
+    def bring_up(self) -> None:
+        """Enable the interface."""
+        _request(_RTM_SETLINK, _IFINFOMSG.pack(0, 0, self.index, _IFF_UP, _IFF_UP))
+
+
+class AssignedAddress:
+    """An address that is assigned to the interface `index`."""
+
+    def __init__(self, message: bytes) -> None:
+        _, prefix, flags, _, index = _IFADDRMSG.unpack_from(message)
+        attributes = _decode_attributes(message[_IFADDRMSG.size :])
+        self._message = message
+        self.ip = attributes.get(_IFA_LOCAL) or attributes.get(_IFA_ADDRESS, b"")
+        self.prefix, self.index = int(prefix), int(index)
+        self.is_static = bool(flags & _IFA_F_PERMANENT)
+        self.is_primary = len(self.ip) == 4 and not flags & _IFA_F_SECONDARY
+        self.is_duplicate = bool(flags & _IFA_F_DADFAILED)
+
+    def has_in_subnet(self, ip: bytes) -> bool:
+        """Return whether *ip* is in the subnet of this address."""
+        difference = int.from_bytes(ip) ^ int.from_bytes(self.ip)
+        return difference >> (8 * len(ip) - self.prefix) == 0
+
+    def delete(self) -> None:
+        """Remove the address from its interface."""
+        _request(_RTM_DELADDR, self._message)
+
+
+def family_of(ip: bytes) -> int:
+    """Return the address family of *ip*."""
+    return socket.AF_INET if len(ip) == 4 else socket.AF_INET6
+
+
+def list_addresses(family: int) -> list[AssignedAddress]:
+    """Return the addresses of all interfaces in one *family*."""
+    messages = _request(_RTM_GETADDR, _IFADDRMSG.pack(family, 0, 0, 0, 0), _NLM_F_DUMP)
+    # A kernel without IPv6 answers with the addresses of all other families.
+    return [AssignedAddress(message) for message in messages if message[0] == family]
+
+
+def add_address(ip: bytes, prefix: int, index: int) -> None:
+    """Add *ip* to the interface *index*."""
+    flags, attributes = 0, _encode_attribute(_IFA_LOCAL, ip)
+    if family_of(ip) == socket.AF_INET6:
+        # Duplicate address detection would keep servers from binding to it for over a second.
+        flags = _IFA_F_NODAD
+        # Unless its preferred lifetime is 0, it becomes the source of the node's own connections.
+        attributes += _encode_attribute(_IFA_CACHEINFO, struct.pack("=4I", 0, _FOREVER, 0, 0))
+    header = _IFADDRMSG.pack(family_of(ip), prefix, flags, 0, index)
+    _request(_RTM_NEWADDR, header + attributes, _NLM_F_ACK | _NLM_F_CREATE)
+
+
+def reset_connections(ip: bytes) -> int:
+    """Reset the TCP connections whose local address is *ip*, and return their number."""
+    spellings = {family_of(ip): ip}
+    if family_of(ip) == socket.AF_INET:  # a server that listens on :: also accepts IPv4
+        spellings[socket.AF_INET6] = bytes(10) + b"\xff\xff" + ip
+    count = 0
+    for family, local in spellings.items():
+        query = (family, socket.IPPROTO_TCP, _CONNECTED_STATES)
+        body = _INET_DIAG_REQ.pack(*query, b"")
+        for message in _request(_SOCK_DIAG_BY_FAMILY, body, _NLM_F_DUMP, _NETLINK_SOCK_DIAG):
+            socket_id = message[4:52]  # both ports, the local address, and more
+            if socket_id[4:].startswith(local):
+                body = _INET_DIAG_REQ.pack(*query, socket_id)
+                try:
+                    _request(_SOCK_DESTROY, body, protocol=_NETLINK_SOCK_DIAG)
+                except FileNotFoundError:  # it has been closed in the meantime
+                    continue
+                count += 1
+    return count
+
+
+def _request(
+    kind: int, body: bytes, flags: int = _NLM_F_ACK, protocol: int = _NETLINK_ROUTE
+) -> list[bytes]:
+    """Send one request, and return the bodies of its replies. Raise `OSError`."""
+    header = _NLMSGHDR.pack(_NLMSGHDR.size + len(body), kind, _NLM_F_REQUEST | flags, 1, 0)
+    while True:
+        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol) as kernel:
+            kernel.send(header + body)
+            if (replies := _receive(kernel)) is not None:
+                return replies
+
+
+def _receive(kernel: socket.socket) -> list[bytes] | None:
+    """Return the replies to a request, or None if it must be repeated."""
+    replies, data = list[bytes](), b""
+    while True:
+        data = data or kernel.recv(1 << 16)
+        size, kind, flags, _, _ = _NLMSGHDR.unpack_from(data)
+        body, data = data[_NLMSGHDR.size : size], data[_align(size) :]
+        # The list has changed while it was read. A stop could miss its address, and succeed.
+        if flags & _NLM_F_DUMP_INTR:
+            return None
+        if kind in (_NLMSG_ERROR, _NLMSG_DONE):
+            if (error := -struct.unpack_from("=i", body)[0]) > 0:
+                raise OSError(error, os.strerror(error))
+            return replies
+        replies.append(body)
+
+
+def _encode_attribute(kind: int, value: bytes) -> bytes:
+    return _RTATTR.pack(_RTATTR.size + len(value), kind) + value
+
+
+def _decode_attributes(data: bytes) -> dict[int, bytes]:
+    attributes = {}
+    while data:
+        size, kind = _RTATTR.unpack_from(data)
+        attributes[kind], data = data[_RTATTR.size : size], data[_align(size) :]
+    return attributes
+
+
+def _align(size: int) -> int:
+    return (size + 3) & ~3
