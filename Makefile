@@ -43,7 +43,7 @@ help:
 	@echo "make rpm        build dist/pcsx-*.rpm for EL9, EL10, SLES 15 and 16 (select with SYSTEMS=el9)"
 	@echo "make install    install pcsx in /opt/pcsx, plus units and man pages, on any distribution (needs root)"
 	@echo "make uninstall  uninstall pcsx, but keep the settings and cluster state (needs root)"
-	@echo "make onefile    build dist/pcsx, a standalone binary for this platform"
+	@echo "make onefile    build dist/pcsx, a standalone binary that needs no Python"
 	@echo "make generated  regenerate the completions, man pages and reference pages"
 	@echo "make docs       build the manual as a searchable site in build/site"
 	@echo "make bench      benchmark pcsx against comparable tools (some benchmarks need root)"
@@ -143,8 +143,9 @@ uninstall:
 	$(PREFIX)/bin/pcsx install-unit --remove
 	rm -rf $(PREFIX)
 
+BINARY := dist/pcsx
 onefile:
-	@$(COPY) && $(PYTHON) contrib/onefile/build.py "$$copy" dist/pcsx
+	@$(COPY) && $(PYTHON) contrib/onefile/build.py "$$copy" $(BINARY)
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis

@@ -80,6 +80,7 @@ nav:
       - reference/messages.md
       - reference/fence-devices.md
       - reference/operations.md
+      - reference/packages.md
       - reference/restarts.md
       - reference/security.md
       - reference/testing.md

@@ -14,6 +14,7 @@ import json
 import os
 import select
 import socket
+import sys
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Final, Self
@@ -89,6 +90,9 @@ class Client:
         except OSError as error:
             self._socket.close()
             advice = "Start it with systemctl start pcsx, or run pcsx daemon."
+            has_unit = os.path.exists("/etc/systemd/system/pcsx.service")
+            if "pcsx_binary" in sys._xoptions and not has_unit:
+                advice = f"To install and start it, run: sudo {sys.argv[0]} install-unit --now"
             if self.path == os.environ.get("PCSX_SOCKET"):
                 advice = (
                     "That path was taken from PCSX_SOCKET. To use this machine's daemon, run: "

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import shutil
 import time
 from collections.abc import Generator, Iterator
 from pathlib import Path
@@ -13,9 +14,9 @@ import pytest
 
 from tests.figures import Figure
 from tests.machines.bare import BareCluster
-from tests.machines.cluster import Cluster, package
+from tests.machines.cluster import ROOT, Cluster, package
 from tests.machines.images import image
-from tests.machines.rig import Machines, missing
+from tests.machines.rig import Machines, missing, sh
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -38,6 +39,18 @@ def pytest_runtest_makereport(item: Any) -> Generator[None, pytest.TestReport, p
         made.keep_journals(place)
         report.sections.append(("journals", str(place)))
     return report
+
+
+@pytest.fixture(scope="session")
+def binary(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The standalone binary that PCSX_ONEFILE names, or else one built from this checkout."""
+    if built := os.environ.get("PCSX_ONEFILE"):
+        return Path(built)
+    if not shutil.which("micromamba"):
+        pytest.skip("building the standalone binary needs micromamba")
+    target = tmp_path_factory.mktemp("onefile") / "pcsx"
+    sh("make", "-C", ROOT, "onefile", f"BINARY={target}")
+    return target
 
 
 @pytest.fixture(scope="session")

@@ -14,7 +14,7 @@ import pytest
 
 from tests.machines import readme
 from tests.machines.cluster import ROOT, WEB, Cluster
-from tests.machines.rig import NET, Machines, sh, until
+from tests.machines.rig import NET, Machines, until
 
 PLAYBOOK = shutil.which("ansible-playbook")
 
@@ -122,12 +122,10 @@ def test_blank_machines_become_a_fenced_service(
     machines.connect(WEB, 80).close()
 
 
-def test_the_role_installs_the_one_file_without_apt(tmp_path: Path):
-    sh("make", "-C", ROOT, "onefile", "PYTHON=/usr/bin/python3")
-    # The one file needs the Python of the machine that built it.
-    with Machines(1, "onefile", light=True, release=12) as machines:
+def test_the_role_installs_the_one_file_without_apt(binary: Path, tmp_path: Path):
+    with Machines(1, "onefile", light=True) as machines:
         machines.run("n1", "rm /usr/bin/apt /usr/bin/apt-get /usr/bin/dpkg")
-        site = Site(machines, ROOT / "dist/pcsx", tmp_path)
+        site = Site(machines, binary, tmp_path)
         (tmp_path / "site.yml").write_text(ONE_FILE)
         (tmp_path / "files/pcsx.deb").rename(tmp_path / "files/pcsx")
         assert site.play("--check")[0]["n1"]

@@ -121,23 +121,6 @@ def test_make_install(machine: Callable[[str], str]):
     assert "ExecStart=/opt/pcsx/bin/pcsx daemon" in printed
 
 
-def test_one_file(machine: Callable[[str], str]):
-    printed = machine(
-        """
-        make -C /tmp/checkout onefile
-        mv /tmp/checkout/dist/pcsx /usr/local/bin/pcsx
-        runuser -u nobody -- env HOME=/tmp/empty PCSX_CACHE=/var/tmp/pcsx-nobody pcsx demo
-        pcsx install-unit
-        ln -sf /gone/python3 /var/cache/pcsx/*/bin/python
-        env PATH=/sbin:/bin:/usr/sbin:/usr/bin pcsx --version
-        (pcsx web 2>&1 || true) | grep 'cannot connect to the pcsx daemon'
-        grep -h ^ExecStart /etc/systemd/system/pcsx*.service
-        """
-    )
-    assert "service restored" in printed
-    assert "ExecStart=/usr/local/bin/pcsx daemon" in printed
-
-
 def test_pip_from_a_git_url(machine: Callable[[str], str]):
     printed = machine(
         """

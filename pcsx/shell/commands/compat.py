@@ -12,7 +12,7 @@ from pcsx.change.intent import Intent
 from pcsx.errors import Failed
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.install import displacing, installing
+from pcsx.shell.install import displacing, installing, trust
 from pcsx.shell.install.displacing import SBIN
 from pcsx.tools.table import TOOLS
 
@@ -61,6 +61,8 @@ def install(run: Run, words: list[str]) -> None:
         raise Failed(
             "this pcsx is running from a source checkout", "Run the installed program: pcsx compat"
         )
+    if not words and os.geteuid() == 0 and (reason := trust.find_exposure([Path(program[0])])):
+        run.warn(f"{reason}, so another user could replace the commands that root runs")
     run.changed = False
     for directory in _directories(words):
         with _report_write_errors(directory):

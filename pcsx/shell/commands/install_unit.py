@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import os
 import shlex
 import shutil
@@ -15,7 +16,7 @@ from pcsx.corosync.lockspaces import holds_locks
 from pcsx.errors import Failed
 from pcsx.shell.commands import compat
 from pcsx.shell.core.run import Run
-from pcsx.shell.install import installing, restarting, trust
+from pcsx.shell.install import installing, restarting, standalone, trust
 from pcsx.shell.sources.live import LiveSource
 
 INTENT = Intent.LOCAL
@@ -42,8 +43,9 @@ _ANSWER_S = 60
     is_flag=True,
     help=("Restart the daemon if it is running, but do not install anything."),
 )
+@click.option("--now", is_flag=True, help="Also start the daemon, now and at every boot.")
 @click.pass_obj
-def command(run: Run, remove: bool, root: str, restart: bool) -> None:
+def command(run: Run, remove: bool, root: str, restart: bool, now: bool) -> None:
     """Install systemd units, man pages and completions for a pip or standalone installation.
 
     This creates /etc/pcsx/pcsx.toml if it does not exist, links the command into /usr/local/bin and
@@ -51,15 +53,21 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
     do all of this. --remove also undoes `pcsx compat install`, but keeps the settings and the
     cluster state.
 
+    The standalone binary copies itself to /usr/local/bin, and --remove deletes that copy. Any other
+    installation is refused if a user other than root could change its files.
+
     If the daemon is running, it is restarted with the installed version. The node is in maintenance
     for those few seconds, so its resources keep running. The restart waits while another node
     restarts, and is refused if the other nodes would lose quorum. If the daemon is stopped, it is
-    not started.
+    started only with --now.
 
     \b
-    Example: as root, after installing with pip
-        pcsx install-unit
+    Example: as root
+        pcsx install-unit --now
     """
+    is_this_machine = os.path.realpath(root) == "/"
+    if now and (remove or restart or not is_this_machine):
+        raise click.UsageError("--now cannot be combined with --remove, --restart or --root")
     if restart:
         _restart(run)
         return
@@ -69,25 +77,15 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
             "this installation does not include unit files",
             "The units were already installed by the package. Run: systemctl enable --now pcsx",
         )
-    is_this_machine, program = os.path.realpath(root) == "/", installing.program()
+    program = installing.program()
     if is_this_machine and os.geteuid() != 0:
         raise Failed("only root can install units", f"sudo {shlex.join(program)} install-unit")
+    if standalone.running_binary():
+        program = [f"/{standalone.BINARY}"]
     try:
-        if remove:
-            if is_this_machine:
-                _stop_daemon()
-                _systemctl("disable", "--now", *UNITS)
-                compat.remove(run, [])
-                shutil.rmtree("/var/lib/pcsx-tools", ignore_errors=True)
-            paths = installing.remove(files, Path(root), program)
-        else:
-            if is_this_machine:
-                _check_location(run, program[0], files)
-            paths = installing.install(files, Path(root), program)
-            if is_this_machine:
-                _add_accounts()
+        paths = (_remove if remove else _install)(run, files, Path(root).resolve(), program)
     except OSError as error:
-        raise Failed(f"{error.filename}: {error.strerror}") from error
+        raise Failed(f"{error.filename or 'cannot write a file'}: {error.strerror}") from error
     if is_this_machine:
         _systemctl("daemon-reload")
     run.changed = bool(paths or run.changed)
@@ -97,8 +95,67 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
             run.print(f"{'removed' if remove else 'installed'} {path}")
     if remove:
         return
-    if not is_this_machine or not _restart(run):
+    if is_this_machine:
+        _restart_other_services(run, program)
+    is_running = is_this_machine and _restart(run)
+    if standalone.running_binary():
+        standalone.remove_unused_runtimes(Path(root), keep=standalone.running_build())
+    if now:
+        if _systemctl("--quiet", "enable", "--now", "pcsx.service"):
+            raise Failed("systemd did not start the daemon", "To see why, run: journalctl -u pcsx")
+        run.changed |= not is_running
+        run.print("The daemon is running, and starts at every boot.")
+    elif not is_running:
         run.print("To start the daemon now and at every boot, run: systemctl enable --now pcsx")
+
+
+def _install(run: Run, files: list[installing.File], root: Path, program: list[str]) -> list[Path]:
+    """Install pcsx below *root*, and return the changed paths."""
+    paths, is_this_machine = [], root == Path("/")
+    mask = os.umask(0o022)  # other users must be able to enter the new directories
+    try:
+        if binary := standalone.running_binary():
+            if is_this_machine:
+                standalone.check_machine(allows_downgrade=run.force)
+            paths = standalone.install(binary, standalone.running_build(), root)
+        elif is_this_machine:
+            _check_location(run, program[0], files)
+        paths += installing.install(files, root, program)
+    finally:
+        os.umask(mask)
+    if is_this_machine:
+        _add_accounts()
+    return paths
+
+
+def _remove(run: Run, files: list[installing.File], root: Path, program: list[str]) -> list[Path]:
+    """Uninstall pcsx below *root*, and return the removed paths."""
+    if root == Path("/"):
+        if standalone.running_binary():
+            standalone.require_no_package()
+        _stop_daemon()
+        _systemctl("disable", "--now", *UNITS)
+        compat.remove(run, [])
+        shutil.rmtree("/var/lib/pcsx-tools", ignore_errors=True)
+    paths = installing.remove(files, root, program)
+    if standalone.running_binary():
+        if (binary := root / standalone.BINARY).exists():
+            binary.unlink()
+            paths.append(binary)
+        atexit.register(standalone.remove_unused_runtimes, root)  # this process runs from one
+    return paths
+
+
+def _restart_other_services(run: Run, program: list[str]) -> None:
+    """Restart the services that run no resources, as the packages' `hooks` do."""
+    _systemctl("try-restart", "pcsx-exporter.service", "pcsx-web.service")
+    if _systemctl("--quiet", "is-active", "pcsx-witness.service"):
+        return
+    # The survivor of two nodes loses quorum as soon as its witness is gone.
+    words = [*program, "witness", "can-restart"]
+    is_needed = subprocess.run(words, stdout=subprocess.DEVNULL, check=False).returncode
+    if is_needed or _systemctl("try-restart", "pcsx-witness.service"):
+        run.warn("the witness is still running the previous version")
 
 
 def _check_location(run: Run, program: str, files: list[installing.File]) -> None:

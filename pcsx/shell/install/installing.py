@@ -18,6 +18,7 @@ from typing import Final
 
 import pcsx
 from pcsx.common.lean import dataclass
+from pcsx.shell.install import standalone
 
 SETTINGS: Final = PurePosixPath("etc/pcsx/pcsx.toml")
 LINKS: Final = (PurePosixPath("usr/local/bin/pcsx"), PurePosixPath("usr/bin/pcsx"))
@@ -87,7 +88,7 @@ def _sources() -> Iterator[Path]:
 
 def program() -> list[str]:
     """Return the command line that starts this program."""
-    path = os.path.realpath(sys.argv[0])
+    path = str(standalone.program() or os.path.realpath(sys.argv[0]))
     return [sys.executable, "-P", "-m", "pcsx"] if path.endswith("__main__.py") else [path]
 
 
@@ -111,11 +112,16 @@ def install(files: list[File], root: Path, command: list[str]) -> list[Path]:
         data = file.source.read_bytes()
         if target.suffix == ".service":
             data = unit_text(data.decode(), command).encode()
+        if target.is_char_device():  # the administrator has masked the unit
+            continue
         if target.exists() and (file.place == SETTINGS or target.read_bytes() == data):
             continue
         target.parent.mkdir(parents=True, exist_ok=True)
-        target.write_bytes(data)
-        target.chmod(0o644)
+        # A full disk must not leave a node with an empty unit.
+        staged = target.with_name(f".{target.name}.new")
+        staged.write_bytes(data)
+        staged.chmod(0o644)
+        staged.replace(target)
         changed.append(target)
     if len(command) == 1 and command != [PACKAGED]:
         changed += [root / link for link in LINKS if _link(root / link, command[0])]

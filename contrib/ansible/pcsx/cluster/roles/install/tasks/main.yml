@@ -41,16 +41,22 @@
 - name: Copy the package
   ansible.builtin.copy:
     src: "{{ pcsx_package }}"
-    dest: "{{ '/usr/local/bin/pcsx' if pcsx_install_is_binary | bool else pcsx_install_file }}"
+    dest: "{{ '/usr/local/bin/.pcsx-download' if pcsx_install_is_binary | bool else pcsx_install_file }}"
     mode: "{{ '0755' if pcsx_install_is_binary | bool else '0644' }}"
   register: pcsx_install_copied
   when: pcsx_package | length > 0
 
-- name: Install the systemd units for the standalone binary, and restart the daemon if it is running
-  ansible.builtin.command: /usr/local/bin/pcsx install-unit
-  args:
-    # Also run if the unit is missing because an earlier run was interrupted.
-    creates: "{{ omit if pcsx_install_copied is changed else '/etc/systemd/system/pcsx.service' }}"
+# The binary installs itself, because it must be able to refuse an upgrade. It also runs again if an
+# earlier run was refused or interrupted.
+- name: Install the standalone binary, and restart the daemon if it is running
+  ansible.builtin.shell:
+    cmd: |
+      if [ -e /etc/systemd/system/pcsx.service ] &&
+        [ "$(sha256sum <.pcsx-download)" = "$(sha256sum <pcsx)" ]; then exit; fi
+      ./.pcsx-download install-unit
+    chdir: /usr/local/bin
+  register: pcsx_install_binary
+  changed_when: pcsx_install_binary.stdout | length > 0
   when: pcsx_install_is_binary | bool and not ansible_check_mode
 
 - name: Check whether pcsx is already installed
