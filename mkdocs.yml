@@ -41,6 +41,7 @@ nav:
       - services/systemd-unit.md
       - services/apache-haproxy.md
       - services/postgresql.md
+      - services/postgresql-settings.md
       - services/postgresql-failover.md
       - services/postgresql-backup-upgrade.md
       - services/pgsql.md
@@ -73,6 +74,9 @@ nav:
       - migrate/pacemaker.md
       - migrate/compatibility.md
       - migrate/keepalived.md
+      - migrate/databases.md
+      - migrate/patroni.md
+      - migrate/sentinel.md
   - Reference:
       - reference/faq.md
       - reference/commands.md
@@ -81,6 +85,8 @@ nav:
       - reference/fence-devices.md
       - reference/operations.md
       - reference/packages.md
+      - reference/postgresql.md
+      - reference/redis.md
       - reference/restarts.md
       - reference/security.md
       - reference/testing.md

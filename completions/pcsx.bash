@@ -110,7 +110,7 @@ _pcsx_words() {
         'quorum witness') printf '%s\n' 'add' 'remove' 'status' ;;
         'ra') printf '%s\n' 'classes' 'info' 'list' 'providers' 'validate' ;;
         'ra validate') printf '%s\n' 'node=' ;;
-        'recipe') printf '%s\n' 'list' 'run' 'show' ;;
+        'recipe') printf '%s\n' 'list' 'release' 'run' 'show' ;;
         'resource') printf '%s\n' 'agent' 'agents' 'ban' 'bundle' 'check' 'cleanup' 'clear' 'clone' 'config' 'create' 'debug-demote' 'debug-monitor' 'debug-promote' 'debug-start' 'debug-stop' 'defaults' 'delete' 'demote' 'describe' 'description' 'disable' 'enable' 'failcount' 'group' 'list' 'manage' 'meta' 'move' 'move-with-constraint' 'op' 'promotable' 'promote' 'providers' 'refresh' 'relations' 'relocate' 'restart' 'safe-disable' 'standards' 'status' 'timing' 'trace' 'unclone' 'ungroup' 'unmanage' 'untrace' 'update' 'utilization' 'validate' ;;
         'resource agent') printf '%s\n' 'validate' ;;
         'resource agent validate') printf '%s\n' 'node=' ;;
@@ -482,6 +482,7 @@ _pcsx_kinds() {
         'ra validate') printf '%s\n' 'reply' ;;
         'recipe') printf '%s\n' 'reply' ;;
         'recipe list') printf '%s\n' 'reply' ;;
+        'recipe release') printf '%s\n' 'reply' ;;
         'recipe run') printf '%s\n' 'reply' ;;
         'recipe show') printf '%s\n' 'reply' ;;
         'redo') printf '%s\n' 'reply' ;;
@@ -900,6 +901,7 @@ _pcsx_is() {
         'ra validate') printf '%s\n' open ;;
         'recipe') printf '%s\n' open ;;
         'recipe list') printf '%s\n' open ;;
+        'recipe release') printf '%s\n' open ;;
         'recipe run') printf '%s\n' open ;;
         'recipe show') printf '%s\n' open ;;
         'redo') printf '%s\n' open ;;

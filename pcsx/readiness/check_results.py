@@ -32,6 +32,7 @@ _RUNTIME_PARAMETER: Final = re.compile(r"pid|log|state|lock|sock|tmp|dir$")
 """Names of parameters for files that a service creates at run time."""
 _LOG_PREFIX: Final = re.compile(r"^.*?\b(?:ERROR|WARNING): *|^\d[\d/]+ [\d:]+ (?=\[)|\d+#\d+: ")
 """Times and process ids, which would make the same fault differ between nodes and rounds."""
+PORT_IN_USE: Final = "port {}, which it may need, is in use"
 
 
 def compared_files(check: StartCheck) -> Iterator[tuple[str, str, bool]]:
@@ -78,7 +79,7 @@ def check_ports(
         return  # the real ports are known, so there is no need to guess
     for port in check.probable_ports:
         if any(node.port(address, port) == "taken" for address in ("127.0.0.1", "::")):
-            yield CheckRemark(UNCHECKED, f"port {port}, which it may need, is in use", EXCUSED)
+            yield CheckRemark(UNCHECKED, PORT_IN_USE.format(port), EXCUSED)
 
 
 def _is_lost(address: str, check: StartCheck, node: MachineFacts) -> bool:

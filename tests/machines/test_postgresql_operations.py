@@ -19,7 +19,7 @@ from tests.machines.rig import until
 pytestmark = pytest.mark.live
 
 MAIN, BACKUP = "services/postgresql", "services/postgresql-backup-upgrade"
-FAILOVER = "services/postgresql-failover"
+FAILOVER, SETTINGS = "services/postgresql-failover", "services/postgresql-settings"
 DATA = "/var/lib/postgresql/db"
 STARTED = "SELECT pg_postmaster_start_time()"
 EXISTING = f"""set -e; cd /; bin=/usr/lib/postgresql/15/bin
@@ -110,7 +110,7 @@ def test_slots_survive_a_failover_or_status_warns(database: Database):
     )
     database.sql("n1", "CREATE PUBLICATION everything FOR ALL TABLES")
     option = {} if syncs else {", failover => true": ""}
-    run_section(database, MAIN, "Replication slots", **option)
+    run_section(database, SETTINGS, "Replication slots", **option)
     database.sql("n1", "SELECT pg_create_physical_replication_slot('barman', true)")
     if not syncs:
         wait_for_health(database, "n1", "cdc will not survive a failover")
@@ -142,14 +142,14 @@ def test_limits_are_raised_and_lowered_without_a_switchover(database: Database):
     refused = database.machines.run("n2", "pcsx postgresql set work_men=1MB", check=False)
     assert refused.status == 1 and "unrecognized configuration parameter" in refused.out
     assert "restart is required to apply max_connections" in run_section(
-        database, MAIN, "Server parameters"
+        database, SETTINGS, "Server parameters"
     )
     assert everywhere(database, "SHOW work_mem") == {"16MB"}
     assert everywhere(database, STARTED) == started
     wait_for_health(database, "n1", "pending restart for max_connections")
     with Writer(database.machines) as writer:
         writer.wait_for_a_row()
-        run_section(database, MAIN, "Restart the servers")
+        run_section(database, SETTINGS, "Restart the servers")
         assert everywhere(database, "SHOW max_connections") == {"200"}
         cluster.run("pcsx postgresql set max_connections=60 max_locks_per_transaction=128")
         cluster.run("pcsx postgresql restart")
@@ -165,7 +165,7 @@ def test_limits_are_raised_and_lowered_without_a_switchover(database: Database):
 
 def test_rules_survive_a_switchover_and_differing_files_are_reported(database: Database):
     rule = "SELECT address FROM pg_hba_file_rules LIMIT 1"
-    run_section(database, MAIN, "Client authentication")
+    run_section(database, SETTINGS, "Client authentication")
     promote(database, "n2")
     assert everywhere(database, rule) == {"198.51.100.0"}
     database.cluster.run(f"echo 'local app app trust' >>{DATA}/pg_hba.conf", "n3")

@@ -17,7 +17,7 @@ from typing import Final
 
 from pcsx import __version__
 from pcsx.client import Client
-from pcsx.errors import Failed, Finding, NoCluster, Refused, TimedOut
+from pcsx.errors import Failed, Finding, NoCluster, PcsxError, Refused, TimedOut
 from pcsx.protocol import (
     Accept,
     AcceptAnswer,
@@ -334,6 +334,7 @@ def destroy(run: Run, words: list[str]) -> None:
         raise Refused([Finding.error("other-cluster", words[0], text)])
     if not run.flag("all"):
         _check_departure(run, client)
+    _warn_of_databases(run)
     nodes = "every online node" if run.flag("all") else "this node"
     if not run.acts(
         f"stop all resources on {nodes}, and permanently delete the cluster {name} there"
@@ -353,6 +354,25 @@ def destroy(run: Run, words: list[str]) -> None:
     _destroy_node(run, client, Destroy(name))
     run.changed = True
     run.print(f"This node has permanently left the cluster {name}.")
+
+
+def _warn_of_databases(run: Run) -> None:
+    from pcsx.cib.edit import read
+    from pcsx.shell.crm.recipes.release import find_databases
+
+    try:
+        cib = run.source.cib()
+    except PcsxError:  # this node is stopped
+        return
+    # Otherwise the database goes on, on the other nodes.
+    if not (run.flag("all") or len(read.node_names(cib)) == 1):
+        return
+    for id in find_databases(cib):
+        run.warn(
+            f"the database {id} is left stopped and read-only. To keep it writable, first run "
+            f"`pcsx recipe release {id}`. Afterwards, you must promote its last primary by hand, "
+            "as the manual's page 'Adopt and release a database' describes."
+        )
 
 
 def _destroy_node(run: Run, client: Client, request: Destroy) -> None:

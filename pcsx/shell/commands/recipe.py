@@ -23,6 +23,7 @@ from pcsx.shell.crm.recipes.recipe import Recipe, Values, defined_in, nodes_in
 from pcsx.shell.crm.workspace import Workspace
 
 if TYPE_CHECKING:
+    from pcsx.shell.crm.recipes.adoption import ExistingServers
     from pcsx.shell.crm.recipes.survey import NodeSurvey
 
 command = CommandGroup(
@@ -108,12 +109,16 @@ def run_recipe(run: Run, words: list[str]) -> None:
     overrides failed checks. With --wait, the command fails unless the service starts and passes its
     health check.
 
+    The recipes postgresql and redis adopt the servers that they find. They wait until the primary
+    serves at the virtual IP, and otherwise let it run as before.
+
     With --idempotent, running the recipe again has no effect. Add --update to apply changed values.
 
     \b
     Example:
         pcsx recipe run web id=shop ip=192.0.2.80
     """
+    from pcsx.readiness.check_results import PORT_IN_USE
     from pcsx.shell.crm.recipes.coming_up import ComingUp
     from pcsx.shell.crm.session import Session
     from pcsx.shell.nodes.readiness import check_start_readiness
@@ -130,6 +135,9 @@ def run_recipe(run: Run, words: list[str]) -> None:
     values, findings = survey.defaults(arguments)
     if recipe.from_cluster is not None:
         values |= recipe.from_cluster(values, session.base)
+    if servers := _find_servers(run, recipe, survey, values, arguments):
+        values |= servers.values
+        findings += servers.findings(session.base)
     gathered, gather_findings = survey.gather(values, session.base)
     values, findings = recipe.template_variables({**values, **gathered}), findings + gather_findings
     text = _choose_agents(run, recipe.render(values), session.base)
@@ -168,6 +176,8 @@ def run_recipe(run: Run, words: list[str]) -> None:
     if is_live_service and session.changed:
         findings += survey.unanswered()
         reported = [finding.text for finding in findings]
+        if servers and servers.primary:
+            reported.append(PORT_IN_USE.format(values["port"]))
         findings += map(
             _refuse_unchecked, check_start_readiness(session.document(), names, reported)
         )
@@ -177,12 +187,22 @@ def run_recipe(run: Run, words: list[str]) -> None:
     run.judge(findings)
     run.was_overtaken = False
     is_awaited = is_live_service and run.wait_s is not None and not run.flag("dry-run")
-    session.commit(waits=not is_awaited)
+    is_adoption = servers is not None and bool(servers.primary)
+    if servers and is_adoption and not run.flag("dry-run"):
+        from pcsx.shell.crm.recipes.adoption import DatabaseAdoption
+
+        DatabaseAdoption(run, servers, values).commit(session)
+    else:
+        session.commit(waits=not is_awaited)
     run.changed = bool(run.changed)
     if is_awaited:
         run.has_acted |= run.changed
         ComingUp(run, names).wait()
-    if recipe.advice is not None and run.changed and not existing and not run.flag("dry-run"):
+    if (
+        recipe.advice is not None
+        and run.changed
+        and not (existing or is_adoption or run.flag("dry-run"))
+    ):
         run.print(recipe.advice(values))
 
 
@@ -196,6 +216,36 @@ def _choose_agents(run: Run, text: str, cib: Cib) -> str:
     if run.is_live and virtual_ip.AGENT in text:
         is_bundled = run.source.call(RingStatus())["feature"]["level"] >= VIRTUAL_IP_AGENT
     return virtual_ip.choose_agents(text, cib, is_bundled_everywhere=is_bundled)
+
+
+@command.verb("release", usage="ID", intent=Intent.WAITS_ITSELF)
+def release(run: Run, words: list[str]) -> None:
+    """Take a PostgreSQL or Redis database out of the cluster, and leave it running.
+
+    The primary becomes an ordinary writable server with its present settings, and keeps the virtual
+    IP until its machine reboots. The replicas keep following it asynchronously. Each PostgreSQL
+    server is restarted once. If the command is interrupted, run it again.
+
+    \b
+    Example:
+        pcsx recipe release db
+    """
+    from pcsx.shell.crm.recipes.release import DatabaseRelease
+
+    DatabaseRelease(run, words[0]).carry_out()
+
+
+def _find_servers(
+    run: Run, recipe: Recipe, survey: NodeSurvey, values: Values, given: Values
+) -> ExistingServers | None:
+    """Return the servers that the nodes have, if the recipe creates a database that can adopt."""
+    if not (run.is_live and recipe.inspected and (parameters := recipe.inspected(values, given))):
+        return None
+    from pcsx.shell.crm.recipes.adoption import find_servers
+    from pcsx.shell.crm.recipes.handover import AgentCaller
+
+    caller = AgentCaller(f"ocf:pcsx:{recipe.name}", f"{values['id']}-server", parameters)
+    return find_servers(caller, survey.node_names, given.get("first", ""), run.cib())
 
 
 def _refuse_unchecked(finding: Finding) -> Finding:

@@ -25,6 +25,9 @@ def offers(
                 yield Suggestion(name, command)
             if path[0] == "history":
                 yield from offers(["why"], (), facts)
+        case ["recipe", "release"]:
+            for configured in facts.of_kinds("clone"):
+                yield Suggestion(configured.id, configured.text)
         case ["recipe", "run" | "show"]:
             from pcsx.shell.crm.recipes.catalog import RECIPES
 

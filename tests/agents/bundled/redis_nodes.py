@@ -89,7 +89,7 @@ class RedisNode:
         meta = {"timeout": "60000", "interval": "2000" if action == "monitor" else "0"} | meta
         parameters = {
             "config": str(self.config), "bin": PROGRAM, "port": self.port,
-            "user": pwd.getpwuid(os.getuid()).pw_name,
+            "user": pwd.getpwuid(os.getuid()).pw_name, "primary": meta.pop("primary", ""),
         } | {f"CRM_meta_{name}": value for name, value in meta.items()}  # fmt: skip
         environment = {
             "OCF_RESOURCE_INSTANCE": "db", "PCSX_NODE": self.name, "PCSX_RUN_DIR": str(self.run),

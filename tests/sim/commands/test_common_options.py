@@ -34,6 +34,7 @@ NOT_RUN = {
         "drill", "node rolling", "node rolling-release", "node rolling-resume",
     ),
     "need a database; in machines/test_postgresql*": ("postgresql",),
+    "needs a database; in live/test_database_migration": ("recipe release",),
     "need a guest; in shell/commands/test_vm and machines/test_vm": ("vm",),
     "in test_compat": ("compat",),
     "in test_dry_run": ("booth", "cib", "dr", "config restore", "configure save", "report"),

@@ -8,6 +8,7 @@ that identifies the database and its current primary (see `rules.py`).
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import sys
 from collections.abc import Callable
@@ -16,6 +17,7 @@ from typing import Final
 from pcsx.common.health import AgentHealth, Condition, critical, warning
 from pcsx.text.released_texts import CONFIGURATION_REJECTED
 
+from ..handover import HANDOVER_ACTIONS, HandoverMarker, HandoverPhase
 from .cluster import Cluster
 from .commits import CommitWatch
 from .evidence import DataEvidence
@@ -33,6 +35,7 @@ from .parameters import (
     UNKNOWN_ACTION,
     ActionFailed,
     Parameters,
+    as_caller,
     get_parameter,
     read,
 )
@@ -397,17 +400,53 @@ _ACTIONS: Final[dict[str, Callable[[Agent], int]]] = {
 }  # fmt: skip
 
 
+def _hand_over(agent: Agent, marker: HandoverMarker, action: str, phase: HandoverPhase) -> int:
+    """Run one of `HANDOVER_ACTIONS`, or another action during the *phase* of a handover."""
+    with as_caller():  # imported late, because they would slow every monitor
+        from .existing import describe_existing
+        from .release import ServerRelease
+
+    release = ServerRelease(agent.server, marker)
+    match action, phase:
+        case "inspect", _:
+            print(json.dumps(describe_existing(agent.server)))
+        case "adopt-begin", _:
+            release.begin_adoption()
+        case "adopt-end", _:
+            release.end_adoption()
+        case "release-check", _:
+            release.check()
+        case "release", _:
+            release.release()
+        case "demote" | "stop", _:
+            if phase == "adopting":
+                release.undo_adoption()
+            agent.cluster.report_stop()
+            agent.inspection.forget()
+        case _, "adopting":
+            return _ACTIONS[action](agent)
+        case "monitor", "released":
+            return NOT_RUNNING
+        case "start" | "promote", "released":
+            raise ActionFailed("the server has been handed back", NOT_INSTALLED)
+    return OK
+
+
 def main(action: str) -> int:
     """Run an action, or the notification `TYPE-OPERATION`; return the exit code."""
     if action == "meta-data":
         print(read(f"{os.path.dirname(__file__)}/metadata.xml"), end="")
         return OK
     try:
-        if action not in _ACTIONS:
+        if action not in (*_ACTIONS, *HANDOVER_ACTIONS):
             raise ActionFailed(f"no such action: '{action}'", UNKNOWN_ACTION)
         parameters = Parameters()
         parameters.drop_privileges()
-        return _ACTIONS[action](Agent(parameters))
+        agent, marker = Agent(parameters), HandoverMarker(f"{parameters.state_dir}/handover")
+        phase = "" if action in ("validate-all", *HANDOVER_ACTIONS) else marker.read_phase()
+        if phase or action in HANDOVER_ACTIONS:
+            return _hand_over(agent, marker, action, phase)
+        return _ACTIONS[action](agent)
     except (ActionFailed, OSError) as error:
         code = error.code if isinstance(error, ActionFailed) else FAILED
         if code == NOT_INSTALLED and action in ("stop", "monitor") and not _might_be_running():

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
+import glob
 import os
 import re
 from typing import Final
 
+from ..handover import systemctl, unit_of_server
 from .configuration import ALTER_SYSTEM
 from .parameters import read
 from .server import LocalServer
@@ -19,17 +22,20 @@ RECOVERY_LEFTOVERS: Final = frozenset((
 
 The archive that a database was once restored from may have later timelines of another server.
 """
+UNITS: Final = r"(?:postgres|pgsql)[^/\n]*\.service"
+_MANAGERS: Final = {
+    "patroni": "Run `patronictl pause --wait`, and then `systemctl disable --now patroni`",
+    "repmgrd": "Stop and disable it",
+    "pg_autoctl": "Stop and disable it",
+}
+"""The programs that would promote or restart servers, and how to get rid of each."""
 
 
 def adoption_error(server: LocalServer) -> str:
     """Return what the administrator must change before the adoption, or an empty string."""
     data, configuration = server.data, server.configuration
-    if unit := _systemd_unit(server.postmaster()):
-        # The unit's stop command would hit the server that the cluster starts next.
-        return (
-            f"the server in {data} is managed by {unit}. Disable that unit, and run: systemctl "
-            f"stop {unit}"
-        )
+    if error := _unit_error(server):
+        return error
     if server.is_replica():
         return (
             f"{data} contains a standby. Adopt the primary with first=NODE, or promote this "
@@ -57,8 +63,21 @@ def adoption_error(server: LocalServer) -> str:
     return configuration.startup_error(lines)
 
 
-def _systemd_unit(pid: int) -> str:
-    """Return the PostgreSQL service that the process *pid* belongs to, if any."""
-    groups = read(f"/proc/{pid}/cgroup") if pid else ""
-    match = re.search(r"/((?:postgres|pgsql|patroni)[^/\n]*\.service)$", groups, re.M)
-    return match[1] if match else ""
+def manager_error(server: LocalServer) -> str:
+    """Return what else would control the running server, or an empty string."""
+    for file in glob.glob("/proc/[0-9]*/cmdline"):
+        with contextlib.suppress(OSError):  # the process has exited
+            program = re.match(r"(?:[^\0]*python[\d.]*\0(?:-\w+\0)*)?([^\0: ]*)", read(file))
+            if program and (name := os.path.basename(program[1])) in _MANAGERS:
+                return f"{name} is still running. {_MANAGERS[name]}"
+    return _unit_error(server)
+
+
+def _unit_error(server: LocalServer) -> str:
+    if not (unit := unit_of_server(server.postmaster(), UNITS)):
+        return ""
+    # Debian's postgresql.service starts the instances.
+    for name in (unit, re.sub("@.*", ".service", unit)):
+        if systemctl("is-enabled", name) == "enabled":
+            return f"{name} starts the server at boot. Run, without --now: systemctl disable {name}"
+    return ""

@@ -6,14 +6,14 @@ other nodes then clone it.
 
 from __future__ import annotations
 
-import contextlib
 import os
 import re
 import shutil
 import signal
 from typing import Final
 
-from .adoption import RECOVERY_LEFTOVERS, adoption_error
+from ..handover import systemctl, unit_of_server
+from .adoption import RECOVERY_LEFTOVERS, UNITS, adoption_error
 from .cluster import Cluster
 from .configuration import FILES
 from .hba import ACCESS, decode_rules, has_replication_rules, rules_in
@@ -66,7 +66,7 @@ def _check_first_start(server: LocalServer) -> None:
         path = configuration.hba_path(parse_file(lines))
         if not has_replication_rules([*decode_rules(get_parameter("hba")), *rules_in(read(path))]):
             raise ActionFailed(f"add these lines to {path}: {'; '.join(ACCESS)}", NOT_INSTALLED)
-    is_former_replica = server.is_replica() and server.is_marked("postgresql.conf")
+    is_former_replica = server.is_replica() and server.was_managed()
     is_adopted = parameters.node == parameters.first and server.has_data() and not is_former_replica
     if is_adopted and (error := adoption_error(server)):
         raise ActionFailed(error, NOT_INSTALLED)
@@ -76,16 +76,21 @@ def awaits_adoption(server: LocalServer, cluster: Cluster) -> bool:
     """Return whether a server started outside the cluster is running, and is to be adopted."""
     parameters = server.parameters
     is_foreign = bool(server.postmaster()) and not server.has_own_options()
+    if is_foreign and server.is_replica() and not server.was_managed():
+        return True
     return is_foreign and parameters.node == parameters.first and cluster.record() is None
 
 
 def stop_for_adoption(server: LocalServer, cluster: Cluster) -> None:
     """Shut down the server to be adopted cleanly, provided that it passes all checks."""
-    if cluster.newest_record() is not None:
+    if (record := cluster.newest_record()) is not None and not server.is_replica():
         return
-    with contextlib.suppress(ActionFailed):  # the checks read files, which must be up to date
-        server.sql("CHECKPOINT")
-    check_node(server, cluster, None)
+    # This proves the agent's login. The checks read files, which must be up to date.
+    server.sql("CHECKPOINT")
+    check_node(server, cluster, record)
+    # Unless systemd stops it, the unit's stop command would hit the server that starts next.
+    if unit := unit_of_server(server.postmaster(), UNITS):
+        systemctl("stop", unit)
     # An immediate shutdown would empty the unlogged tables, so this never escalates to one.
     if pid := server.postmaster():
         os.kill(pid, signal.SIGINT)
@@ -100,8 +105,9 @@ def _check_data(server: LocalServer, cluster: Cluster, record: DatabaseRecord | 
     elif record is not None:
         fault = "contains a different database" if server.system() != record.system else ""
     else:
-        # Keep a replica of an earlier cluster; an administrator then chooses the primary.
-        is_kept = parameters.node == parameters.first or server.is_marked("postgresql.conf")
+        # Keep a replica of an earlier cluster; an administrator then chooses the primary. Any other
+        # standby is compared with the record, once there is one.
+        is_kept = parameters.node == parameters.first or server.was_managed() or server.is_replica()
         fault = (
             ""
             if is_kept

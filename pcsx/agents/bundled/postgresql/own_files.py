@@ -32,7 +32,7 @@ def _own_names(data: str) -> list[str]:
     ]
 
 
-def _read_system(data: str) -> bytes:
+def read_system(data: str) -> bytes:
     """Return the system identifier, with which the control file begins; empty if it is missing."""
     with contextlib.suppress(FileNotFoundError), open(f"{data}/global/pg_control", "rb") as file:
         return file.read(8)
@@ -75,7 +75,7 @@ def copy_own_files(data: str, backup: str) -> None:
 
     for name in _own_names(data):
         source, target = f"{data}/{name}", f"{backup}/{name}"
-        if name == ARCHIVED_LIST and _read_system(data) != _read_system(backup):
+        if name == ARCHIVED_LIST and read_system(data) != read_system(backup):
             continue  # another database has WAL files of the same names
         if os.path.islink(source):
             _delete(target)

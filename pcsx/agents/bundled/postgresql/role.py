@@ -13,7 +13,7 @@ from .server import LocalServer, literal
 SCRAM_ITERATIONS: Final = 4096
 """PostgreSQL's default."""
 
-_UNLOGGED_SESSION: Final = (
+UNLOGGED_SESSION: Final = (
     "SET log_statement = none", "SET log_min_error_statement = panic",
     "SET log_min_duration_statement = -1", "SET log_min_duration_sample = -1",
     "SET track_activities = off", "SET pg_stat_statements.track_utility = off",
@@ -84,7 +84,7 @@ def _is_verifier_of(password: str, verifier: str) -> bool:
 def _password_statements(password: str) -> tuple[str, ...]:
     # The server stores a verifier as it is, so `password_encryption = md5` does not matter.
     verifier = scram_verifier(password, os.urandom(16))
-    return (*_UNLOGGED_SESSION, f"ALTER ROLE {ROLE} PASSWORD {literal(verifier)}")
+    return (*UNLOGGED_SESSION, f"ALTER ROLE {ROLE} PASSWORD {literal(verifier)}")
 
 
 def scram_verifier(password: str, salt: bytes) -> str:

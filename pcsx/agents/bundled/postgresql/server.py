@@ -20,7 +20,7 @@ from .configuration import ServerConfiguration
 from .parameters import NOT_INSTALLED, ROLE, ActionFailed, Parameters, read, remove, write
 from .parameters import sync as sync
 from .rules import NO_NODES, Nodes, setting_text, slot_of, unused_histories
-from .settings import RECOVERY_TARGETS, TIMELINE_MAX, format_file, unmet_requirement
+from .settings import RECOVERY_TARGETS, TIMELINE_MAX, format_file, parse_file, unmet_requirement
 from .settings import quoted as quoted
 from .startup import PreviousValues, raised_limits
 from .unlogged import UnloggedTables
@@ -120,7 +120,7 @@ class LocalServer:
             parameters.state_dir,
         )
         self.settings = f"{self.state_dir}/postgresql.conf"
-        self._server_environment = {
+        self.plain_environment = {
             "PATH": os.environ.get("PATH", os.defpath), "HOME": parameters.account.pw_dir,
             "LC_MESSAGES": "C",
         }  # fmt: skip
@@ -128,11 +128,11 @@ class LocalServer:
         newer = ("transaction_timeout=0",) if parameters.version >= 17 else ()
         self._superuser_settings = (*_SUPERUSER_SETTINGS, *newer)
         # The server must not inherit these: dblink and subscriptions would connect with them.
-        self.environment = self._server_environment | {
+        self.environment = self.plain_environment | {
             "PGAPPNAME": "pcsx", "PGPASSFILE": f"{self.state_dir}/password",
             "PGOPTIONS": _options((*SESSION_SETTINGS, *newer)),
         }  # fmt: skip
-        self.configuration = ServerConfiguration(parameters, self._server_environment)
+        self.configuration = ServerConfiguration(parameters, self.plain_environment)
         self.previous_values = PreviousValues(parameters, self.configuration)
         self.unlogged = UnloggedTables(parameters)
         self._timeline_max = 0
@@ -300,6 +300,20 @@ class LocalServer:
         quorum: int = 1,
     ) -> None:
         """Write the server's settings, and reload it if they have changed."""
+        if has_slot and self.is_marked("restore-unlogged.sh"):
+            self.unlogged.discard()  # another node is the primary now
+        text = self.format_settings(source, setting_text(replicas, quorum), has_slot=has_slot)
+        is_changed = self._apply_configuration()
+        if text != read(self.settings):
+            write(self.settings, text)
+            is_changed = True
+        if is_changed:
+            self.reload()
+
+    def format_settings(
+        self, source: str = NO_SOURCE, standbys: str = "", *, has_slot: bool = False
+    ) -> str:
+        """Return the server's main configuration file."""
         parameters, config_dir = self.parameters, os.path.dirname(self.parameters.config)
         if source != NO_SOURCE:
             passfile = quoted(f"{self.state_dir}/password")
@@ -307,23 +321,24 @@ class LocalServer:
             source += (
                 f" dbname=postgres application_name={quoted(parameters.node)} passfile={passfile}"
             )
-        if has_slot and self.is_marked("restore-unlogged.sh"):
-            self.unlogged.discard()  # another node is the primary now
         values = {
             "hba": f"{config_dir}/pg_hba.conf", "ident": f"{config_dir}/pg_ident.conf",
             "log": f"{self.state_dir}/log", "config": self.configuration.file, "data": self.data,
             "port": parameters.port, "log_max": parameters.log_max, "source": source,
             "slot": slot_of(parameters.node) if has_slot else "",
-            "replicas": setting_text(replicas, quorum),
+            "replicas": standbys,
         }  # fmt: skip
         text = _SETTINGS.format_map({name: quoted(value) for name, value in values.items()})
-        text += format_file(dict.fromkeys(RECOVERY_TARGETS, ""))
-        is_changed = self._apply_configuration()
-        if text != read(self.settings):
-            write(self.settings, text)
-            is_changed = True
-        if is_changed:
-            self.reload()
+        return text + format_file(dict.fromkeys(RECOVERY_TARGETS, ""))
+
+    def split_settings(self, text: str) -> tuple[dict[str, str], dict[str, str]]:
+        """Return the agent's defaults and the values that it enforces, from its main file."""
+        defaults, _, enforced = text.partition(f"\ninclude {quoted(self.configuration.file)}\n")
+        return parse_file(defaults), parse_file(enforced)
+
+    def was_managed(self) -> bool:
+        """Return whether a cluster has run this directory, and has not released it."""
+        return os.path.exists(self.settings)
 
     def refresh_configuration(self) -> None:
         """Apply changed files and settings to a running server, and leave its role as it is."""
@@ -484,7 +499,7 @@ class LocalServer:
             remove(f"{self.data}/.s.PGSQL.{self.parameters.port}.lock")  # a base backup copies it
         arguments = ["-D", self.data, f"--config-file={self.settings}"]
         arguments += [f"--{name}={value}" for name, value in options.items()]
-        environment = self._server_environment | {TIMELINE_MAX: str(self._timeline_max)}
+        environment = self.plain_environment | {TIMELINE_MAX: str(self._timeline_max)}
         write(f"{self.state_dir}/{LAUNCHED}", self.options_stamp())
         with open(f"{self.state_dir}/start.log", "w") as log:
             child = subprocess.Popen(

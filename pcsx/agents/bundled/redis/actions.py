@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import re
 import sys
@@ -14,6 +15,7 @@ from pcsx.text.redis_config import renamed_commands
 
 from ..adapters.redis import describe_error, describe_server
 from ..adapters.redis_client import Info, LocalClient, NoAnswer, Rejected
+from ..handover import HANDOVER_ACTIONS, HandoverMarker, HandoverPhase
 from ..postgresql import parameters as ocf
 from ..postgresql.parameters import ActionFailed, get_parameter
 from .cluster import SharedState
@@ -46,6 +48,8 @@ class RedisAgent:
         self.is_running = self.server.is_running()
         self.info: Info = {}
         """What the server has last reported."""
+        self.marker = HandoverMarker(f"{self.server.data}/pcsx-handover-{self.server.port}")
+        self.phase: HandoverPhase = ""
 
     def _publish(self, copy: DataCopy) -> None:
         self.history.copy = copy
@@ -100,7 +104,10 @@ class RedisAgent:
         with contextlib.suppress(NoAnswer, Rejected):
             if self.is_running and not self._is_hung():
                 self.history.write_note(self.server, self._observe())
-                if self._lacks_aof():  # with `save ""`, its data is only in memory
+                # With `save ""`, the data of these servers is only in memory. One that no election
+                # has seen may be the only copy.
+                is_unknown = self.history.copy.keys > 0 and not self.history.copy.term
+                if self._lacks_aof() or (is_unknown and self.info["aof_enabled"] == "0"):
                     save_snapshot(self.client, self.timeout_s * 0.6)
                     self.history.progress_s = time.monotonic()
         self.server.stop(0 if self._is_hung() else deadline_s - time.monotonic())
@@ -182,7 +189,7 @@ class RedisAgent:
         # Without a record of our own, this is the primary that the stock agent has left running.
         is_recorded = record.primary == self.node and (copy.is_live or not record.term)
         is_record_lost = copy.phase == "primary" and copy.term > record.term
-        is_known = is_recorded or is_record_lost
+        is_known = is_recorded or is_record_lost or (self.phase == "adopting" and not record.term)
         if not (is_known or (is_probe and self._is_manual_successor())):
             # Its writes are not in the cluster's history, so its offset must not win an election.
             forget_note(self.server)
@@ -377,15 +384,80 @@ class RedisAgent:
             wait(lambda: not catches_up(), self.timeout_s / 3)
 
 
+def _hand_over(agent: RedisAgent, action: str) -> int | None:
+    """Run an action of a handover; return None for one that is as usual. Nothing is restarted."""
+    server, marker = agent.server, agent.marker
+    match action, agent.phase:
+        case "inspect", _:
+            with ocf.as_caller():  # imported late, because it would slow every monitor
+                from .existing import describe_existing
+
+            server.check_installed()
+            print(json.dumps(describe_existing(server, agent.client)))
+        case "adopt-begin", _:
+            _forget_history(agent)
+            marker.set("adopting")
+        case "adopt-end", _:
+            marker.clear()
+        case "release-check", _:
+            _check_release(agent)
+        case "release", _:
+            marker.set("released")
+            primary = get_parameter("primary")
+            server.remove_guard(
+                "" if primary == agent.node else f"replicaof {primary} {server.port}\n"
+            )
+            _forget_history(agent)
+        case "demote" | "stop", _:
+            if agent.phase == "adopting":
+                with contextlib.suppress(OSError):  # a failed stop would get the node fenced
+                    server.remove_guard()
+                    marker.set("released")
+                _forget_history(agent)
+                marker.forget_records()
+            agent.cluster.withdraw()
+        case ("start", _) | ("promote", "released"):
+            # With less data than before, it would overwrite the former manager's replicas.
+            raise ActionFailed("the server is not started during a handover", ocf.NOT_INSTALLED)
+        case _, "adopting":
+            return None
+        case "monitor", "released":
+            return ocf.NOT_RUNNING
+    return ocf.OK
+
+
+def _forget_history(agent: RedisAgent) -> None:
+    """Forget the terms of this cluster, which would outrank those after a later adoption."""
+    forget_note(agent.server)
+    agent.cluster.remember("")
+
+
+def _check_release(agent: RedisAgent) -> None:
+    server, info, primary = agent.server, agent.client.info(), get_parameter("primary")
+    if info.get("master_host", agent.node) != primary:
+        raise ActionFailed(f"the server does not have {primary} as its primary")
+    # Without the agent, its next start would load the other kind of file, which is outdated.
+    if (info["aof_enabled"] == "1") != server.uses_aof:
+        raise ActionFailed("the server runs with another appendonly than its file has")
+    if not os.access(server.config, os.W_OK):
+        raise ActionFailed(f"{server.user} cannot write the server's role to {server.config}")
+
+
 def main(action: str) -> int:
     """Run *action*, and return the exit code."""
     if action == "meta-data":
         print(ocf.read(f"{os.path.dirname(__file__)}/metadata.xml"), end="")
         return ocf.OK
     try:
-        if action not in _ACTIONS:
+        if action not in (*_ACTIONS, *HANDOVER_ACTIONS):
             raise ActionFailed(f"no such action: '{action}'", ocf.UNKNOWN_ACTION)
-        return int(getattr(RedisAgent(), action.removesuffix("-all"))())
+        agent = RedisAgent()
+        if action not in ("validate-all", *HANDOVER_ACTIONS):
+            agent.phase = agent.marker.read_phase()
+        is_handover = agent.phase or action in HANDOVER_ACTIONS
+        if is_handover and (code := _hand_over(agent, action)) is not None:
+            return code
+        return int(getattr(agent, action.removesuffix("-all"))())
     except (ActionFailed, OSError) as error:
         print(f"ocf-exit-reason:{error}", file=sys.stderr)
         return error.code if isinstance(error, ActionFailed) else ocf.FAILED

@@ -16,10 +16,20 @@ from typing import Final
 from pcsx.text.redis_config import value_of
 
 from ..adapters.redis_client import read_settings
-from ..postgresql.parameters import NOT_INSTALLED, ActionFailed, as_caller, get_parameter, read
+from ..handover import systemctl, unit_of_server
+from ..postgresql.config_files import read_exactly
+from ..postgresql.parameters import (
+    NOT_INSTALLED,
+    ActionFailed,
+    as_caller,
+    get_parameter,
+    read,
+    remove,
+)
 
 NOBODY: Final = ("127.0.0.1", "0")
 """A primary that does not exist. Its replica rejects writes, and does not feed other replicas."""
+_UNITS: Final = r"(?:redis|valkey)[^/\n]*\.service"
 YES_NO: Final = {True: "yes", False: "no"}
 _GUARD: Final = f"""# Written by pcsx. Whoever starts this server, it is read-only until the cluster
 # promotes it. To run it without the cluster, delete the next line.
@@ -54,12 +64,12 @@ class ServerProcess:
         port = get_parameter("port", "6379")
         self.identity, self.port = identity, port if port.isdecimal() and int(port) < 65536 else "0"
         self.config = get_parameter("config", "/etc/redis/redis.conf")
-        self._program = get_parameter("bin", "/usr/bin/redis-server")
-        self._user, self._account = get_parameter("user", "redis"), None
+        self.program = get_parameter("bin", "/usr/bin/redis-server")
+        self.user, self._account = get_parameter("user", "redis"), None
         with contextlib.suppress(KeyError):
-            self._account = pwd.getpwnam(self._user)
+            self._account = pwd.getpwnam(self.user)
         if self._account and os.getuid() == 0:
-            os.initgroups(self._user, self._account.pw_gid)
+            os.initgroups(self.user, self._account.pw_gid)
             os.setresgid(*[self._account.pw_gid] * 3)
             os.setresuid(self._account.pw_uid, self._account.pw_uid, 0)
         self.settings = read_settings(self.config)
@@ -76,11 +86,11 @@ class ServerProcess:
     def check_installed(self) -> None:
         """Raise `ActionFailed` if the server cannot be started on this node."""
         for text, is_met in (
-            (f"{self._program} is not installed", os.access(self._program, os.X_OK)),
+            (f"{self.program} is not installed", os.access(self.program, os.X_OK)),
             ("port must be a number from 1 to 65535", int(self.port)),
-            (f"the account {self._user} does not exist", self._account),
-            (f"{self._user} cannot read {self.config}", os.access(self.config, os.R_OK)),
-            (f"{self._user} cannot write to {self.data}", os.access(self.data, os.W_OK)),
+            (f"the account {self.user} does not exist", self._account),
+            (f"{self.user} cannot read {self.config}", os.access(self.config, os.R_OK)),
+            (f"{self.user} cannot write to {self.data}", os.access(self.data, os.W_OK)),
         ):
             if not is_met:
                 raise ActionFailed(text, NOT_INSTALLED)
@@ -93,6 +103,18 @@ class ServerProcess:
     def _remember(self, pid: str) -> None:
         self.identity = " ".join((pid, *_read_stat(pid)[19:20]))
 
+    @property
+    def _pid(self) -> int:
+        return int(self.identity.split()[0])
+
+    def owner(self) -> str:
+        """Return the account of the running server."""
+        with as_caller():
+            uid = int(re.findall(r"^Uid:\s+(\d+)", read(f"/proc/{self._pid}/status"), re.M)[0])
+        with contextlib.suppress(KeyError):
+            return pwd.getpwuid(uid).pw_name
+        return str(uid)
+
     def cpu_ticks(self) -> int:
         """Return the CPU time that the main thread has used."""
         return sum(map(int, self._stat()[11:13]))
@@ -101,7 +123,7 @@ class ServerProcess:
         """Return whether a server is running. A PID file is no proof, since systemd deletes it."""
         if self._stat():
             return True
-        names = ("redis", "valkey", os.path.basename(self._program)[:15])
+        names = ("redis", "valkey", os.path.basename(self.program)[:15])
         for pid in filter(str.isdecimal, os.listdir("/proc")):
             with contextlib.suppress(OSError):
                 # Another instance on this machine has another port or another directory.
@@ -137,6 +159,24 @@ class ServerProcess:
             return "replicaof" in self.settings
         return True
 
+    def remove_guard(self, role_line: str | None = None) -> None:
+        """Undo `guard_other_starts`. With *role_line*, put that in place of any `replicaof`."""
+        guard, current = f"{self.config}.pcsx", read_exactly(self.config)
+        text = re.sub(rf'(?m)(^\n)?^include "?{re.escape(guard)}"?$\n?', "", current)
+        if role_line is not None:
+            text = re.sub(r"(?mi)^[ \t]*(replicaof|slaveof)[ \t].*\n?", "", text)
+            text = text.rstrip("\n") + f"\n{role_line}"
+        if text != current:
+            with open(self.config, "r+b") as file:  # in place, because it may belong to root
+                file.write(os.fsencode(text))
+                file.truncate()
+                os.fsync(file.fileno())
+        # Redis does not start if a file that another one includes is missing.
+        if guard in read_settings(self.config).get("include", ()):
+            open(guard, "w").close()
+        else:
+            remove(guard)
+
     def start(self, is_ready: Callable[[], bool], seconds: float, *, is_aof: bool) -> None:
         """Start the server as a replica of nobody, and wait until it *is_ready* or has exited."""
         self.guard_other_starts()
@@ -151,7 +191,7 @@ class ServerProcess:
         options = ("--daemonize", "no", "--dir", self.data, "--port", self.port)
         state = ("--appendonly", YES_NO[is_aof], "--replicaof", *NOBODY)
         child = subprocess.Popen(
-            (self._program, self.config, *options, *state),
+            (self.program, self.config, *options, *state),
             env={"PATH": os.defpath}, cwd=self.data, umask=0o007, start_new_session=True,
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
         )  # fmt: skip
@@ -167,8 +207,11 @@ class ServerProcess:
     def stop(self, seconds: float) -> None:
         """Let the server feed its replicas and save its data, and kill it after *seconds*."""
         deadline_s = time.monotonic() + seconds
+        # An adopted server may still belong to its unit, which would restart it.
+        if self._stat() and (unit := unit_of_server(self._pid, _UNITS)):
+            systemctl("stop", "--no-block", unit)
         while self._stat() and time.monotonic() < deadline_s + 10:
-            is_late, pid = time.monotonic() >= deadline_s, int(self.identity.split()[0])
+            is_late, pid = time.monotonic() >= deadline_s, self._pid
             with as_caller(), contextlib.suppress(ProcessLookupError):
                 # This is repeated, because it refuses to exit while it writes its first AOF.
                 os.kill(pid, signal.SIGKILL if is_late else signal.SIGTERM)

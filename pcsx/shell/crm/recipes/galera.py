@@ -18,6 +18,7 @@ _VALUES: Final = """nodes: the nodes, separated by commas; the last one bootstra
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP
     data=: the data directory; read from the server's configuration by default
+    socket=: the server's socket, for a new database; read from its configuration by default
     user=mysql: the user that runs the server
     monitor_user=: the Unix user, and socket account, that monitors it; `user` by default"""
 
@@ -29,6 +30,7 @@ _VALUES: Final = """nodes: the nodes, separated by commas; the last one bootstra
 _TEXT: Final = """
 primitive ${id}-server ocf:heartbeat:galera params wsrep_cluster_address="gcomm://$nodes" \\
 ?data  datadir=$data \\
+?socket  socket=$socket \\
   user=$user \\
 ?monitor  check_user=$monitor \\
 ?monitor  client_binary="setpriv --reuid=$monitor mysql" \\
@@ -53,15 +55,20 @@ _SYSTEM_DATABASES: Final = ("mysql", "performance_schema", "sys", "test")
 
 
 def _defaults(values: Values, node: MachineFacts) -> Values:
-    data = galera.read_options(node).get("datadir", _DEFAULT_DATA_DIRECTORY).rstrip("/")
-    return {"data": "" if data == _DEFAULT_DATA_DIRECTORY else data}
+    options = galera.read_options(node)
+    data = options.get("datadir", _DEFAULT_DATA_DIRECTORY).rstrip("/")
+    # The agent's default socket overrides the server's, but its own client uses the latter.
+    return {
+        "data": "" if data == _DEFAULT_DATA_DIRECTORY else data,
+        "socket": options.get("socket", ""),
+    }
 
 
 def _from_cluster(values: Values, cib: Cib) -> Values:
-    """Keep the login of an existing database, because changing it restarts every server."""
+    """Keep the login and socket of an existing database, because a change restarts every server."""
     for primitive in cib.tree.iterfind("configuration/resources//primitive"):
-        if primitive.get("id") == f"{values['id']}-server" and not values["monitor_user"]:
-            return {"keeps_login": "true"}
+        if primitive.get("id") == f"{values['id']}-server":
+            return {"keeps_login": "" if values["monitor_user"] else "true", "socket": ""}
     return {}
 
 

@@ -12,11 +12,13 @@ from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in, service_valu
 
 _VALUES: Final = """ip: the virtual IP of the primary
     nodes=: the nodes that can run the database, separated by commas; defaults to all nodes
-    first=: the node that creates or already has the database; defaults to the first node
+    first=: the node that creates or already has the database; detected, or else the first node
     mode=sync: sync, strict (writes block if no replica is up) or async (commits may be lost)
     data=: the data directory; defaults to a directory named ID in the postgres user's home
     config=: the path to your postgresql.conf, if it is not in the data directory
     port=5432: the TCP port
+    user=: the account that runs the server, if it is not postgres
+    bindir=: the directory of PostgreSQL's programs, if they are not from a package
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP"""
 
@@ -39,12 +41,28 @@ def _from_cluster(values: Values, cib: Cib) -> dict[str, str]:
     }
 
 
+def _inspected(values: Values, given: Values) -> Values:
+    # Without a port, the agent refuses to move a running server to the default one.
+    parameters = {name: given.get(name, "") for name in ("ip", "port", "config", "user", "bindir")}
+    return parameters | {"data": values["data"] or f"~/{values['id']}"}
+
+
 def _lines(values: Values) -> Iterator[str]:
     """Yield the lines of the recipe."""
     id = values["id"]
     server = {"first": "FIRST-NODE", "password": "RANDOM"} | {
         name: values[name]
-        for name in ("first", "password", "mode", "port", "data", "config")
+        for name in (
+            "first",
+            "password",
+            "mode",
+            "port",
+            "data",
+            "config",
+            "user",
+            "bindir",
+            "settings",
+        )
         if values.get(name)
     }
     server.setdefault("data", f"~/{id}")
@@ -93,4 +111,5 @@ RECIPE: Final = Recipe(
     lines=_lines,
     from_cluster=_from_cluster,
     advice=_advice,
+    inspected=_inspected,
 )

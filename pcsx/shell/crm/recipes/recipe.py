@@ -71,6 +71,11 @@ class Recipe:
     """Yields the errors that only a comparison of the nodes shows."""
     advice: Callable[[Values], str] | None = None
     """Returns how to use the new service."""
+    inspected: Callable[[Values, Values], Values] | None = None
+    """Returns the parameters with which the bundled agent looks for servers to adopt, if it does.
+
+    It gets all values, and those that the user has given.
+    """
     is_shape: bool = False
     """Whether it is a redundancy model that only places existing services; no node is checked."""
 

@@ -50,8 +50,13 @@ primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip \\
 ?nic  nic=$nic \\
   op monitor interval=10s timeout=20s
 colocation ${id}-ip-with-primary inf: ${id}-ip ${id}:Promoted
-order ${id}-ip-before-demote Optional: ${id}-ip:stop ${id}:demote symmetrical=false
 """
+# The demotion closes the connections. Without the virtual IP, the clients would not learn of that.
+_ORDER: Final = "order ${id}-ip-till-demote Optional: ${id}:demote ${id}-ip:stop symmetrical=false"
+_FORMER_ORDER: Final = (
+    "order ${id}-ip-before-demote Optional: ${id}-ip:stop ${id}:demote symmetrical=false"
+)
+"""The order of the stock agent, and of releases up to 0.5. Both together would be a cycle."""
 
 _CONFIGS: Final = ("/etc/redis/redis.conf", "/etc/redis.conf", "/etc/redis/default.conf")
 _VALKEY_CONFIG: Final = "/etc/valkey/valkey.conf"
@@ -88,6 +93,9 @@ def _from_cluster(values: Values, cib: Cib) -> Values:
         raise Refused([Finding.error("recipe-value", "agent", text, hint=hint)])
     return {
         "agent": agent,
+        "keeps_order": ""
+        if by_id(cib.tree, f"{values['id']}-ip-before-demote") is None
+        else "true",
         "members": " ".join(n.get("uname", "") for n in nodes if n.get("type") != "remote"),
         "last_primary": known.get(f"{id}-data-status") or known.get(f"{id}_REPL_INFO", ""),
     }
@@ -106,7 +114,15 @@ def _derived(values: Values) -> Values:
 
 
 def _lines(values: Values) -> Iterator[str]:
-    return filled((_STOCK_SERVER if values["agent"] == "heartbeat" else _SERVER) + _TEXT, values)
+    is_stock = values["agent"] == "heartbeat"
+    order = _FORMER_ORDER if is_stock or values.get("keeps_order") else _ORDER
+    return filled((_STOCK_SERVER if is_stock else _SERVER) + _TEXT + order, values)
+
+
+def _inspected(values: Values, _given: Values) -> Values:
+    if values["agent"] == "heartbeat":
+        return {}
+    return {"bin": values["program"]} | {name: values[name] for name in ("config", "port", "user")}
 
 
 def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
@@ -115,13 +131,22 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
         install = needs.install(node, "redis-server", red_hat="redis", suse="redis")
         yield Unmet(f"the program {values['program']} is not installed", install)
         return
-    yield from needs.left_to_cluster(node, redis.unit_of(node, config))
+    unit = redis.unit_of(node, config)
+    if _is_adopted(values, node):  # stopping it could lose its data
+        fix = f"systemctl disable {unit}"
+        yield from (unmet._replace(fix=fix) for unmet in needs.not_enabled(node, unit))
+    else:
+        yield from needs.left_to_cluster(node, unit)
     yield from needs.names_resolve(node, nodes_in(values) or values.get("members", "").split())
     yield from needs.path(node, config, "file")
     if node.kind(config) != "file":
         return
     yield from redis.replication_settings(node, config, values["port"], values["ip"])
     yield from _data_needs(values, node, redis.read_settings(node, config))
+
+
+def _is_adopted(values: Values, node: MachineFacts) -> bool:
+    return node.name in values.get("adopted", "").split()
 
 
 def _data_needs(values: Values, node: MachineFacts, settings: Values) -> Iterator[Unmet]:
@@ -134,6 +159,7 @@ def _data_needs(values: Values, node: MachineFacts, settings: Values) -> Iterato
         _data_file_path(settings, "appendfilename", "appendonly.aof"),
     )
     has_dump, has_aof = node.size(dump) > _EMPTY_DUMP_SIZE, any(map(node.kind, aof_paths))
+    has_dump = has_dump and not _is_adopted(values, node)  # a running server reads no files
     if settings.get("appendonly") != "yes":
         text = (
             "appendonly is off, so a cluster-wide power failure loses all writes since the last "
@@ -180,7 +206,7 @@ RECIPE: Final = Recipe(
     "redis",
     "Redis with asynchronous replicas, and a virtual IP for the primary",
     service_values(_VALUES),
-    _SERVER + _TEXT,
+    f"{_SERVER}{_TEXT}{_ORDER}\n",
     lines=_lines,
     defaults=_defaults,
     from_cluster=_from_cluster,
@@ -188,4 +214,5 @@ RECIPE: Final = Recipe(
     needs=_needs,
     conflicts=_conflicts,
     advice=_advice,
+    inspected=_inspected,
 )

@@ -92,6 +92,11 @@ class NodeSurvey:
         """The error of each node that did not respond."""
         self._reported: set[str] = set()
 
+    @property
+    def node_names(self) -> list[str]:
+        """The nodes that have answered so far."""
+        return [node.name for node in self._nodes if node.name not in self._unreachable]
+
     def defaults(self, given: Values) -> tuple[dict[str, str], list[Finding]]:
         """Return all values, and an error for each default on which the nodes disagree."""
         values, read_defaults = self._recipe.with_defaults(given), self._recipe.defaults

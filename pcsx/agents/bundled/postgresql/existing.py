@@ -1,0 +1,132 @@
+"""Ask a database that is to be adopted what would change, and what would go wrong."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from ..handover import ExistingServer, no_server
+from .adoption import RECOVERY_LEFTOVERS, manager_error
+from .own_files import read_system
+from .parameters import ROLE, ActionFailed, get_parameter, read
+from .server import LocalServer
+from .settings import RESERVED, parse_file
+
+_RUNNING_VALUES: Final = (
+    "SELECT lower(name), source, setting, current_setting(name) FROM pg_settings"
+)
+_SLOTS: Final = """
+SELECT slot_name, slot_type FROM pg_replication_slots
+WHERE NOT temporary AND slot_name NOT LIKE 'pcsx\\_%' ORDER BY 1"""
+_REPLICATION: Final = ("primary_conninfo", "primary_slot_name", "synchronous_standby_names")
+"""Their values are not shown, because the first may contain a password."""
+_TOOL_VARIABLES: Final = r"(?:^|\0)((?:AWS_|AZURE_|GOOGLE_|WAL[EG]_|PGBACKREST_|LD_|KRB5)\w*)="
+
+
+def describe_existing(server: LocalServer) -> ExistingServer:
+    """Return what the data directory and its server are. `validate-all` checks the files."""
+    report = no_server()
+    if not server.has_data() or (server.is_replica() and server.was_managed()):
+        return report
+    report["role"] = "replica" if server.is_replica() else "primary"
+    report["is_running"] = bool(server.postmaster())
+    report["identity"] = read_system(server.data).hex()
+    files = parse_file("\n".join(line.text for line in server.configuration.current_lines()))
+    before = dict(files)
+    if report["is_running"]:
+        report["errors"] += filter(None, [manager_error(server)])
+        try:
+            before |= _ask_running_server(server, files, report)
+        except ActionFailed as error:
+            report["errors"].append(str(error))
+            return report
+    if not _covers_virtual_ip((files | report["settings"]).get("listen_addresses", "*")):
+        report["settings"]["listen_addresses"] = "*"
+    report["changes"] += _list_changes(server, before, files | report["settings"])
+    return report
+
+
+def _ask_running_server(
+    server: LocalServer, files: Mapping[str, str], report: ExistingServer
+) -> dict[str, str]:
+    """Add to *report*, and return the running values. Raise if the agent could not manage it."""
+    _check_programs(server)
+    try:
+        # Only a superuser can read these, and the agent needs replication sessions too.
+        rows = [row for row in server.sql(_RUNNING_VALUES) if len(row) == 4]
+        replication = f"{server.connection()} replication=database"
+        server.run("psql", "-Xw", "--command=SELECT FROM pg_authid", replication)
+    except ActionFailed as error:
+        name = server.parameters.account.pw_name
+        raise ActionFailed(
+            f"the agent cannot log in as the superuser {name} through the local socket ({error}). "
+            f"That role must exist, and pg_hba.conf must begin with: local postgres {name} peer"
+        ) from None
+    running = {name: value for name, source, _, value in rows if source != "client"}
+    if os.path.realpath(config := running["config_file"]) != os.path.realpath(
+        server.parameters.config
+    ):
+        raise ActionFailed(f"the server uses another configuration file; add config={config}")
+    if not get_parameter("port") and running["port"] != server.parameters.port:
+        raise ActionFailed(f"the server uses another port; add port={running['port']}")
+    for name, source, raw, value in rows:
+        is_in_file = files.get(name) in (raw, value)
+        if source == "command line" and name not in RESERVED and not is_in_file:
+            report["settings"][name] = value
+            report["changes"].append(f"{name}: from the command line into the cluster's settings")
+    report["leftovers"] += _list_leftovers(server, running)
+    return running
+
+
+def _check_programs(server: LocalServer) -> None:
+    program = os.path.realpath(f"/proc/{server.postmaster()}/exe").removesuffix(" (deleted)")
+    try:
+        is_same = os.path.realpath(server.parameters.program("postgres")) == program
+    except ActionFailed:
+        is_same = False
+    if not is_same:
+        raise ActionFailed(f"the server runs {program}; add bindir={os.path.dirname(program)}")
+
+
+def _covers_virtual_ip(listen_addresses: str) -> bool:
+    ip = get_parameter("ip")
+    return not {"*", ip, "::" if ":" in ip else "0.0.0.0"}.isdisjoint(
+        re.findall(r'[^\s,"]+', listen_addresses)
+    )
+
+
+def _list_changes(
+    server: LocalServer, before: Mapping[str, str], configured: Mapping[str, str]
+) -> Iterator[str]:
+    defaults, enforced = server.split_settings(server.format_settings())
+    after = {name: configured.get(name, value) for name, value in defaults.items()} | enforced
+    # PostgreSQL spells a value in its own way, and so would seem to change what the files set.
+    kept = {*configured} - {"listen_addresses", *enforced}
+    if not server.is_replica():
+        after |= {name: "" for name in RECOVERY_LEFTOVERS if name in configured}
+        kept -= RECOVERY_LEFTOVERS
+    for name in sorted(after.keys() - kept - {"data_directory"}):
+        if name in (*_REPLICATION, *RECOVERY_LEFTOVERS):
+            if before.get(name) or name == "synchronous_standby_names":
+                yield f"{name}: {'set by the cluster' if name in _REPLICATION else 'disabled'}"
+        elif before.get(name, "") != after[name]:
+            yield f"{name}: {before.get(name) or 'default'} -> {after[name] or 'default'}"
+    if not server.is_replica():
+        yield f"the role {ROLE} is created"
+
+
+def _list_leftovers(server: LocalServer, running: Mapping[str, str]) -> Iterator[str]:
+    for name, kind in server.sql(_SLOTS):
+        yield (
+            f"the {kind} slot {name} stays. Once nothing uses it, run SELECT "
+            f"pg_drop_replication_slot('{name}')"
+        )
+    if names := re.findall(_TOOL_VARIABLES, read(f"/proc/{server.postmaster()}/environ")):
+        yield f"the server will lose the environment variables {', '.join(sorted(names))}"
+    for library in re.findall("repmgr|pgautofailover", running["shared_preload_libraries"]):
+        yield f"shared_preload_libraries still loads {library}"
+    for name in sorted(RECOVERY_LEFTOVERS):
+        if server.is_replica() and running[name] not in ("", "0"):
+            yield f"{name} stays in effect on this standby"

@@ -1,0 +1,157 @@
+"""Find out whether the agent could manage this node's Redis, and what it would adopt.
+
+A *scratch server* runs for a moment with the configuration file, but without data and TCP ports. It
+shows what the next start would yield, whatever the release's defaults and ACL rules are.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import subprocess
+import tempfile
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from pcsx.text.redis_config import renamed_commands, value_of
+
+from ..adapters.redis_client import Info, LocalClient, NoAnswer, Rejected
+from ..handover import ExistingServer, no_server
+from .process import NOBODY, ServerProcess, wait
+
+_VERSION_MIN: Final = (6, 2)
+"""Earlier releases cannot pause only the writes, which a switchover without loss needs."""
+_NOT_COMPARED: Final = (
+    "dir", "port", "tls-port", "unixsocket", "pidfile", "logfile", "syslog-enabled", "daemonize",
+    "supervised", "replicaof", "slaveof", "maxclients", "client-output-buffer-limit",
+)  # fmt: skip
+"""The scratch server has its own values for these, or they depend on the process's limits."""
+
+
+def describe_existing(server: ServerProcess, client: LocalClient) -> ExistingServer:
+    """Return what is running on this node, and why the agent could not manage it."""
+    report = no_server()
+    if value_of(server.settings, "cluster-enabled").lower() == "yes":
+        report["errors"].append("cluster-enabled is set, but Redis Cluster is not supported")
+        return report
+    configured: Mapping[str, str] = {}
+    try:
+        with _scratch_server(server) as scratch:
+            report["errors"] += _find_unsupported(scratch.info(), scratch)
+            configured = _read_configuration(scratch)
+    except Rejected as error:
+        report["errors"].append(_describe_login(server, error))
+    except (NoAnswer, OSError) as error:
+        report["leftovers"].append(f"{server.config} could not be tried out ({error})")
+    try:
+        _ask_running_server(server, client, configured, report)
+    except Rejected as error:
+        report["errors"].append(_describe_login(server, error))
+    except NoAnswer as error:
+        if server.is_running():
+            report["errors"].append(f"a server is running, but {error}")
+    return report
+
+
+def _describe_login(server: ServerProcess, error: Rejected) -> str:
+    return (
+        f"the agent cannot query Redis ({error}). It logs in with requirepass, or with masteruser "
+        f"and masterauth, from {server.config}"
+    )
+
+
+def _ask_running_server(
+    server: ServerProcess,
+    client: LocalClient,
+    configured: Mapping[str, str],
+    report: ExistingServer,
+) -> None:
+    info, errors = client.info(), report["errors"]
+    if not server.is_running() or os.path.realpath(info["config_file"]) != os.path.realpath(
+        server.config
+    ):
+        errors.append(
+            f"the server on port {server.port} does not use {server.config} and {server.data}. "
+            "Stop it, or specify its file with config= and give that an absolute dir"
+        )
+        return
+    is_primary = info["role"] == "master"
+    has_keys = info["loading"] == "1" or any(re.fullmatch(r"db\d+", name) for name in info)
+    if is_primary and not has_keys and info["connected_slaves"] == "0":
+        return  # as after the installation of the package
+    report["role"] = "primary" if is_primary else "replica"
+    report["is_running"], report["identity"] = True, info["master_replid"]
+    errors += _find_unsupported(info, client)
+    if (owner := server.owner()) != server.user:
+        errors.append(
+            f"the server is running as {owner}, but the cluster would start it as {server.user}"
+        )
+    running = _read_configuration(client)
+    names = sorted(running.keys() & configured.keys() - {*_NOT_COMPARED})
+    if changed := [name for name in names if running[name] != configured[name]]:
+        errors.append(
+            f"a restart would change {', '.join(changed)}, because {server.config} has other "
+            "values than the running server. Edit the file, or run CONFIG REWRITE"
+        )
+    elif not running:
+        report["leftovers"].append("without CONFIG, the server cannot be compared with its file")
+    _check_sentinel(client, report)
+    report["changes"].append(f"{server.config} gets an include that makes each start read-only")
+    if not is_primary:
+        report["changes"].append("replicaof: set by the cluster")
+
+
+def _check_sentinel(client: LocalClient, report: ExistingServer) -> None:
+    try:
+        if not client.call("PUBSUB", "NUMSUB", "__sentinel__:hello").endswith("\x000"):
+            report["errors"].append("Sentinel still monitors this server. Stop and disable it")
+    except Rejected:
+        report["leftovers"].append("without PUBSUB, it is unknown whether Sentinel is running")
+
+
+def _find_unsupported(info: Info, client: LocalClient) -> Iterator[str]:
+    version = tuple(map(int, re.findall(r"\d+", info["redis_version"])))
+    if version < _VERSION_MIN:
+        yield f"Redis {info['redis_version']} is not supported; 6.2 or later is required"
+    commands = [("REPLICAOF", "nobody", "nowhere")]
+    if version < (7,):
+        commands.append(("CLIENT", "PAUSE", "never"))
+    for command in commands:
+        if not client.is_allowed(*command):
+            yield f"the agent needs the command {command[0]}, which is disabled or forbidden"
+    for name in sorted(renamed_commands(client.settings).keys() & {"PSYNC", "REPLCONF", "AUTH"}):
+        yield f"replication needs the command {name}, which is renamed or disabled"
+    if info.get("slave_read_only") == "0":
+        yield "replica-read-only must be yes, or a demoted primary would accept writes"
+
+
+def _read_configuration(client: LocalClient) -> dict[str, str]:
+    with contextlib.suppress(Rejected):
+        words = client.call("CONFIG", "GET", "*").split("\0")
+        return dict(zip(words[::2], words[1::2], strict=False))
+    return {}
+
+
+@contextlib.contextmanager
+def _scratch_server(server: ServerProcess) -> Iterator[LocalClient]:
+    with tempfile.TemporaryDirectory(prefix="pcsx-", dir=server.data) as directory:
+        options = {
+            "dir": directory, "port": "0", "unixsocket": "socket", "pidfile": "pid",
+            "logfile": os.devnull, "syslog-enabled": "no", "daemonize": "no", "supervised": "no",
+        }  # fmt: skip
+        if "tls-port" in server.settings:
+            options["tls-port"] = "0"
+        words = [word for name, value in options.items() for word in (f"--{name}", value)]
+        with subprocess.Popen(
+            (server.program, server.config, *words, "--replicaof", *NOBODY),
+            env={"PATH": os.defpath}, cwd=server.data,
+            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+        ) as child:  # fmt: skip
+            try:
+                wait(lambda: child.poll() is not None or os.path.exists(f"{directory}/socket"), 10)
+                if child.poll() is not None:
+                    raise NoAnswer(f"Redis has exited with status {child.returncode}")
+                yield LocalClient(server.settings, "", f"{directory}/socket")
+            finally:
+                child.kill()

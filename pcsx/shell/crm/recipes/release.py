@@ -1,0 +1,132 @@
+"""Take a PostgreSQL or Redis database out of the cluster, and leave it running.
+
+Each step can be repeated, so running the command again finishes an interrupted release.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.agents.bundled.postgresql.parameters import UNKNOWN_ACTION
+from pcsx.cib.attributes import outermost
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import read, resources
+from pcsx.errors import Failed, unknown
+from pcsx.pe.read.parameters import params_of
+from pcsx.shell.change.temporary import commit_step, outliving_terminal
+from pcsx.shell.core.run import Run
+from pcsx.shell.crm.recipes.handover import (
+    STEP_S,
+    AgentCaller,
+    await_removal,
+    failure_of,
+    is_in_handover,
+    with_handover,
+    without_database,
+)
+from pcsx.shell.output.running import nodes_of, primitives_of, promoted_on, read_now
+from pcsx.shell.procedures.session import ProcedureSession
+from pcsx.text.listing import listed
+
+_AGENTS: Final = ("ocf:pcsx:postgresql", "ocf:pcsx:redis")
+
+
+def find_databases(cib: Cib) -> dict[str, str]:
+    """Return the primitive of each database that can be released, by the id of its clone."""
+    servers = (id for id, agent in read.agents_everywhere(cib) if agent in _AGENTS)
+    return {outermost(cib, server): server for server in servers}
+
+
+def _caller_for(cib: Cib, id: str, node: str, **more: str) -> AgentCaller:
+    work = read_now(cib)
+    primitive = primitives_of(work, id)[0]
+    params = params_of(work, primitive, work.nodes_by_name[node.lower()])
+    return AgentCaller(":".join(primitive.agent), id, {**params, **more})
+
+
+class DatabaseRelease:
+    """The release of the database *id*. Creating it raises `Failed` if it could not succeed."""
+
+    def __init__(self, run: Run, id: str) -> None:
+        self._run, self._session = run, ProcedureSession(run, is_procedure=False)
+        self._cib = cib = self._session.cib()
+        if id not in (databases := find_databases(cib)):
+            hint = f"Databases: {', '.join(databases) or 'none'}"
+            raise Failed(*unknown("PostgreSQL or Redis database", id, [*databases], hint))
+        self._id, self._server = id, databases[id]
+        if len(primaries := promoted_on(cib, self._server)) != 1:
+            raise Failed(f"{id} has no primary to leave behind", f"pcsx why {id}")
+        self._primary = primaries[0]
+        self._replicas = [node for node in nodes_of(cib, self._server) if node != self._primary]
+        self._addresses = [vip for vip, _ in read.agents_everywhere(cib) if vip == f"{id}-ip"]
+        self._has_address = nodes_of(cib, f"{id}-ip") == [self._primary]
+        self._check()
+
+    def _caller(self, node: str) -> AgentCaller:
+        return _caller_for(self._cib, self._server, node, primary=self._primary)
+
+    def _check(self) -> None:
+        if self._run.confirm_s:
+            raise Failed("--confirmed does not apply, because a release cannot be undone")
+        is_managed = all(rsc.managed for rsc in primitives_of(read_now(self._cib), self._server))
+        if not (is_managed or is_in_handover(self._cib, self._server)):
+            # Somebody may have switched over by hand since the cluster last looked.
+            raise Failed(f"{self._id} is unmanaged or in maintenance, so its roles are not known")
+        for node in (self._primary, *self._replicas):
+            reply = self._caller(node).call("release-check", node)
+            if reply["rc"] == UNKNOWN_ACTION:
+                raise Failed(f"a release needs pcsx 0.6 on {node}")
+            if reason := failure_of(reply):
+                ban = f"To go on without this replica: pcsx resource ban {self._id} {node} --wait"
+                raise Failed(f"on {node}, {reason}", "" if node == self._primary else ban)
+
+    def carry_out(self) -> None:
+        """Release the servers, delete the resources, and report what is left."""
+        run = self._run
+        if run.acts(f"release {self._id}, with this result"):
+            with outliving_terminal():
+                self._release_servers()
+                self._delete_resources()
+        ip = (
+            read.every_parameter(self._cib, self._addresses[0]).get("ip")
+            if self._has_address
+            else None
+        )
+        run.give({"primary": self._primary, "replicas": self._replicas, "ip": ip})
+        run.print(f"The server on {self._primary} is an ordinary primary, without failover.")
+        if self._replicas:
+            run.print(f"Asynchronous replicas keep following it on {listed(self._replicas)}.")
+        if others := sorted({*read.node_names(self._cib)} - {self._primary, *self._replicas}):
+            run.print(f"No server is running on {listed(others)}. Any data there is outdated.")
+        if ip:
+            run.print(f"The address {ip} stays on {self._primary} until that machine reboots.")
+        run.print("Nothing starts the servers at boot until you enable their systemd units.")
+
+    def _freeze(self, cib: Cib) -> Cib:
+        # This outlasts the command. Otherwise the cluster would recover a released primary.
+        for id in (self._id, *self._addresses):
+            cib = resources.set_meta(cib, id, {"maintenance": "true"})
+        return with_handover(cib, self._id, self._server, self._primary, has_replicas=True)
+
+    def _release_servers(self) -> None:
+        hint = f"{self._id} is in maintenance now. To go on: pcsx recipe release {self._id}"
+        commit_step(self._run, self._freeze, force=("*",))
+        self._session.settle(STEP_S)
+        # After a failover meanwhile, the replicas would be pointed at a server without the data.
+        if promoted_on(self._session.cib(), self._server) != [self._primary]:
+            raise Failed(f"the primary of {self._id} has just changed", hint)
+        for node in (self._primary, *self._replicas):
+            self._session.report(f"Releasing the server on {node} ...")
+            self._caller(node).require("release", node, hint)
+
+    def _delete_resources(self) -> None:
+        commit_step(
+            self._run,
+            lambda cib: without_database(cib, self._server, *self._addresses),
+            force=("*",),
+        )
+        if self._has_address:  # the cluster stops what is deleted, but clients still need it
+            await_removal(self._session, vip := self._addresses[0])
+            hint = f"The database is running on {self._primary}, but without its virtual IP."
+            _caller_for(self._cib, vip, self._primary).require("start", self._primary, hint)
+        await_removal(self._session, self._server)
