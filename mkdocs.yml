@@ -94,4 +94,5 @@ nav:
   - Internals:
       - internals/ring.md
       - internals/scheduler.md
+      - internals/ownership.md
       - internals/style.md

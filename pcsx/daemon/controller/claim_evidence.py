@@ -42,6 +42,8 @@ class ClaimEvidence:
         # The log does not show when a former DC's migration ended.
         for claim in [claim for claim in self.record if claim.is_incoming]:
             self._renew(claim)
+        if not any(self.record):  # as after an upgrade; the first refresh must not come earlier
+            self.adopt_all()
 
     @property
     def exclusive(self) -> ExclusiveResources:
@@ -69,7 +71,7 @@ class ClaimEvidence:
         # If the claim was renewed meanwhile, the resource may have arrived after the probe.
         if self.record.find(claim) == claim:
             self._starts.pop((claim.resource, claim.node), None)
-            self.add(Claim(*claim.key, transition=-1))  # even a stop without a DC counts now
+            self.add(Claim(*claim.key, term=0, transition=-1))  # even a stop without a DC counts
             self.review(claim.role)
 
     # --- new claims -------------------------------------------------------------------------------
@@ -87,8 +89,14 @@ class ClaimEvidence:
                 continue
             # The history of an unreachable guest may be from before its machine was restarted.
             is_current = self.holder(node).is_reachable
-            if is_current and self.exclusive.must_run_once(resource, promoted=promoted):
+            if is_current and self._is_needed(claim):
                 self.add(claim)
+
+    def _is_needed(self, claim: Claim) -> bool:
+        if self.exclusive.must_run_once(claim.resource, promoted=claim.promoted):
+            return True
+        # Without a claim, a machine would count as stopped as soon as its history is deleted.
+        return bool(self._guests_in(claim.resource))
 
     def adopt_all(self) -> None:
         """Claim all that is running without a claim, as after an upgrade."""
@@ -124,8 +132,7 @@ class ClaimEvidence:
 
     def _claims_inside(self, machine: str) -> list[Claim]:
         """Return the claims of the guest or bundle node that the resource *machine* runs."""
-        remotes = self._cluster_state.ledger.remotes.by_id
-        guests = [id for id in remotes if machine in self._machines_of(id)]
+        guests = self._guests_in(machine)
         return [claim for claim in self.record if claim.node in guests] if guests else []
 
     def _renew(self, claim: Claim) -> None:
@@ -135,10 +142,10 @@ class ClaimEvidence:
         self.record.add(replace(claim, term=state.order_term, transition=newest + 1))
 
     def _has_ended(self, claim: Claim, guests: tuple[int, ...] = ()) -> bool:
-        holder, exclusive = self.holder(claim.node, guests), self.exclusive
+        holder = self.holder(claim.node, guests)
         last = self._last_record(claim.resource, claim.node)
-        if exclusive.is_configured(claim.resource):
-            if not exclusive.must_run_once(claim.resource, promoted=claim.promoted):
+        if self.exclusive.is_configured(claim.resource):
+            if not self._is_needed(claim):
                 return True
         elif holder.is_reachable and last is None:
             # It was deleted and then cleaned up, which releases a service on purpose. A machine
@@ -220,10 +227,14 @@ class ClaimEvidence:
         claims = self.record.claims_to(role_of(machine, promoted=False))
         if not all(self._has_ended(claim, guests) for claim in claims):
             return True
-        return any(  # it has no claim yet, or needs none
+        return any(  # it has no claim yet
             node.history.may_run(machine) and not self._is_down(id, guests)
             for id, node in self._cluster_state.node_table.nodes.items()
         )
+
+    def _guests_in(self, machine: str) -> list[int]:
+        remotes = self._cluster_state.ledger.remotes.by_id
+        return [id for id in remotes if machine in self._machines_of(id)]
 
     def _machines_of(self, id: int) -> tuple[str, ...]:
         """Return the ids that the machine of a guest or bundle node may have; none for others."""

@@ -37,7 +37,7 @@ FIRST_ACTION: Final = 1 << 29
 """The probes are numbered from here, so that no action of a transition has the same number."""
 _RESOURCE_META: Final = ("clone", "globally_unique", "master_", "promoted_", "container")
 """The prefixes of the meta attributes that describe a resource, and not one of its operations."""
-_ATTRIBUTE: Final = f"{PRIVATE}held-resources"
+_ATTRIBUTE: Final = f"{PRIVATE}#held-resources"
 
 
 def held_resources_of(cluster_state: ClusterState) -> list[HeldResource]:

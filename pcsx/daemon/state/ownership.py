@@ -49,8 +49,8 @@ class Claim:
     resource: str
     promoted: bool
     node: int
-    term: int = 0
-    transition: int = 0
+    term: int
+    transition: int
     """With *term*, the first transition whose results are newer than the claim."""
     is_incoming: bool = False
     """Whether the resource may arrive by live migration, which leaves no history on *node*."""

@@ -29,8 +29,9 @@ NOW = Now(1, datetime(2027, 1, 1, tzinfo=UTC))
 DB = '<primitive id="db"/>'
 VM = """<primitive id="vm"><meta_attributes><nvpair name="remote-node" value="guest"/>
 </meta_attributes></primitive>"""
-ON_1, TO_2 = Claim("db", False, 1), Claim("db", False, 2, is_incoming=True)
-IN_GUEST = (Claim("vm", False, 1), Claim("db", False, GUEST))
+EXEMPT = VM.replace("<nvpair", '<nvpair name="requires" value="quorum"/><nvpair')
+ON_1, TO_2 = Claim("db", False, 1, 0, 0), Claim("db", False, 2, 0, 0, is_incoming=True)
+IN_GUEST = (Claim("vm", False, 1, 0, 0), Claim("db", False, GUEST, 0, 0))
 
 
 class ThreeMembers(ClusterState):
@@ -62,7 +63,9 @@ def db_holders(evidence: ClaimEvidence) -> list[int]:
     return sorted(claim.node for claim in evidence.record.claims_to(("db", False)))
 
 
-@pytest.mark.parametrize("resources", [DB + VM, DB], ids=["configured", "deleted"])
+@pytest.mark.parametrize(
+    "resources", [DB + VM, DB + EXEMPT, DB], ids=["plain", "exempt", "deleted"]
+)
 @pytest.mark.parametrize("end", ["stopped", "host fenced"])
 def test_claim_in_a_guest_ends_with_its_machine_and_not_with_its_history(resources, end):
     state = state_with(*IN_GUEST, resources=resources)

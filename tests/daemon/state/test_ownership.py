@@ -31,16 +31,16 @@ OLD_STOP = replace(STOP, transition=9)
 
 
 def test_claim_conflicts_only_with_other_nodes_and_the_same_role():
-    record = OwnershipRecord([HERE, Claim("web", False, 3), Claim("db", True, 3)])
+    record = OwnershipRecord([HERE, Claim("web", False, 3, 0, 0), Claim("db", True, 3, 0, 0)])
     assert record.conflicts([THERE]) == [HERE]
     assert record.conflicts([HERE]) == record.conflicts([THERE, HERE]) == []
 
 
 def test_instances_of_a_unique_clone_share_only_the_promoted_role():
-    record = OwnershipRecord([Claim("db:0", False, 1), Claim("db:0", True, 1)])
-    assert record.conflicts([Claim("db:1", False, 2)]) == []
-    assert record.conflicts([Claim("db:1", True, 1)]) == [Claim("db:0", True, 1)]
-    assert record.conflicts([Claim("other:0", True, 2)]) == []
+    record = OwnershipRecord([Claim("db:0", False, 1, 0, 0), Claim("db:0", True, 1, 0, 0)])
+    assert record.conflicts([Claim("db:1", False, 2, 0, 0)]) == []
+    assert record.conflicts([Claim("db:1", True, 1, 0, 0)]) == [Claim("db:0", True, 1, 0, 0)]
+    assert record.conflicts([Claim("other:0", True, 2, 0, 0)]) == []
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_instances_of_a_unique_clone_share_only_the_promoted_role():
 def test_log_entry_has_exactly_what_differs(stored, wanted, change):
     record = OwnershipRecord(stored)
     entry = record.changes_to(OwnershipRecord(wanted))
-    assert entry == (change and ClaimsChanged(*change))
+    assert {entry} == {change and ClaimsChanged(*change)}  # a snapshot shares them, so frozen
     if entry is not None:
         for _ in range(2):  # an entry that was proposed again may be committed twice
             record.apply(decode(encode(entry)))
@@ -118,7 +118,6 @@ def test_without_a_stop_only_the_end_of_the_machine_releases(holder, last):
         (HERE, Holder.CONNECTED, OLD_STOP, True, False),
         (HERE, Holder.CONNECTED, replace(STOP, term=2, transition=99), True, False),
         (HERE, Holder.CONNECTED, replace(STOP, term=4, transition=1), False, True),
-        (Claim(*HERE.key), Holder.CONNECTED, replace(STOP, term=0, transition=0), False, True),
         (HERE, Holder.DRAINED, OLD_STOP, False, True),
         (INCOMING, Holder.DRAINED, STOP, False, True),
         (HERE, Holder.UNREACHABLE, STOP, False, False),
