@@ -230,7 +230,7 @@ _pcsx_options() {
         'cluster force-new') printf '%s\n' '--accept-loss' '--yes' ;;
         'cluster import') printf '%s\n' '--corosync_conf=' ;;
         'cluster rejoin') printf '%s\n' '--yes' ;;
-        'cluster setup') printf '%s\n' '--corosync_conf=' '--overwrite' '--no-cluster-uuid' '--no-keys-sync' '--start' '--enable' '--keep' '--profile=' '--cipher=' '--name=' ;;
+        'cluster setup') printf '%s\n' '--corosync_conf=' '--overwrite' '--no-cluster-uuid' '--no-keys-sync' '--start' '--enable' '--keep' '--profile=' '--failure-timeout=' '--cipher=' '--name=' ;;
         'cluster start') printf '%s\n' '--all' ;;
         'cluster stop') printf '%s\n' '--all' ;;
         'cluster takeover') printf '%s\n' '--corosync_conf=' '--yes' '--accept-actions' ;;

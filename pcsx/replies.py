@@ -213,6 +213,9 @@ class QuorumReply(VoteCount):
     admitted: bool
     nodes: list[VoterSummary]
     options: dict[str, str]
+    failure_timeout_ms: NotRequired[int]
+    longest_timeout_ms: NotRequired[int]
+    """The timeout from which the waits for lost nodes are computed; longer after a reduction."""
     solo: str
     newer_elsewhere: str
     waits: list[TakeoverDelay]

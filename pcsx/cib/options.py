@@ -603,6 +603,9 @@ QUORUM: Final = _table((
         "auto_tie_breaker_node", "lowest",
         "Which half keeps quorum after an even split: lowest, highest or a list of node IDs",
     ),
+    _text("failure_timeout", "",
+        "How long a node can miss heartbeats before it is considered lost, from 600ms to 5min. By "
+        "default, the timing profile determines this"),
     _flag("allow_downscale", "0",
         "Reduce the expected votes when a node leaves the cluster cleanly"),
 ))  # fmt: skip

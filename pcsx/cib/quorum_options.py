@@ -7,8 +7,10 @@ from typing import Final
 
 from pcsx.cib.options import QUORUM, check_options
 from pcsx.errors import Finding
-from pcsx.values import count_of
+from pcsx.values import count_of, parse_duration_ms
 
+FAILURE_TIMEOUT: Final = "failure_timeout"
+FAILURE_TIMEOUT_RANGE_MS: Final = (600, 300_000)
 DERIVED: Final = {
     "two_node": "two voters with equal votes are always treated as a two-node cluster",
     "expected_votes": (
@@ -26,6 +28,12 @@ def quorum_findings(pairs: Mapping[str, str], profiles: Collection[str]) -> Iter
             if value not in profiles:
                 text = f"unknown profile {value}; expected one of {', '.join(profiles)}"
                 yield Finding.error("profile", name, text)
+        elif name == FAILURE_TIMEOUT and value:
+            shortest_ms, longest_ms = FAILURE_TIMEOUT_RANGE_MS
+            if not shortest_ms <= (parse_duration_ms(value) or 0) <= longest_ms:
+                limits = f"from {shortest_ms}ms to {longest_ms // 1000}s"
+                text = f"{name}={value}: expected a duration {limits}, such as 30s"
+                yield Finding.error("option-value", name, text)
         elif name.startswith("votes."):
             if count_of(value, 256) > 255:
                 text = f"{name}={value}: expected a number from 0 to 255"

@@ -84,6 +84,7 @@ def read_facts(status: StatusReply, quorum: QuorumReply, update: dict[str, Any])
         needed=int(update["needed_votes"]),
         flags=flags,
         witness=quorum.get("witness") is not None,
+        silence_ms=quorum.get("failure_timeout_ms", 3000),
     )
 
 

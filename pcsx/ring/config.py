@@ -10,20 +10,24 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import asdict, replace
-from functools import cache
+from functools import lru_cache
 from typing import Any, Final
 
 from pcsx.common.lean import dataclass
+from pcsx.common.releases import OLDEST_LEVEL
 from pcsx.ring.cipher_suites import CipherSuite, CipherSuites, SuiteStage
-from pcsx.ring.feature_levels import OLDEST_LEVEL
 from pcsx.text.json_input import json_object, natural
-from pcsx.values import NodeName
+from pcsx.values import NodeName, parse_duration_ms
 
 MAX_NODES: Final = 64
 MAX_LINKS: Final = 8
 WITNESS: Final = MAX_NODES + 1
 """Id of the witness among the voters. The witness is not a node."""
 DEFAULT_PORT: Final = 5450
+FAILURE_TIMEOUT: Final = "failure_timeout"
+"""The option that replaces the profile's `down_ms`."""
+FORMER_TIMEOUT: Final = "former_timeout"
+"""The option that records a longer timeout that nodes may still use (`log/timeout_changes.py`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +47,13 @@ class Profile:
         It is twice *beat_ms*, provided that five such intervals still fit into *suspect_ms*.
         """
         return self.beat_ms * (2 if self.suspect_ms >= 10 * self.beat_ms else 1)
+
+    def with_timeout(self, down_ms: int) -> Profile:
+        """Return the profile with another failure timeout, and other timers that fit into it."""
+        # These are the proportions of the profile `fast`.
+        beat_ms, half_ms = min(self.beat_ms, down_ms // 12), down_ms // 2
+        suspect_ms, gather_ms = min(self.suspect_ms, half_ms), min(self.gather_ms, half_ms)
+        return Profile(self.name, beat_ms, suspect_ms, down_ms, gather_ms)
 
     def scaled(self, nodes: int) -> Profile:
         """Return the profile for *nodes* nodes, with a heartbeat interval of at least 4 ms per
@@ -115,9 +126,10 @@ def next_lineage(lineage: int, randomness: bytes) -> int:
     return generation << (8 * LINEAGE_BYTES) | int.from_bytes(randomness, "big")
 
 
-@cache
-def _timers(profile: str, count: int) -> Profile:
-    return PROFILES[profile].scaled(count)
+@lru_cache(maxsize=256)
+def _timers(name: str, options: tuple[tuple[str, str], ...], count: int) -> Profile:
+    profile, down_ms = PROFILES[name], parse_duration_ms(dict(options).get(FAILURE_TIMEOUT, ""))
+    return (profile.with_timeout(down_ms) if down_ms else profile).scaled(count)
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,8 +202,14 @@ class RingConfig:
 
     @property
     def timers(self) -> Profile:
-        """The profile's timers for this number of nodes."""
-        return _timers(self.profile, len(self.nodes))
+        """The profile's timers for this failure timeout and number of nodes."""
+        return _timers(self.profile, self.options, len(self.nodes))
+
+    @property
+    def longest_down_ms(self) -> int:
+        """The longest failure timeout that any node may still be using."""
+        former_ms = parse_duration_ms(dict(self.options).get(FORMER_TIMEOUT, ""))
+        return max(self.timers.down_ms, former_ms or 0)
 
     def node(self, id: int) -> RingNode:
         """Return the node with *id*; raise KeyError if it is not in the configuration."""

@@ -15,11 +15,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from pcsx.common.releases import OLDEST_LEVEL
+
 Range = tuple[int, int]
 """The lowest and the highest level that a release supports."""
 
-OLDEST_LEVEL: Final = 5
-"""The level of the oldest release that can be in one cluster with this one. Release 0.N has N."""
 
 FEATURES: Final[Range] = (OLDEST_LEVEL, 6)
 """The levels that this release speaks."""
@@ -29,6 +29,9 @@ OWNERSHIP: Final = 6
 
 VIRTUAL_IP_AGENT: Final = 6
 """From this level on, all nodes have the agent `ocf:pcsx:virtual-ip`."""
+
+FAILURE_TIMEOUTS: Final = 6
+"""From this level on, the failure timeout can differ from that of the timing profile."""
 
 PROBLEM_KINDS: Final = 6
 """From this level on, the event history identifies a problem by its code and subject."""

@@ -145,6 +145,9 @@ class Ring:
         """The last reported quorum."""
         self._quorum_inputs: object = None
         """Facts from which the last reported quorum was computed."""
+        self._keep_ms = 0
+        self._granted_until_ms = 0
+        """The end of the quorum that was confirmed before the failure timeout was shortened."""
         self._log_due_ms: int | None = None
         """When the log or quorum needs a tick. Ordered messages do not affect it."""
         self._boot = boot
@@ -445,6 +448,7 @@ class Ring:
         self.log.settle(now)
         self._disks.settle(now)
         self.views.peers.leader = self.log.leader
+        self._follow_timeout()
         self._check_quorum(now)
         self._log_due_ms = earlier(self.log.deadline_ms, self._disks.deadline_ms)
         if self.has_quorum:
@@ -606,7 +610,17 @@ class Ring:
     def _quorum_until_ms(self) -> int | None:
         """When the last confirmation of a leader expires, or None without one."""
         confirmed_ms = self.log.confirmed_ms
-        return None if confirmed_ms is None else confirmed_ms + keep_ms(self.log.voters.timers)
+        if confirmed_ms is None:
+            return None
+        return max(confirmed_ms + self._keep_ms, self._granted_until_ms)
+
+    def _follow_timeout(self) -> None:
+        new_keep_ms = keep_ms(self.log.timers)
+        # Promises under the former timeout still delay an election. If quorum ended before they do,
+        # the loss of the leader would stop all services.
+        if new_keep_ms < self._keep_ms:
+            self._granted_until_ms = self._quorum_until_ms or 0
+        self._keep_ms = new_keep_ms
 
     def _check_quorum(self, now: Now) -> None:
         """Determine whether this node has quorum, and report a change."""

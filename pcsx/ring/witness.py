@@ -76,7 +76,7 @@ class Witness:
         self._promises = Promises()
         # Promises are not stored. A vote right after a restart could break one.
         if state.term:
-            self._promises.startup_hold_until_ms = now_ms + self._down_ms
+            self._promises.startup_hold_until_ms = now_ms + state.config.longest_down_ms
         self._candidates: dict[int, _Candidate] = {}
         self._compare_from_ms = 0
 

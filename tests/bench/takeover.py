@@ -62,7 +62,7 @@ class Dc:
         cluster_state.quorum = Quorum(True, 2, 2, 3, "")
         self.takeover = Takeover()
         self.takeover.set_stop_rules(stop_rules_of(ledger.replica.cib))
-        self.takeover.set_quorum_timeout(6000)
+        self.takeover.set_timers(configuration(3))
         for node in (1, 2, 3):
             records = tuple(self.record(n, "start") for n in range(size) if n % 3 == node % 3)
             status = NodeStatus(Boot(1, node), 0, (), records, (), (), (), (), 3, 1, 0)

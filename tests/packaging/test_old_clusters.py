@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.ring.feature_levels import OLDEST_LEVEL
+from pcsx.common.releases import OLDEST_LEVEL
 from tests.loopback.test_upgrade import HERE, Releases, town, unpacked
 from tests.released.tree import COMMITS, RELEASED_VERSION
 

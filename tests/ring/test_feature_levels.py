@@ -12,9 +12,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import pcsx
+from pcsx.common.releases import OLDEST_LEVEL
 from pcsx.ring import feature_levels
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import FEATURES, OLDEST_LEVEL, level_mismatch, speaks
+from pcsx.ring.feature_levels import FEATURES, level_mismatch, speaks
 from pcsx.ring.port import Verdict
 from pcsx.ring.ring import Ring
 from tests.released.tree import RELEASED_VERSION

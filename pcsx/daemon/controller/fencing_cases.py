@@ -35,7 +35,7 @@ from pcsx.daemon.state.takeover_wait import watchdog_wait_ms
 from pcsx.pe import GraphAction
 from pcsx.pe.run import ActionConfirmed, Fail, Postpone, TransitionRun
 from pcsx.ring.port import Note, ViewId
-from pcsx.ring.quorum import keep_ms
+from pcsx.ring.quorum import longest_keep_ms
 from pcsx.ring.transport.frames import Boot, Reach
 from pcsx.text.released_texts import cluster_author
 from pcsx.values import Now, parse_duration_ms
@@ -477,7 +477,7 @@ class FencingCases:
         wanted_ms = devices_of(cluster_state.ledger.replica.cib).watchdog_ms(target)
         node_state, quorum_timeout_ms = (
             cluster_state.node_table.nodes.get(case.target),
-            keep_ms(cluster_state.config.timers),
+            longest_keep_ms(cluster_state.config),
         )
         return watchdog_wait_ms(node_state, wanted_ms=wanted_ms, keep_ms=quorum_timeout_ms)
 

@@ -23,6 +23,7 @@ from pcsx.daemon.state.ledger import FenceIntent
 from pcsx.daemon.state.messages import AttributesChanged
 from pcsx.daemon.state.node_states import FENCE_FAULTS
 from pcsx.ring import port
+from pcsx.ring.config import PROFILES
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import NoPower, Reach, ReachReason
 from pcsx.text.released_texts import cluster_author
@@ -108,13 +109,15 @@ class SilentNodes:
         """Cut short the failure timeout for silent nodes that are reported as powered off.
 
         The leader commits a fencing case, so that all nodes drop the target at once. In a two-node
-        cluster the solo rule does this. It is skipped with the profile *vm*, because a migrating
-        virtual machine may be reported as off by its old host.
+        cluster the solo rule does this. It is skipped with the profile *vm* or a longer timeout
+        than the profile's, because a migrating virtual machine may be reported as off.
         """
         cluster_state, power, effects = self._cluster_state, self._fencer.power, list[Effect]()
         for name in [name for name in self._early_cases if name not in power.lost]:
             del self._early_cases[name]
-        if cluster_state.config.profile == "vm":
+        config = cluster_state.config
+        usual_ms = PROFILES[config.profile].scaled(len(config.nodes)).down_ms
+        if config.profile == "vm" or config.timers.down_ms > usual_ms:
             return effects
         for name, boot in list(power.lost.items()):
             node = cluster_state.id_of(name)

@@ -23,10 +23,11 @@ from pcsx.daemon.ports.part import (
     MemberPart,
 )
 from pcsx.ring.port import Quorum
+from pcsx.ring.quorum import longest_keep_ms
 from pcsx.values import Now
 
 LEADER_WAIT_MS: Final = 30_000
-"""Longest time in ms for which the policy waits for a leader."""
+"""How long the policy waits for a leader, in ms, unless an election can take longer."""
 FIRST_QUORUM_MS: Final = 10_000
 """How long after a daemon's first view quorum is still expected."""
 
@@ -58,6 +59,7 @@ class LeaderWait(MemberPart):
         """
         quorum = self._cluster_state.quorum
         has_votes, had_votes = _lacks_only_leader(quorum), _lacks_only_leader(before)
+        wait_ms = max(LEADER_WAIT_MS, longest_keep_ms(self._cluster_state.config))
         may_wait = self._cluster_state.fencing or not before.quorate
         if self._grace_until_ms is None:
             self._first_quorum_ms = now.ms + FIRST_QUORUM_MS
@@ -70,9 +72,9 @@ class LeaderWait(MemberPart):
         if not has_votes:
             self.quorum_expected_ms = self._first_quorum_ms
         elif not had_votes:
-            self.quorum_expected_ms = now.ms + LEADER_WAIT_MS
+            self.quorum_expected_ms = now.ms + wait_ms
         if has_votes and not had_votes and may_wait:
-            self._due_ms = now.ms + LEADER_WAIT_MS
+            self._due_ms = now.ms + wait_ms
         elif not has_votes:
             self._due_ms = self._grace_until_ms if now.ms < self._grace_until_ms else None
         self._state_writer.set_awaits_leader(self._due_ms is not None)

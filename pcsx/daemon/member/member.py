@@ -62,7 +62,7 @@ from pcsx.ring import port
 from pcsx.ring.config import RingConfig
 from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.log.reconfiguration import without_leaver
-from pcsx.ring.quorum import Voters, keep_ms
+from pcsx.ring.quorum import Voters
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Armed, Boot, Doubt, HeartStats, Unconfigure
 from pcsx.values import Now, Tick, earlier
@@ -514,7 +514,7 @@ class Member(MemberComponents):
         self.state_writer.set_config(config)
         self.fences.fencer.silence_ms = 2 * config.timers.down_ms
         self._use_name(str(config.node(self.me).name))
-        self.takeover.set_quorum_timeout(keep_ms(config.timers))
+        self.takeover.set_timers(config)
         effects = self.keys.configured(now) + self.fence_evidence.schedule_report(config, now)
         effects += [*self.proposals.next_edit(now), *self.shutdown.update_watchdog(now)]
         last_ended_boot = config.node(self.me).over

@@ -128,7 +128,7 @@ class Shutdown(MemberPart):
     def read_settings(self, cib: Cib) -> None:
         """Read how resources are stopped without quorum, if other nodes rely on that."""
         state = self._cluster_state
-        self._takeover.set_quorum_timeout(keep_ms(state.config.timers))
+        self._takeover.set_timers(state.config)
         if not state.fencing or state.options.no_quorum_policy is QuorumPolicy.FENCE:
             self.rules = self._stop_rules(cib)
             self._takeover.set_stop_rules(self.rules)

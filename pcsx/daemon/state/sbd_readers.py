@@ -11,7 +11,7 @@ from typing import Final
 
 from pcsx.common.sbd_report import report_in
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.ring.quorum import keep_ms
+from pcsx.ring.quorum import longest_keep_ms
 
 _WRITE_MS: Final = 20_000
 """Time for the agent to start and to write its message."""
@@ -38,7 +38,7 @@ class SbdReaders:
         if report is None and is_known:
             return None
         disks = ",".join(report.disks) if report else ""
-        return {"reader_disks": disks, "quorum_ms": str(keep_ms(cluster_state.config.timers))}
+        return {"reader_disks": disks, "quorum_ms": str(longest_keep_ms(cluster_state.config))}
 
     @property
     def limit_ms(self) -> int:
@@ -49,4 +49,4 @@ class SbdReaders:
         if not wait_s:
             return 0
         wait_ms = wait_s * 1100  # with a margin of 10 %
-        return wait_ms + keep_ms(cluster_state.config.timers) + _WRITE_MS
+        return wait_ms + longest_keep_ms(cluster_state.config) + _WRITE_MS

@@ -13,6 +13,9 @@ from typing import Final
 from pcsx.cib.stop_time import StopRules, worst_of
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.node_states import WATCHDOG, NodeStatusTable
+from pcsx.ring.config import RingConfig
+from pcsx.ring.feature_levels import FAILURE_TIMEOUTS
+from pcsx.ring.quorum import longest_keep_ms
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import parse_count
 
@@ -61,13 +64,15 @@ class Takeover:
             if worst != rules:
                 self._worst_rules[node] = worst_of((worst, rules))
 
-    def set_quorum_timeout(self, keep_ms: int) -> None:
-        """Record *keep_ms*: how long a node keeps quorum after its leader was last confirmed."""
-        self._keep_ms = keep_ms
+    def set_timers(self, config: RingConfig) -> None:
+        """Record how long a node may keep quorum after its leader was last confirmed."""
+        self._keep_ms = keep_ms = longest_keep_ms(config)
         self.changes += 1
         self._keep_ms_by_node = {
             node: max(keep_ms, previous_ms) for node, previous_ms in self._keep_ms_by_node.items()
         }
+        if config.level >= FAILURE_TIMEOUTS:  # the configuration covers all but the remote nodes
+            self._keep_ms_by_node |= {node.id: keep_ms for node in config.nodes}
 
     def record_status(self, node: int, *, up_to_date: bool) -> None:
         """Record that *node* has sent its status, and whether it has the newest configuration."""
@@ -89,7 +94,8 @@ class Takeover:
         """
         worst, keep_ms = (
             self._worst_rules.get(node, self._current_rules),
-            self._keep_ms_by_node.get(node, self._keep_ms),
+            # A wait that has begun must not shrink when the former timeout expires.
+            self._keep_ms_by_node.setdefault(node, self._keep_ms),
         )
         assert worst is not None, "no configuration"
         watchdog_ms, resets_without_quorum = watchdog_of(node_state)

@@ -19,7 +19,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import Finding, Refused
 from pcsx.replies import QuorumForecast, QuorumReply, TakeoverDelay, VoterSummary
 from pcsx.ring.admission_proofs import ADMISSION_PROOFS, ADMISSIONS
-from pcsx.ring.config import WITNESS, RingConfig
+from pcsx.ring.config import FORMER_TIMEOUT, WITNESS, RingConfig
 from pcsx.ring.exposed_keys import EXPOSED
 from pcsx.ring.force_new import must_rejoin
 from pcsx.ring.log.reconfiguration import LEFT, MUST_REJOIN, owed_votes, without_leaver
@@ -28,6 +28,8 @@ from pcsx.ring.ring import Ring
 from pcsx.status.address_problems import missing_address_advice
 from pcsx.text.split_brain import force_new_advice
 from pcsx.values import Now
+
+_INTERNAL_OPTIONS = (LEFT, MUST_REJOIN, EXPOSED, ADMISSIONS, ADMISSION_PROOFS, FORMER_TIMEOUT)
 
 
 def explain_quorum(
@@ -61,7 +63,9 @@ def explain_quorum(
         "nodes": nodes,
         # The ring also keeps its own bookkeeping among the options; that is left out.
         "options": {name: value for name, value in config.options if "_votes" not in name
-                    and name not in (LEFT, MUST_REJOIN, EXPOSED, ADMISSIONS, ADMISSION_PROOFS)},
+                    and name not in _INTERNAL_OPTIONS},
+        "failure_timeout_ms": cluster_state.config.timers.down_ms,
+        "longest_timeout_ms": cluster_state.config.longest_down_ms,
         "solo": pair.describe(now),
         "newer_elsewhere": newer_elsewhere(cluster_state, ring),
         "waits": waits_of(cluster_state, controller, now),

@@ -93,6 +93,7 @@ class Leader:
                 self._elections.resign("no response from a quorum", now)
                 return
             self._replication.begin_round(leading, now)
+            self._reconfiguration.expire_former_timeout(leading, now)
         for node, progress in leading.progress.items():
             if node in state.members and progress.retry.is_due(now.ms):
                 progress.retry.back_off(now.ms)
@@ -255,7 +256,10 @@ class Follower:
             return
         if message.round:
             boot = state.members[sender].counter if sender in state.members else 0
-            state.promises.give(sender, message.term, now.ms + state.down_ms, boot=boot)
+            # After a restart, this node keeps its promises only for the timeout on its disk.
+            is_stored = state.entries.voters_index <= state.durable_index
+            state.promise_ms = state.down_ms if is_stored else min(state.down_ms, state.promise_ms)
+            state.promises.give(sender, message.term, now.ms + state.promise_ms, boot=boot)
         prev = message.prev_index
         # Without this check, two logs could have the same last entry and differ before it.
         if not self._has_entry(prev, message.prev_term):
@@ -347,7 +351,8 @@ class Follower:
     ) -> None:
         """Respond to the leader, once the data that the response depends on is on disk."""
         state = self._state
-        promise_ms = state.down_ms if state.can_vote else 0
+        # The timeout may have grown since the promise was made. The lease would then outlast it.
+        promise_ms = state.promise_ms if state.can_vote else 0
         response = AppResp(state.term, granted, match, round_, promise_ms, now.ms)
         # An acknowledgement that precedes the write lets the leader commit an entry that a power
         # cut can still erase. The same holds for a term that is not on disk yet.

@@ -332,6 +332,9 @@ class Elections:
             case Following(current_leader) if current_leader == leader:
                 state.role.due_ms = state.election_timeout(now)
             case _:
+                # Otherwise, if this leader is lost, the same nodes would not be ranked again. They
+                # would wait for the election timeout, which can outlast their quorum.
+                self._ranked_election = None
                 self.follow(leader, now)
 
     def raise_term(self, term: int, now: Now) -> None:

@@ -63,11 +63,22 @@ class Promises:
         # The resignation of an earlier leader says nothing about the current leader's lease.
         if self.term <= term:
             self.until_ms = 0
+        if self.leader and self.term == term:
+            self._end_startup_hold()
 
     def void_boot(self, node: int) -> None:
         """Cancel the promise to *node*, whose daemon has exited."""
         if self.leader == node:
             self.until_ms = 0
+            self._end_startup_hold()
+
+    def _end_startup_hold(self) -> None:
+        """Cancel the promises from before the restart, once the latest leader is gone.
+
+        They were given to that leader, or to an earlier one whose lease had ended by its election.
+        """
+        # Nodes that joined while this one was down are unknown here, and one may be the leader.
+        self.startup_hold_until_ms = min(self.startup_hold_until_ms, self.listen_until_ms)
 
     def void_if_leaderless(self, voters: Voters, reports: Mapping[int, LogState]) -> None:
         """Cancel all promises if every voter has reported that it is not the leader.
@@ -83,8 +94,7 @@ class Promises:
         if self.until_ms and (leader is None or leader.term < self.term):
             return
         self.until_ms = 0
-        # Nodes that joined while this one was down are not in *voters*, and one may be the leader.
-        self.startup_hold_until_ms = min(self.startup_hold_until_ms, self.listen_until_ms)
+        self._end_startup_hold()
 
 
 @dataclass(frozen=True, slots=True)

@@ -187,8 +187,6 @@ class Log(RaftState):
 
     def begin(self, now: Now) -> None:
         """Start the log. This node does not vote until any promise from an earlier boot expires."""
-        # Promises are not stored, so a vote right after a restart could break one.
-        self.promises.startup_hold_until_ms = now.ms + self.down_ms
         if self.boot.counter > 1:  # on the first boot, no node can have joined unnoticed
             self.promises.listen_until_ms = now.ms + LISTEN_MS
         self.blocked = waits_for_all(self.voters.newest) and len(self.voters.ids) > 1
@@ -196,6 +194,9 @@ class Log(RaftState):
         self.out.emit(Restore(self.snapshot.index, self.snapshot.state))
         self.out.emit(ConfigCommitted(self.snapshot.index, self.snapshot.config))
         self._applier.apply_stored_commits()
+        # Promises are not stored, so a vote right after a restart could break one.
+        hold_ms = max(self.committed_config.longest_down_ms, self.voters.newest.longest_down_ms)
+        self.promises.startup_hold_until_ms = now.ms + hold_ms
 
     def view_changed(self, members: Mapping[int, Boot], now: Now) -> None:
         """Accept messages only from *members*, in the given boots."""

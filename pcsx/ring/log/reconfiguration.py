@@ -20,11 +20,17 @@ from dataclasses import field, replace
 from typing import Final
 
 from pcsx.common.lean import dataclass
+from pcsx.common.releases import OLDEST_LEVEL
 from pcsx.ring.config import WITNESS, RingConfig
-from pcsx.ring.feature_levels import OLDEST_LEVEL, Range, speaks
+from pcsx.ring.feature_levels import Range, speaks
 from pcsx.ring.log.entries import encode_joint_payload
 from pcsx.ring.log.replication import Replication
 from pcsx.ring.log.state import FollowerProgress, Leading, RaftState
+from pcsx.ring.log.timeout_changes import (
+    track_former_timeout,
+    with_former_timeout,
+    without_former_timeout,
+)
 from pcsx.ring.port import EntryKind, Proposed
 from pcsx.ring.quorum import Voters, has_quorum, is_on, is_voters_change, option, weights
 from pcsx.values import Now
@@ -226,7 +232,7 @@ class Reconfiguration:
             assert isinstance(leading, Leading)
             leading.queued_change = (ticket, config)
         else:
-            self._append_change(config, ticket)
+            self._append_change(with_former_timeout(config, state.voters.newest), ticket)
 
     def _check_change(self, config: RingConfig) -> str:
         state, leading = self._state, self._state.role
@@ -364,6 +370,12 @@ class Reconfiguration:
         if isinstance(leading, Leading) and node in leading.progress:
             leading.progress[node] = FollowerProgress(state.flushed_index + 1)
             self.make_automatic_changes()
+
+    def expire_former_timeout(self, leading: Leading, now: Now) -> None:
+        """Remove the record of a longer failure timeout once no node can be using it."""
+        if track_former_timeout(self._state, leading, now):
+            self._state.note("all nodes are using the shorter failure timeout")
+            self._append_change(without_former_timeout(self._state.voters.newest), 0)
 
     def track_missing_voters(self, leading: Leading, now: Now) -> None:
         """With `last_man_standing`, start a timer for each voter that is missing from the view."""

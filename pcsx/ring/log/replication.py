@@ -174,8 +174,11 @@ class Replication:
     def on_round_answer(self, leading: Leading, sender: int, message: AppResp, now: Now) -> None:
         """Count the promise of *sender*, and renew the lease if a quorum has answered."""
         state = self._state
+        # A voter that has missed a shorter timeout promises more than it would keep after a restart
+        # with the new one.
+        promise_ms = min(message.promise_ms, state.down_ms)
         if message.round and leading.rounds.answer(
-            state.me, sender, message.round, message.promise_ms, state.voters
+            state.me, sender, message.round, promise_ms, state.voters
         ):
             self._release_reads(leading)
             self.send_first_lease(leading, now)

@@ -17,7 +17,7 @@ from random import Random
 from typing import Final
 
 from pcsx.common.lean import dataclass
-from pcsx.ring.config import WITNESS, RingConfig
+from pcsx.ring.config import PROFILES, WITNESS, Profile, RingConfig
 from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.log.entries import Entries
 from pcsx.ring.log.lease import Promises, ReadBarriers, Rounds, SeenLease
@@ -171,6 +171,8 @@ class Leading:
     """The missing voters for which that time has passed."""
     without_lease: set[int] = field(default_factory=set)
     """Followers that have not been sent a lease yet."""
+    replicated_config: tuple[int, int] = (0, 0)
+    """The index of a configuration that shortened the timeout, and since when all nodes have it."""
 
 
 Role = Following | Candidate | Leading
@@ -240,6 +242,8 @@ class RaftState:
         self.config_of_this_boot: RingConfig | None = None
         """The newest configuration that was committed during this boot."""
         self.promises = Promises()
+        self.promise_ms = self.down_ms
+        """The length of this node's latest promise."""
         self.seen_lease = SeenLease()
         self.reads = ReadBarriers(boot, out)
         self.tickets: dict[int, tuple[int, int]] = {}
@@ -387,14 +391,22 @@ class RaftState:
     # --- the timers -------------------------------------------------------------------------------
 
     @property
+    def timers(self) -> Profile:
+        """The timers of the committed or the newest configuration, whichever are shorter."""
+        # An uncommitted entry may never reach the other nodes. If it let this node keep quorum for
+        # longer, they would take over its services while those are still running.
+        newest, committed = self.entries.voters.timers, self.committed_config.timers
+        return newest if newest.down_ms <= committed.down_ms else committed
+
+    @property
     def down_ms(self) -> int:
         """The silence after which a peer is down."""
-        return self.entries.voters.timers.down_ms
+        return self.timers.down_ms
 
     @property
     def beat_ms(self) -> int:
         """The time between heartbeats."""
-        return self.entries.voters.timers.beat_ms
+        return self.timers.beat_ms
 
     @property
     def round_ms(self) -> int:
@@ -404,9 +416,11 @@ class RaftState:
         A round then arrives when a heartbeat is nearly due, so the heartbeat process wakes only
         once.
         """
-        calm_ms = self.entries.voters.timers.calm_ms
-        beats = max(1, round(self.down_ms / (ROUNDS_PER_DOWN * calm_ms)))
-        return beats * calm_ms - self.beat_ms // 16
+        timers = self.timers
+        # A longer timeout does not slow the rounds, or nodes that lack it would lose their lease.
+        calm_ms, down_ms = timers.calm_ms, min(timers.down_ms, PROFILES[timers.name].down_ms)
+        beats = max(1, round(down_ms / (ROUNDS_PER_DOWN * calm_ms)))
+        return beats * calm_ms - timers.beat_ms // 16
 
     def election_timeout(self, now: Now) -> int:
         """Return a random election deadline, between one and two times *down* from now."""

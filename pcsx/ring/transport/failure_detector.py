@@ -29,6 +29,10 @@ from pcsx.ring.transport.frames import (
 DOUBT_MAX: Final = 7
 CALM_MS: Final = 1000
 """Time without delays or load after which the self-doubt score drops by one."""
+DOUBT_STEP_MAX_MS: Final = 10_000
+"""The most that one point of self-doubt adds to *down*."""
+STALL_MAX_MS: Final = 5_000
+"""A longer delay is always a stall, because the margin of a fence race could not absorb it."""
 BRAIN_SLOW_MS: Final = 5_000
 BRAIN_FAILED_MS: Final = 30_000
 PRESSURE_PERCENT: Final = 60
@@ -131,6 +135,10 @@ class Detector:
             )
         self.timers = timers
 
+    @property
+    def _doubted_down_ms(self) -> int:
+        return self.timers.down_ms + self.score * min(self.timers.down_ms, DOUBT_STEP_MAX_MS)
+
     def add(self, node: int) -> PeerHealth:
         """Start tracking *node*, and return its health record."""
         self.health_of[node] = health = PeerHealth(node)
@@ -196,7 +204,8 @@ class Detector:
     def record_brain_age(self, health: PeerHealth, age_ms: int, now_ms: int) -> list[ToBrain]:
         """Update the peer's state from how long its brain has been unresponsive."""
         health.brain_age_ms = age_ms
-        if age_ms > BRAIN_FAILED_MS:
+        # After a pause of the whole machine, the first heartbeat reports a brain of that age.
+        if age_ms > max(BRAIN_FAILED_MS, self.timers.down_ms + BRAIN_SLOW_MS):
             reach, why = Reach.DOWN, ReachReason.BRAIN
         elif age_ms > BRAIN_SLOW_MS:
             reach, why = Reach.SUSPECT, ReachReason.BRAIN
@@ -295,7 +304,7 @@ class Detector:
     def _update_self_doubt(self, now_ms: int, late_ms: int) -> None:
         timers = self.timers
         # After a long stall every peer looks silent. Accuse none until they had time to be heard.
-        if 2 * late_ms > timers.down_ms:
+        if 2 * late_ms > timers.down_ms or late_ms > STALL_MAX_MS:
             self.silent_until_ms = now_ms + timers.down_ms
         elif self.silent_until_ms and now_ms >= self.silent_until_ms:
             self.silent_until_ms = 0
@@ -383,7 +392,7 @@ class Detector:
         A peer that is reported as powered off gets one more heartbeat interval, in case it is a
         virtual machine that has migrated. A node with self-doubt waits for the full timeout.
         """
-        down_ms = health.heard_ms + self.timers.down_ms * (1 + self.score)
+        down_ms = health.heard_ms + self._doubted_down_ms
         if health.no_power_ms is None or self.score:
             return down_ms
         return min(down_ms, health.no_power_ms + self.timers.beat_ms)
@@ -404,7 +413,7 @@ class Detector:
 
     def _update_own_row(self, now_ms: int) -> list[ToBrain]:
         """Update this node's row, and return all rows if they are due to be reported."""
-        since_ms = now_ms - self.timers.down_ms * (1 + self.score)
+        since_ms = now_ms - self._doubted_down_ms
         hears = 0
         for health in self.health_of.values():
             if health.heard_ms >= max(0, since_ms):

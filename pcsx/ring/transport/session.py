@@ -26,12 +26,12 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 
 from pcsx.common.lean import dataclass
+from pcsx.common.releases import OLDEST_LEVEL
 from pcsx.ring.cipher_suites import CipherSuite, CipherSuites
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import Address, RingConfig, RingNode, generation_of
 from pcsx.ring.feature_levels import (
     FEATURES,
-    OLDEST_LEVEL,
     Range,
     level_mismatch,
     offered_levels,

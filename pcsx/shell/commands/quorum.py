@@ -83,6 +83,13 @@ def status(run: Run, words: list[str]) -> None:
         run.print(f"Configuration: {info['newer_elsewhere']}")
     if info["solo"]:
         run.print(f"Partner unreachable: {info['solo']}")
+    if timeout_ms := info.get("failure_timeout_ms"):
+        run.print(f"Failure timeout: {timeout_ms / 1000:g} s")
+        if (longest_ms := info["longest_timeout_ms"]) > timeout_ms:
+            run.print(
+                f"Former timeout: {longest_ms / 1000:g} s, which applies to the waits for lost "
+                "nodes until all nodes have been online for twice that long"
+            )
     for wait in info["waits"]:
         run.print(_format_takeover_wait(wait))
     for name, value in sorted(info["options"].items()):
@@ -153,11 +160,13 @@ def simulate(run: Run, words: list[str]) -> None:
 def update(run: Run, words: list[str]) -> None:
     """Change quorum options on a running cluster. An empty value removes an option.
 
-    You can also set `votes.NODE=N` and `profile=NAME`. Each change needs a majority of both the old
-    and the new voters, so it can never cause a split brain.
+    `failure_timeout=TIME` is how long a node can miss heartbeats before it is considered lost. You
+    can also set `votes.NODE=N` and `profile=NAME`. Each change needs a majority of both the old and
+    the new voters, so it can never cause a split brain.
 
     \b
     Example:
+        pcsx quorum update failure_timeout=30s
         pcsx quorum update last_man_standing=1 last_man_standing_window=5000
     """
     from pcsx.protocol import QuorumUpdate

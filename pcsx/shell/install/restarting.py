@@ -15,10 +15,10 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import restarts
+from pcsx.common.releases import OLDEST_LEVEL
 from pcsx.errors import Conflict, Failed, NoCluster, NoQuorum, TimedOut
 from pcsx.pe.read.working_set import working_set
 from pcsx.protocol import GetStatus, RingStatus
-from pcsx.ring.feature_levels import OLDEST_LEVEL
 from pcsx.shell.install.restart_blockers import (
     RETRY,
     RestartBlocker,

@@ -37,6 +37,8 @@ class Context:
     run: Run
     progress: TakeoverProgress
     nodes: tuple[SetupNode, ...]
+    failure_timeout_ms: int = 0
+    """What replaces Corosync's token timeout; 0 if the default will do."""
 
     @property
     def client(self) -> Client:

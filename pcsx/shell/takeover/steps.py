@@ -18,6 +18,7 @@ from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import Cleanup, Tool, WaitIdle
 from pcsx.shell.commands.cluster_live import create_cluster
+from pcsx.shell.foreign.corosync_token import carry_over_timeout
 from pcsx.shell.nodes import sbd_nodes
 from pcsx.shell.takeover import carry, compare, pacemaker, preflight
 from pcsx.shell.takeover.context import IDLE_TIMEOUT_S, ROLLBACK_HINT, Context, wait_until
@@ -41,6 +42,7 @@ def _create_cluster(context: Context) -> None:
     if not context.has_cluster():
         create_cluster(context.run, context.progress.cluster, context.nodes, beside=True)
         context.run.judge(preflight.check_services(context, pacemaker.configuration()))
+    carry_over_timeout(context.run, context.failure_timeout_ms)
     if context.progress.has_sbd:
         sbd_nodes.on_nodes("check-takeover", {name: {} for name in context.names})
 

@@ -45,7 +45,7 @@ def test_other_nodes_get_the_requested_suite(option, suite):
     [
         ({"n1": {"suites": (FIPS,)}}, "default", "n1 is in FIPS mode"),
         ({"n2": {"suites": (FIPS,)}}, "default", "accepts only the cipher suite fips"),
-        ({"n2": {"suites": (FIPS,)}, "n3": {"features": (1, 3)}}, "", "n3 cannot use"),
+        ({"n2": {"suites": (FIPS,)}, "n3": {"suites": (DEFAULT,)}}, "", "n3 cannot use"),
         ({}, "aes", "cipher suite"),
     ],
 )

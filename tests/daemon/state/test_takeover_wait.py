@@ -11,6 +11,7 @@ from pcsx.daemon.state.node_states import WATCHDOG, NodeHistory, NodeStatusTable
 from pcsx.daemon.state.records import OpRecord
 from pcsx.daemon.state.takeover_wait import Takeover, Wait, watchdog_wait_ms
 from pcsx.ring.transport.frames import Boot, ReachReason
+from tests.ring.world import config_of
 
 LIKELY = StopRules(True, "likely", (("a", 20_000), ("b", 40_000)), (("b", "a"),))
 PROVEN = replace(LIKELY, takeover="proven")
@@ -29,7 +30,7 @@ def started(
 
 def wait(*configured: StopRules, node_state: NodeStatusTable | None = None, stops: int = 0) -> Wait:
     takeover = Takeover()
-    takeover.set_quorum_timeout(6000)
+    takeover.set_timers(config_of(3))
     for number, stopping in enumerate(configured):
         takeover.set_stop_rules(stopping)
         if number == 0:
@@ -72,7 +73,7 @@ def test_the_worst_of_all_configurations_counts_that_it_may_still_go_by():
 
 def test_one_that_is_up_to_date_has_the_newest_configuration_alone():
     takeover = Takeover()
-    takeover.set_quorum_timeout(6000)
+    takeover.set_timers(config_of(3))
     takeover.set_stop_rules(replace(LIKELY, stops=False))
     takeover.record_status(2, up_to_date=True)
     takeover.set_stop_rules(LIKELY)

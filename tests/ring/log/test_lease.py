@@ -24,12 +24,14 @@ def state(term: int, *, leading: bool = False) -> LogState:
 
 def test_a_voter_is_bound_until_its_promise_and_its_start_are_over() -> None:
     promises = Promises(startup_hold_until_ms=500)
-    promises.give(2, 4, 900)
-    assert promises.remaining_ms(100) == 800
-    promises.void_term(3)
-    assert promises.remaining_ms(100) == 800
     promises.void_term(4)
-    assert promises.remaining_ms(100) == 400
+    promises.void_boot(2)
+    assert promises.remaining_ms(100) == 400, "it may have promised a later leader"
+    promises.give(2, 4, 900)
+    promises.void_term(3)
+    assert promises.remaining_ms(100) == 800 and promises.startup_hold_until_ms == 500
+    promises.void_term(4)
+    assert promises.remaining_ms(100) == 0
 
 
 def test_an_ended_boot_voids_only_the_promise_to_it() -> None:

@@ -79,7 +79,7 @@ from pcsx.values import Now, count_of
 START_MS: Final = 3_000
 """How long the start of a connection waits for a response, in ms."""
 GONE_MS: Final = 10_000
-"""How long without a response until a remote node counts as lost, in ms."""
+"""How long without a response until a remote node counts as lost, at least, in ms."""
 SILENT_MS: Final = 5_000
 """How long without a response until the stream is closed and reopened, in ms."""
 REDIAL_MS: Final = 10_000
@@ -394,7 +394,8 @@ class Connections:
         Without fencing, its resources may start elsewhere only once it must have stopped them
         itself.
         """
-        default_ms = connection.start_ms if connection.child else GONE_MS
+        gone_ms = max(GONE_MS, self._cluster_state.config.timers.down_ms)
+        default_ms = connection.start_ms if connection.child else gone_ms
         id = connection.remote.id
         if connection.has_exited and (
             not self._cluster_state.fencing or self._is_in_maintenance(connection)

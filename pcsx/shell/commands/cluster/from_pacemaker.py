@@ -115,10 +115,13 @@ def _check(run: Run, progress: TakeoverProgress, *, shows_report: bool) -> Conte
         show_rows,
     )
     from pcsx.shell.commands.cluster_live import check_setup
+    from pcsx.shell.foreign.corosync_nodes import read_corosync_conf
+    from pcsx.shell.foreign.corosync_token import file_timeout_ms
     from pcsx.shell.takeover import compare, pacemaker, preflight
 
     cib = pacemaker.configuration()
-    context = _context(run, progress, cib)
+    timeout_ms = file_timeout_ms(read_corosync_conf(_corosync_conf(run)))
+    context = replace(_context(run, progress, cib), failure_timeout_ms=timeout_ms)
     ring, _ = ring_rows(_corosync_conf(run), dict(members_of(cib)))
     installed = installed_agents(run)
     if shows_report:

@@ -6,6 +6,7 @@ import os
 import socket
 import uuid
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
@@ -28,6 +29,9 @@ OPTIONS: Final = {
     "enable": "Start the daemon at boot on all nodes.",
     "keep": "Do not roll back the nodes if setup fails.",
     "profile": "The timing profile for failure detection: fast, standard, vm or wan.",
+    "failure-timeout=TIME": (
+        "How long a node can miss heartbeats before it is considered lost, such as 30s in a cloud."
+    ),
     "cipher": (
         "The cipher suite: default or fips. If any node is in FIPS mode, fips is selected "
         "automatically."
@@ -57,8 +61,9 @@ def setup(run: Run, words: list[str]) -> None:
     the same command on all nodes at once. If an error occurs or you press Ctrl-C, the setup is
     rolled back.
 
-    Quorum options are applied. Totem and transport options have no effect, and cause a warning.
-    --corosync_conf FILE only writes a file in Corosync's format, without changing any node.
+    Quorum options are applied, and `totem token=MS` extends the failure timeout. Other totem and
+    transport options have no effect, and cause a warning. --corosync_conf FILE only writes a file
+    in Corosync's format, without changing any node.
 
     \b
     Example:
@@ -80,13 +85,23 @@ def setup(run: Run, words: list[str]) -> None:
 
 def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     """Have the daemons create the cluster, and then apply its quorum options and --enable."""
+    from pcsx.cib.quorum_options import FAILURE_TIMEOUT, quorum_findings
     from pcsx.client import Client
-    from pcsx.protocol import QuorumUpdate, SetupNode
+    from pcsx.protocol import PROFILES, QuorumUpdate, SetupNode
     from pcsx.shell.commands import cluster_live
     from pcsx.shell.commands.cluster.members import enable
     from pcsx.shell.commands.cluster.repeated_setup import is_set_up
+    from pcsx.shell.foreign.corosync_token import TOKEN_KEYS, carry_over_timeout, token_timeout_ms
 
     run.live_only("pcsx cluster setup")
+    if timeout := run.option("failure-timeout"):
+        wanted = replace(wanted, quorum={**wanted.quorum, FAILURE_TIMEOUT: timeout})
+    has_timeout = FAILURE_TIMEOUT in wanted.quorum
+    token_ms = 0 if has_timeout else token_timeout_ms(wanted.totem, len(wanted.nodes))
+    if token_ms:
+        ignored = {key: value for key, value in wanted.totem.items() if key not in TOKEN_KEYS}
+        wanted = replace(wanted, totem=ignored)
+    run.judge(quorum_findings(wanted.quorum, PROFILES))
     for text in _ignored_option_notes(run, wanted):
         run.note(text)
     if not (run.flag("idempotent") and is_set_up(run, wanted)):
@@ -95,6 +110,7 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
         if wanted.quorum:
             pairs = tuple(sorted(wanted.quorum.items()))
             Client(timeout_s=run.request_timeout_s).call(QuorumUpdate(pairs))
+        carry_over_timeout(run, token_ms)
     if run.flag("enable"):
         run.given["all"] = True
         enable(run, [])
@@ -102,7 +118,7 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
 
 def _ignored_option_notes(run: Run, wanted: corosync_conf.Setup) -> Iterator[str]:
     """Yield a note for each of Corosync's options that has no effect here."""
-    timers = "timers are set by --profile (fast, standard, vm or wan)"
+    timers = "timers are set by --profile and --failure-timeout"
     links = "links use encrypted UDP, and are monitored by pcsx"
     for name in wanted.totem:
         yield f"totem {name} has no effect: {timers}"

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
 # For each key of corosync.conf, what replaces it in pcsx; "" if there is nothing to report.
 _TOTEM: Final = {
-    "token": "timers are set by --profile (fast, standard, vm or wan)",
     "transport": "links use encrypted UDP",
     "version": "not needed",
     "cluster_uuid": "a new UUID is generated",
@@ -48,7 +47,7 @@ def register(level: CommandGroup) -> None:
         "import",
         usage="CIB.xml",
         intent=Intent.WAITS_ITSELF,
-        options={"corosync_conf": "Also read the nodes from this corosync.conf."},
+        options={"corosync_conf": "Also read the nodes and the timeout from this corosync.conf."},
     )(take_over)
 
 
@@ -57,9 +56,10 @@ def take_over(run: Run, words: list[str]) -> None:
 
     The CIB is upgraded to the latest schema, validated, and loaded into this cluster. With -f, it
     is loaded into that file instead, which is created if necessary. Nodes keep their current ids.
-    --corosync_conf also checks Corosync's settings, and prints the command that creates an
-    equivalent cluster. Unless you use --force, the import is aborted if there are any errors, or if
-    a fence device, SBD or a quorum device would stop working. --dry-run only shows the summary.
+    --corosync_conf also checks Corosync's settings, extends the failure timeout to its token
+    timeout, and prints the command that creates an equivalent cluster. Unless you use --force, the
+    import is aborted if there are any errors, or if a fence device, SBD or a quorum device would
+    stop working. --dry-run only shows the summary.
 
     \b
     Example: only show the summary
@@ -67,6 +67,8 @@ def take_over(run: Run, words: list[str]) -> None:
     """
     from pcsx.cib import takeover
     from pcsx.cib.members import members_of
+    from pcsx.shell.foreign.corosync_nodes import read_corosync_conf
+    from pcsx.shell.foreign.corosync_token import carry_over_timeout, file_timeout_ms
     from pcsx.shell.sources.file import FileSource
 
     converted, rows = takeover.take_over(FileSource(words[0]).written())
@@ -91,6 +93,8 @@ def take_over(run: Run, words: list[str]) -> None:
     ]
     run.judge([*faults, *_lost_protection(run, converted, rows, installed)])
     _commit(run, converted)
+    if run.is_live and run.option("corosync_conf") and not run.flag("dry-run"):
+        carry_over_timeout(run, file_timeout_ms(read_corosync_conf(run.option("corosync_conf"))))
 
 
 def _require_cluster(run: Run, path: str) -> None:
@@ -186,11 +190,17 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
     """
     from pcsx.cib.takeover import CHANGED, UNSUPPORTED, TakeoverRow
     from pcsx.shell.foreign.corosync_nodes import nodes_of, read_corosync_conf
+    from pcsx.shell.foreign.corosync_token import TOKEN_KEYS, file_timeout_ms, format_timeout
 
     root = read_corosync_conf(path)
     rows: list[TakeoverRow] = []
     sections = {section.name: section for section in root.inside}
-    for name, table in (("totem", _TOTEM), ("quorum", _QUORUM)):
+    token_effect, setup_option = "the default failure timeout is at least as long", ""
+    if timeout_ms := file_timeout_ms(root):
+        token_effect = f"becomes the failure timeout, {format_timeout(timeout_ms)}"
+        setup_option = f" --failure-timeout={format_timeout(timeout_ms)}"
+    totem = _TOTEM | dict.fromkeys(TOKEN_KEYS, token_effect)
+    for name, table in (("totem", totem), ("quorum", _QUORUM)):
         for key, value in _keys(sections.get(name)):
             replacement = table.get(key)
             if name == "quorum" and key in _QUORUM_OPTIONS:
@@ -215,7 +225,8 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
             )
     nodes = [f"{name}={','.join(addresses)}" for name, addresses in nodes_of(root, names)]
     cluster = dict(_keys(sections.get("totem"))).get("cluster_name", "cluster")
-    return rows, f"pcsx cluster setup {cluster} {' '.join(nodes or ['NODE=ADDRESS...'])}"
+    addresses = " ".join(nodes or ["NODE=ADDRESS..."])
+    return rows, f"pcsx cluster setup {cluster} {addresses}{setup_option}"
 
 
 def _keys(section: Any) -> list[tuple[str, str]]:
