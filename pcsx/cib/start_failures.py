@@ -1,7 +1,7 @@
-"""A node's record of a resource's failed starts, which decides when the next attempt is due.
+"""A node's record of a resource's failed attempts to run, which decides when the next one is due.
 
-The fail count cannot serve: one failure sets it to INFINITY, and each retry clears it. The node
-keeps the record in a transient attribute, and `pe/start_retries.py` reads it.
+The fail count cannot serve: one failed start sets it to INFINITY, and each retry clears it. The
+node keeps the record in a transient attribute, and `pe/start_retries.py` reads it.
 """
 
 from __future__ import annotations
@@ -11,10 +11,14 @@ from typing import Final, NamedTuple
 
 START_FAILURES: Final = "#start-failures:"
 """Prefix of that attribute. The resource's name in the history follows."""
+MANUAL_ACTION: Final = "#manual-action:"
+"""Prefix of the attribute with the latest end of a running `debug-start` or a similar command."""
+RETRIES_PAUSED: Final = "#retries-paused:"
+"""Prefix of the attribute with the time until which retries wait after such a command."""
 CAUSED_FENCING: Final = "#caused-fencing"
 """A transient attribute with the ids of the resources whose failure has had a node fenced."""
 
-PAUSES_S: Final = (2, 3, 4, 6, 10, 15, 30, 60, 120, 300)
+PAUSES_S: Final = (2, 3, 4, 6, 10, 15, 20, 20, 30, 60, 120, 300)
 """The pause after each consecutive failure. The last one repeats."""
 _CONSECUTIVE_S: Final = 2 * PAUSES_S[-1]
 _VALUE: Final = re.compile(r"([1-9][0-9]{0,8}) ([0-9]{1,11})( ready)?")

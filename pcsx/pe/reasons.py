@@ -127,7 +127,7 @@ _SENTENCES: Final[dict[Why, str]] = {
     Why.FAILED_HERE: "{rsc} cannot run on {node}, because {0} failed there: {1}.",
     Why.FAILED_EVERYWHERE: "{rsc} cannot run on any node, because {0} failed on {node}: {1}.",
     Why.RETRY_PLANNED: "{rsc} is not running anywhere, and will be retried after a pause.",
-    Why.RETRYING: "{rsc} is not running anywhere, so its failed starts are cleared.",
+    Why.RETRYING: "{rsc} is not running anywhere, so its failures are cleared.",
     Why.KEPT_OFF: (
         "{0} is suspended, because {1}. Fix the cause, then run pcsx resource cleanup {0}."
     ),

@@ -43,6 +43,16 @@ def held_scope(resource: str, node: str = "") -> str:
     return f"{resource}@{node}"
 
 
+def down_scope(resource: str) -> str:
+    """Return the scope of *resource* while it is running nowhere after failures."""
+    return held_scope(resource, "#down")
+
+
+def is_down_scope(scope: str) -> bool:
+    """Return whether *scope* is from `down_scope`."""
+    return scope == down_scope(resource_of(scope))
+
+
 def resource_of(scope: str) -> str:
     """Return the resource id in a *scope* for which `is_resource_scope` is true."""
     return scope.partition("@")[0]

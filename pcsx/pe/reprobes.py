@@ -3,6 +3,9 @@
 The DC lists the *scopes* (the cluster, nodes or resources) whose maintenance has ended. Their
 resources are probed on all nodes. Until all results are in, no other action runs for them or for
 the resources that they can influence.
+
+The same applies before a service that was down after failures starts again, whether by a retry, a
+cleanup, a new parameter or `failure-timeout`. Whoever repairs a service often starts it to test it.
 """
 
 from __future__ import annotations
@@ -12,11 +15,15 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from pcsx.cib.evaluate import truth_of
+from pcsx.cib.start_failures import MANUAL_ACTION
+from pcsx.cib.stop_order import reachable
 from pcsx.pe import reprobe_scopes as scopes
 from pcsx.pe.actions.base import key_of, new_action
 from pcsx.pe.actions.probes import is_exempt, may_be_active
+from pcsx.pe.dependencies import dependency_relations
 from pcsx.pe.describe import StepDescriber
 from pcsx.pe.model import Node, Primitive, Requires, WorkingSet
+from pcsx.pe.read.attempts import latest_time_s
 from pcsx.pe.transition import GraphAction, Transition
 
 
@@ -43,7 +50,7 @@ def held_scopes(work: WorkingSet) -> frozenset[str]:
     is cleaned up. Without a probe, a service that was moved manually would then be started twice.
     """
     lacks_fencing = work.options.fencing_enabled and not work.fencing_available
-    held: set[str] = set()
+    held = set(map(scopes.down_scope, down_resources(work)))
     for rsc in _services(work):
         nodes = [node.name for node in rsc.active if _is_in_maintenance(node)]
         held.update(scopes.held_scope(history_name(rsc), node) for node in nodes)
@@ -53,6 +60,45 @@ def held_scopes(work: WorkingSet) -> frozenset[str]:
         if rsc.blocked or is_probed_again or (lacks_fencing and rsc.known):
             held.add(scopes.held_scope(history_name(rsc)))
     return frozenset(held)
+
+
+def down_resources(work: WorkingSet) -> set[str]:
+    """Return the services that have failed and get no node, or that an administrator is testing."""
+    failed = {name.rpartition("#")[0] for name in _attribute_suffixes(work, "fail-count-")}
+    instances = [rsc for rsc in _services(work) if history_name(rsc) in failed] if failed else []
+    placed = {history_name(rsc) for rsc in instances if rsc.assigned is not None}
+    return {*map(history_name, instances)} - placed | {*map(history_name, manually_run(work))}
+
+
+def manually_run(work: WorkingSet) -> Iterator[Primitive]:
+    """Yield the stopped services whose agent an administrator is running now."""
+    if not (ids := _attribute_suffixes(work, MANUAL_ACTION)):
+        return
+    for rsc in _services(work):
+        if rsc.base_id in ids and not rsc.active:
+            until_s = latest_time_s(work, MANUAL_ACTION, rsc)
+            if until_s > work.now_s:
+                work.recheck_by(until_s, rsc)
+                yield rsc
+
+
+def _attribute_suffixes(work: WorkingSet, prefix: str) -> set[str]:
+    names = (name for node in work.nodes for name in node.attrs)
+    return {name.removeprefix(prefix) for name in names if name.startswith(prefix)}
+
+
+def _stopped_relatives(work: WorkingSet, names: set[str]) -> set[str]:
+    """Return the stopped services that were down with *names*, and may have been tested too."""
+    before, _ = dependency_relations(work)
+    links = [
+        (needed.base_id, id)
+        for id, primaries in before.items()
+        for primary in primaries
+        for needed in primary.primitives()
+    ]
+    ids = {name.partition(":")[0] for name in names}
+    related = reachable(ids, links) | reachable(ids, ((then, first) for first, then in links))
+    return related - {rsc.base_id for rsc in _services(work) if rsc.active}
 
 
 def held_scopes_among(work: WorkingSet, held: Iterable[str]) -> frozenset[str]:
@@ -90,6 +136,8 @@ def due_reprobes(work: WorkingSet) -> list[ProbeTarget]:
     # During the maintenance of a node, any service may have been moved to it or away from it.
     is_everything = not all(map(scopes.is_resource_scope, due))
     resources = set(map(scopes.resource_of, due))
+    if down := {scopes.resource_of(scope) for scope in due if scopes.is_down_scope(scope)}:
+        resources |= _stopped_relatives(work, down)
     return [
         ProbeTarget(rsc, node)
         for rsc, node in probe_targets(work)
@@ -102,13 +150,16 @@ def due_reprobes(work: WorkingSet) -> list[ProbeTarget]:
     ]
 
 
-def as_busy(targets: Sequence[ProbeTarget]) -> list[tuple[str, str]]:
+def as_busy(work: WorkingSet, targets: Sequence[ProbeTarget]) -> list[tuple[str, str]]:
     """Return *targets* as busy operations, so that related actions wait for the probes.
 
     The entries without a resource delay fencing too: the failure that calls for it may only be a
-    manual stop.
+    manual stop. The probes before a retry do not, or one that hangs would delay every failover.
     """
-    return [(name, node.name) for rsc, node in targets for name in (rsc.id, "")]
+    busy = [(rsc.id, node.name) for rsc, node in targets]
+    if not all(map(scopes.is_down_scope, work.cib.attributes.get(scopes.DUE, "").split())):
+        busy += [("", node.name) for _, node in targets]
+    return busy + [(rsc.id, rsc.assigned.name) for rsc in manually_run(work) if rsc.assigned]
 
 
 def with_reprobes(

@@ -89,7 +89,7 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     removals.order_restarts(work)
     waiting = (
         *busy,
-        *reprobes.as_busy(reprobe_targets),
+        *reprobes.as_busy(work, reprobe_targets),
         *migration_recovery.waiting_resources(work),
     )
     delayed = {name for name, _ in waiting}

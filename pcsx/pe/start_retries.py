@@ -1,9 +1,9 @@
-"""Retry a resource that is running nowhere because its starts have failed.
+"""Retry a resource that is running nowhere because it has failed.
 
 Each node records when the next attempt is due (`cib/start_failures.py`). Pacemaker's CIBs have no
-such records, so they are not affected. A retry only clears the failed start, and the next
-transition starts the resource. A trial placement first shows that it will, and that nothing that is
-running moves or stops for it.
+such records, so they are not affected. A retry only clears the failures. The next transitions probe
+all nodes (`reprobes.down_resources`), and then start the resource. A trial placement first shows
+that it will start, and that nothing that is running moves or stops for it.
 """
 
 from __future__ import annotations
@@ -13,26 +13,32 @@ from dataclasses import replace
 from itertools import islice
 from typing import Final, NamedTuple
 
-from pcsx.cib.new_cluster import DEFAULTS_PREFIX, RESOURCE_DEFAULTS
 from pcsx.cib.objects import NodeState
-from pcsx.cib.start_failures import CAUSED_FENCING, START_FAILURES, StartFailures
+from pcsx.cib.start_failures import (
+    CAUSED_FENCING,
+    MANUAL_ACTION,
+    RETRIES_PAUSED,
+    START_FAILURES,
+    StartFailures,
+)
 from pcsx.pe.actions.cleanup import clear_failures
 from pcsx.pe.migration_recovery import PlaceResources
 from pcsx.pe.model import Node, OnFail, Primitive, Role, WorkingSet
 from pcsx.pe.notes import note
-from pcsx.pe.read.meta import has_own_meta
+from pcsx.pe.read.attempts import has_own_limits, latest_time_s
 from pcsx.pe.read.operations import on_fail
 from pcsx.pe.read.working_set import read
 from pcsx.pe.reasons import Why
 from pcsx.pe.reprobes import history_name
-from pcsx.pe.transition import CLEARED_TASK
+from pcsx.pe.transition import IS_RETRY
+from pcsx.values import count_of
 
 TRIALS_MAX: Final = 8
 """The maximum number of trial placements in one scheduler run."""
 
 
 class _Retry(NamedTuple):
-    """An attempt that clears the failed starts of *rsc* on *nodes*, from *due_s* on."""
+    """An attempt that clears the failures of *rsc* on *nodes*, from *due_s* on."""
 
     rsc: Primitive
     nodes: tuple[Node, ...]
@@ -49,6 +55,8 @@ def retry_failed_starts(work: WorkingSet, place: PlaceResources) -> None:
         work.time_dependent[retry.rsc] = None
         # The stop after the failed start comes first. If it fails too, the node is fenced.
         due_s = max(retry.due_s, work.now_s + 1) if retry.rsc.active else retry.due_s
+        for prefix in (MANUAL_ACTION, RETRIES_PAUSED):
+            due_s = max(due_s, latest_time_s(work, prefix, retry.rsc))
         if due_s <= work.now_s:
             due.append(retry)
         else:
@@ -60,7 +68,7 @@ def retry_failed_starts(work: WorkingSet, place: PlaceResources) -> None:
                 note(work, Why.RETRYING, rsc, None)
                 for node in nodes:
                     action = clear_failures(work, rsc, node, "it is not running anywhere")
-                    action.meta[CLEARED_TASK] = "start"
+                    action.meta[IS_RETRY] = "true"
             return
 
 
@@ -71,7 +79,7 @@ def _possible_retries(work: WorkingSet) -> Iterator[_Retry]:
         for attribute, value in node.attrs.items() if node.available else ():
             if attribute.startswith(START_FAILURES) and (failures := StartFailures.parse(value)):
                 name = attribute.removeprefix(START_FAILURES)
-                if f"fail-count-{name}#start_0" in node.attrs:
+                if _failed_operations(node, name):
                     records.setdefault(name, {})[node] = failures.retry_s
     instances: dict[str, list[Primitive]] = {}
     for top in work.resources if records else ():
@@ -101,19 +109,21 @@ def _may_retry(work: WorkingSet, rsc: Primitive) -> bool:
     fenced_for = (id for node in work.nodes for id in node.attrs.get(CAUSED_FENCING, "").split())
     if any(id.partition(":")[0] == rsc.base_id for id in fenced_for):
         return False
-    limits = ("failure-timeout", "migration-threshold")
-    is_limited = any(_is_explicit(work, rsc, name) for name in limits)
-    return not is_limited and on_fail(work, rsc, "start", 0) == OnFail.RESTART
+    operations = (op for node in work.nodes for op in _failed_operations(node, history_name(rsc)))
+    # After a failed stop the resource may still be running, whatever its `on-fail` says.
+    return not has_own_limits(work, rsc) and all(
+        task != "stop" and on_fail(work, rsc, task, interval_ms) == OnFail.RESTART
+        for task, interval_ms in operations
+    )
 
 
-def _is_explicit(work: WorkingSet, rsc: Primitive, name: str) -> bool:
-    """Return whether an administrator has set the meta attribute *name*, and not cluster setup."""
-    if name not in rsc.meta:
-        return False
-    pairs = (pair for block in work.cib.rsc_defaults for pair in block.pairs if pair.name == name)
-    is_from_setup = [pair.id for pair in pairs] == [DEFAULTS_PREFIX + name]
-    is_unchanged = (name, rsc.meta[name]) in RESOURCE_DEFAULTS
-    return has_own_meta(rsc, name) or not (is_from_setup and is_unchanged)
+def _failed_operations(node: Node, name: str) -> list[tuple[str, int]]:
+    """Return the task and interval of each operation of *name* with a fail count on *node*."""
+    prefix = f"fail-count-{name}#"
+    keys = (
+        key.removeprefix(prefix).rpartition("_") for key in node.attrs if key.startswith(prefix)
+    )
+    return [(task, count_of(interval)) for task, _, interval in keys]
 
 
 def _combinations(due: list[_Retry]) -> Iterator[list[_Retry]]:
@@ -146,12 +156,17 @@ def _without_failed_starts(state: NodeState, retries: list[_Retry]) -> NodeState
     }
     if not names or state.lrm is None:
         return state
-    counts = {f"fail-count-{name}#start_0" for name in names}
+    counts = tuple(f"fail-count-{name}#" for name in names)
     transient = tuple(
         replace(
             holder,
             attributes=tuple(
-                replace(block, pairs=tuple(pair for pair in block.pairs if pair.name not in counts))
+                replace(
+                    block,
+                    pairs=tuple(
+                        pair for pair in block.pairs if not (pair.name or "").startswith(counts)
+                    ),
+                )
                 for block in holder.attributes
             ),
         )

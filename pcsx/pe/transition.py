@@ -22,6 +22,8 @@ GUEST_AGENTS: Final = frozenset((("ocf", "pcsx", "vm"), ("ocf", "heartbeat", "Vi
 """The agents of virtual machines."""
 
 
+IS_RETRY: Final = "pcsx_retry"
+"""The meta attribute of a `clear_failcount` that retries a resource which is running nowhere."""
 CLEARED_TASK: Final = "pcsx_cleared_task"
 """The meta attribute that limits `clear_failcount` to the failures of one task."""
 

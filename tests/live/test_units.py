@@ -140,7 +140,7 @@ def test_a_unit_stopped_by_hand_is_noticed_at_once(node: Node, figure: Callable[
 def test_a_unit_that_fails_is_a_failed_start_with_systemds_reason(node: Node):
     node.pcsx("resource create broken systemd:broken --wait=30", check=False)
     shown = node.pcsx("resource trace show broken start")
-    assert "broken.service did not start: failed (exit-code)" in shown
+    assert "broken.service did not start: failed (exit status 1)" in shown
     node.pcsx("resource delete broken")
 
 

@@ -379,7 +379,7 @@ class Controller:
         if not self._reprobes.accept(event.transition, event.unmanaged):
             self._plans.follow_up()
             self.at_rest = False
-            text = "resuming resource management; all resources will be probed first"
+            text = "probing the resources that may have been started or stopped manually"
             return [Note("controller", text)]
         transition = with_target_stops_first(event.transition, self.cluster_state)
         transition = with_safe_orders(with_urgent_completion(transition))

@@ -9,7 +9,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged, CleanupRequested
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.pe import GraphAction
-from pcsx.pe.transition import CLEARED_TASK
+from pcsx.pe.transition import CLEARED_TASK, IS_RETRY
 from pcsx.ring.config import RingConfig, RingNode
 
 _FATAL_RESULTS: Final = range(2, 7)
@@ -60,9 +60,10 @@ def failure_deletions(
     prefixes = (f"fail-count-{operation}", f"last-failure-{operation}")
     names = sorted(name for name in node_state.attributes if name.startswith(prefixes))
     yield AttributesChanged(node, tuple((name, "") for name in names))
-    # The record of a fatal start error would keep the resource stopped, even after its parameters
+    # The record of a fatal error would keep the resource stopped, even after its parameters
     # were corrected.
     failure = node_state.history.slots(id).get(f"{id}_last_failure_0")
-    is_fatal = failure is not None and failure.task == "start" and failure.rc in _FATAL_RESULTS
-    if is_fatal and not node_state.history.may_run(id):
+    if failure is None or failure.rc not in _FATAL_RESULTS or node_state.history.may_run(id):
+        return
+    if failure.task == "start" or action.meta_value(IS_RETRY):
         yield CleanupRequested(node, id, refresh=False)

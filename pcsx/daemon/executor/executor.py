@@ -60,6 +60,7 @@ from pcsx.daemon.events import ChildExited, UnitChanged
 from pcsx.daemon.executor.known_roles import KnownRoles
 from pcsx.daemon.executor.port import (
     AbandonOrders,
+    AbortStart,
     AgentCallEnded,
     AllStopped,
     Cancelled,
@@ -367,6 +368,8 @@ class Executor:
                 effects = self._stop_all(event, now)
             case EndRole():
                 effects = self._end_role(event, now)
+            case AbortStart(id):
+                effects = self._abort_start(id)
             case Resume():
                 self._stopping = None
                 effects = []
@@ -451,6 +454,13 @@ class Executor:
             resource.cancels.append(order)
             return effects
         return [*effects, self._remember_answer(order, Cancelled(order))]
+
+    def _abort_start(self, id: OrderId) -> list[ExecutorEffect]:
+        for operation in self._running_one_offs():
+            if operation.order.id == id:
+                text = f"aborting the start of {operation.order.resource}, which was changed"
+                return [Note("executor", text), Kill(operation.child)]
+        return []
 
     def _end_recurring(self, resource: _Resource) -> list[ExecutorEffect]:
         effects: list[ExecutorEffect] = []

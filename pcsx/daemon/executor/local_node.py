@@ -22,7 +22,7 @@ from typing import Final
 
 from pcsx.agents import OperationStatus, Outcome
 from pcsx.cib import Cib
-from pcsx.cib.start_failures import START_FAILURES, StartFailures
+from pcsx.cib.start_failures import START_FAILURES
 from pcsx.cib.status import NEVER_STARTED
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import ForgetStart, Kill, SaveAttributes, Spawn
@@ -40,6 +40,7 @@ from pcsx.daemon.executor.executor import (
     ProbedAgain,
     ResourceForgotten,
 )
+from pcsx.daemon.executor.failed_attempts import FailedAttempts
 from pcsx.daemon.executor.never_started import NeverStarted, mark_after_cleanup
 from pcsx.daemon.executor.operation_log import OperationLog
 from pcsx.daemon.executor.unprobed import deleted, probes, unprobed, unprobed_record
@@ -92,6 +93,7 @@ class LocalNode:
         self.operation_log = OperationLog()
         self.attributes: dict[str, str] = {}
         self.carryover = Carryover()
+        self._attempts = FailedAttempts(self.attributes)
         if executor.host.compat_fault:
             self.attributes[TOOLS] = executor.host.compat_fault
         self.is_counted: Callable[[str], bool] = lambda _resource: True
@@ -184,7 +186,7 @@ class LocalNode:
         self.history.take(record)
         changed = (
             *self._count_failure(record),
-            *self._count_start(record),
+            *self._attempts.update(record),
             *self.carryover.scores_confirmed_by(record),
             *self._never_started.update(record, self.attributes),
         )
@@ -220,6 +222,10 @@ class LocalNode:
         id, effects = probe.resource, list[LocalEffect]()
         obsolete_keys = list(self._ended_monitors(id))
         saved = self._saved_failures.pop(id, None)
+        is_repaired = not self.history.may_run(id) and reprobes.extra_role(self.history, probe)
+        if saved is None and is_repaired and START_FAILURES + id in self.attributes:
+            # An administrator has got it running. Its old failures here would have it stopped.
+            saved = dict(self._start_failures_deletion(id))
         if saved is not None and reprobes.is_conclusive(probe):
             # A manual stop is not a failure: it must not cause a restart, a ban or fencing.
             obsolete_keys.append(f"{id}_last_failure_0")
@@ -369,6 +375,7 @@ class LocalNode:
         effects: list[LocalEffect] = [effect for id in ids for effect in self.executor.untrack(id)]
         for id in ids:
             self._saved_failures.pop(id, None)
+            self._attempts.end_series(id)
             effects += self._report_extra_copy(id, "")
             if mark := self.attributes.get(NEVER_STARTED + id):
                 effects += self._change_attributes(
@@ -459,16 +466,6 @@ class LocalNode:
             if name.startswith(("fail-count-", "last-failure-"))
             and (not resource or _resource_of(name) == resource)
         )
-
-    def _count_start(self, record: OpRecord) -> Pairs:
-        """Return the change of the consecutive failed starts. They outlast a cleanup."""
-        if record.task != "start" or record.status == PENDING:
-            return ()
-        if not failed(record):
-            return self._start_failures_deletion(record.resource)
-        name = START_FAILURES + record.resource
-        failures = StartFailures.after_failure(self.attributes.get(name, ""), record.changed_s)
-        return ((name, failures.value),)
 
     def _start_failures_deletion(self, id: str) -> Pairs:
         return ((START_FAILURES + id, ""),) if START_FAILURES + id in self.attributes else ()

@@ -9,7 +9,7 @@ from pcsx.agents import Exit, Outcome
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.events import ChildExited, UnitChanged
-from pcsx.daemon.state.records import ActionOrder, OpRecord
+from pcsx.daemon.state.records import ActionOrder, OpRecord, OrderId
 from pcsx.ring.port import Note
 from pcsx.values import Tick
 
@@ -73,6 +73,13 @@ class EndRole:
 
 
 @dataclass(frozen=True, slots=True)
+class AbortStart:
+    """Kill the start *order* if it is running. It has then failed, as after its timeout."""
+
+    order: OrderId
+
+
+@dataclass(frozen=True, slots=True)
 class Resume:
     """Accept orders again."""
 
@@ -83,6 +90,7 @@ ExecutorEvent = (
     | DropPendingOrders
     | StopAll
     | EndRole
+    | AbortStart
     | Resume
     | ChildExited
     | UnitChanged

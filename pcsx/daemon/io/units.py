@@ -281,6 +281,10 @@ class Units:
         """Return the service's result as text for the reason, or ""."""
         with contextlib.suppress(DbusError):
             result = str(await bus.property(path, SERVICE, "Result"))
+            if result in ("exit-code", "signal", "core-dump") and (
+                number := await bus.property(path, SERVICE, "ExecMainStatus")
+            ):
+                return f" ({'exit status' if result == 'exit-code' else 'signal'} {number})"
             if result not in ("", "success"):
                 return f" ({result})"
         return ""

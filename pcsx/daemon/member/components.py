@@ -55,6 +55,7 @@ from pcsx.daemon.member.leader_wait import LeaderWait
 from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.daemon.member.missed_changes import MissedChanges
 from pcsx.daemon.member.node_reports import NodeReports
+from pcsx.daemon.member.outdated_retries import OutdatedRetries
 from pcsx.daemon.member.pacemaker_guard import PacemakerGuard
 from pcsx.daemon.member.parts import Parts
 from pcsx.daemon.member.received_orders import ReceivedOrders
@@ -197,6 +198,7 @@ class MemberComponents:
         self.attribute_keeper = add(
             AttributeKeeper(state, boot.counter, local, self.attributes, own_report)
         )
+        add(OutdatedRetries(state, self.remotes, member_port))
         add(MissedChanges(state, member_port))
         self._abandoned_restarts = add(
             AbandonedRestarts(state, self.forwards.to_leader, boot, self.next_change_number)

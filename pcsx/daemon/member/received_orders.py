@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from pcsx.cib.left_alone import nodes_left_alone
+from pcsx.cib.running_state import TransientKind, kind_of
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
@@ -200,4 +201,8 @@ class ReceivedOrders(MemberPart):
         must_store = sender != self._cluster_state.me or UNVERIFIED in dict(changed.attributes)
         if changed.node == self._cluster_state.me and must_store:
             self._local.set(changed.attributes)
+        elif changed.node == self._cluster_state.me and self._cluster_state.in_charge:
+            # Likewise the fail counts that the DC clears, or it would go on counting from them.
+            deletions = (pair for pair in changed.attributes if not pair[1])
+            self._local.set(tuple(p for p in deletions if kind_of(p[0]) is TransientKind.FAILURE))
         return self._remotes.forward(sender, changed.node, changed, now)

@@ -7,6 +7,7 @@ several members connect, the remote node obeys the highest `Claim`. The requests
     ping     answered with `pong`, which a member with quorum follows with a `lease`
     lease    the leader's lease, without which nothing is started or promoted
     orders   run operations; their results follow as `told`
+    abort    kill a start that is running; release 0.5 ignores it
     tell     apply an attribute change or a cleanup
     anew     the view has changed: drop the orders that have not begun, and send the full status
     answer   the reply to `asks`
@@ -71,6 +72,8 @@ class ToRemote(TypedDict, total=False):
     orders: str  # an encoded `Orders`
     message: str  # the encoded message of a `tell`
     status: bool  # whether to send the full status after applying `message`
+    # abort
+    order: Claim  # the id of the start
     # answer
     ticket: int  # that of the `RemoteClientRequest`
     reply: dict[str, object]

@@ -33,6 +33,7 @@ from pcsx.daemon.executor.alerts import (
 from pcsx.daemon.history.node_events import wall_ms
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.manual_actions import begin_manual_action, end_manual_action
 from pcsx.errors import Failed, FailureCause, Finding, Refused
 from pcsx.protocol import AgentMetadata, RunAgent, TestAlert
 from pcsx.text.released_texts import FAILURES
@@ -91,9 +92,11 @@ def run(context: RequestContext, request: RunAgent, now: Now) -> list[Effect]:
 
         def on_exit(event: ChildExited) -> list[Effect]:
             outcome = outcome_of(name.standard, request.task, event.exit)
-            return context.ok(agent_reply(node_name, outcome, event.exit))
+            ended = end_manual_action(member, request, outcome.rc, context.life_cycle.now)
+            return ended + context.ok(agent_reply(node_name, outcome, event.exit))
 
-        return list(context.life_cycle.run_query(invocation, on_exit))
+        begun = begin_manual_action(member, request, now)
+        return [*begun, *context.life_cycle.run_query(invocation, on_exit)]
 
     return context.on_node(request.node, serve, now)
 

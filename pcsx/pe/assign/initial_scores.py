@@ -28,6 +28,7 @@ from pcsx.pe.model import (
     WorkingSet,
 )
 from pcsx.pe.notes import note
+from pcsx.pe.read.attempts import failed_attempts
 from pcsx.pe.read.failed_migrations import fail_count_attribute
 from pcsx.pe.read.failures import fail_count
 from pcsx.pe.reasons import Why
@@ -188,6 +189,8 @@ def too_many_failures(work: WorkingSet, rsc: Primitive, node: Node) -> int:
         # A failed migration is not the node's fault, and a ban would only trigger another one.
         names = (fail_count_attribute(rsc.id, task) for task in MOVES)
         count -= sum(integer_of(node.attrs.get(name)) or 0 for name in names)
+    if count:  # a retry clears the count, and must not earn a whole new series of restarts
+        count = max(count, failed_attempts(work, rsc, node))
     return count if count >= threshold else 0
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypedDict
+from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed, NoCluster, PcsxError
@@ -11,15 +11,9 @@ from pcsx.shell.history.changes import changes_command
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
     from pcsx.pe.model import Primitive
+    from pcsx.shell.agents.journal import Journal
     from pcsx.shell.commands.resource.trace import NodeOperation
     from pcsx.shell.core.run import Run
-
-
-class _Journal(TypedDict):
-    resource: str
-    node: str
-    source: str
-    lines: list[str]
 
 
 def show_logs(run: Run, words: list[str]) -> None:
@@ -32,7 +26,7 @@ def show_logs(run: Run, words: list[str]) -> None:
     instances = primitives_of(read_now(run.cib()), resource)
     if not instances:
         raise _unknown_resource_error(run.cib(), resource)
-    journals: list[_Journal] = []
+    journals: list[Journal] = []
     primitives = {instance.base_id: instance for instance in instances}
     operations = resource_operations(run, [*primitives], node)
     fault_lines = add_causes(run, operations, [*primitives], node)
@@ -80,32 +74,18 @@ def _nodes_where_it_ran(cib: Cib, id: str, operations: list[NodeOperation]) -> l
     return sorted({*started, *nodes_of(cib, id), *(entry["node"] for entry in operations)})
 
 
-def _read_journal(run: Run, primitive: Primitive, node: str) -> _Journal | None:
+def _read_journal(run: Run, primitive: Primitive, node: str) -> Journal | None:
     """Return the last journal lines of *primitive* on *node*; warn if they cannot be read."""
-    from pcsx.cib.secrets import secrets_of
-    from pcsx.shell.agents.secrets import private_in
+    from pcsx.shell.agents.journal import read_journal
     from pcsx.shell.crm.recipes.survey import facts_of
-    from pcsx.text.plain_text import one_line
-    from pcsx.text.redact import redacted, without_values
 
-    standard, _, agent = primitive.agent
-    if standard in ("systemd", "service", "lsb"):
-        query, source = "unit-journal", agent
-    else:  # the tag under which OCF agents write to syslog
-        query, source = "tag-journal", f"{agent}({primitive.base_id})"
     try:
-        output = facts_of(node).query(query, source)
-        if output.status:
-            raise Failed(output.err.strip() or f"journalctl exited with status {output.status}")
+        return read_journal(run, primitive, node, facts_of(node))
     except NoCluster:
         raise
     except PcsxError as error:
         run.warn(f"cannot read the journal on {node} ({error})", code="no-diary", subject=node)
         return None
-    private = private_in(run, run.cib())
-    text = without_values(output.out.encode(), secrets_of(run.cib(), private)).decode()
-    lines = [one_line(redacted(line, private)) for line in text.splitlines()]
-    return {"resource": primitive.base_id, "node": node, "source": source, "lines": lines}
 
 
 command = changes_command(

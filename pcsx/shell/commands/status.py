@@ -94,6 +94,17 @@ def status(run: Run, words: list[str]) -> None:
         _watch(run)
     else:
         run.print(_render(run, value, work))
+        _print_last_output(run, value, work)
+
+
+def _print_last_output(run: Run, value: Status, work: WorkingSet) -> None:
+    from pcsx.shell.output.status import failed_units
+
+    if run.is_live and not run.as_json and (ids := failed_units(value)):
+        from pcsx.shell.agents.last_output import last_output_lines
+
+        if lines := last_output_lines(run, work, ids):
+            run.print("\n".join(["", *lines]))
 
 
 def _show_one(run: Run, name: str) -> None:

@@ -127,6 +127,14 @@ def command(
         if fenced
         else explanation.of_resource(subject, on, advise=moved is None)
     )
+    if run.is_live and resource and not number and explanation.work.failures:
+        from pcsx.shell.agents.last_output import last_output_lines
+        from pcsx.shell.output.running import primitive_ids
+
+        if output := last_output_lines(run, explanation.work, primitive_ids(cib, resource)):
+            explanation.data["last_output"] = output
+            # JSON has it in that field alone, which a read-only web UI removes.
+            lines = lines if run.as_json else [*lines, *output]
     for line in lines:
         run.print(line)
     if is_frozen:

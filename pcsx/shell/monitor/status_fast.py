@@ -41,6 +41,10 @@ def main(words: Sequence[str]) -> int | None:
         return None
     if answer is None:
         return None
+    from pcsx.shell.output.status import failed_units
+
+    if "--json" not in flags and failed_units(answer["state"]):
+        return None  # the normal command also fetches their last output
     try:
         print(_text(answer, flags))
         sys.stdout.flush()

@@ -66,6 +66,15 @@ def screen(value: Status, *, signs: Mapping[str, str], width: int = 0) -> list[s
     return lines
 
 
+def failed_units(value: Status) -> list[str]:
+    """Return the systemd units that are not running because they have failed."""
+    return [
+        leaf["id"].partition(":")[0]
+        for leaf in _leaves(value["resources"])
+        if leaf.get("why_code") == "failed" and leaf["agent"].startswith(("systemd:", "service:"))
+    ]
+
+
 def _health_lines(value: Status) -> Iterator[str]:
     """Yield what agents report about their resources, except problems, which are shown above."""
     healthy = (leaf for leaf in _leaves(value["resources"]) if "health_severity" not in leaf)

@@ -8,13 +8,14 @@ const VERDICTS = {here: ["●", "good", "is running here"], next: ["▷", "good"
 export function drawWhy(overall, onNode, node) {
   if (!onNode.ok) return [el("p", {class: "critical"}, onNode.error.message), el("p", {}, onNode.error.hint ?? "")];
   if (!overall.data?.explanations) return (onNode.text ?? "").split("\n").filter((line) => line.trim()).map((line) => el("p", {}, line.trim()));
-  const {explanations, waits, depends_on: dependencies, note} = overall.data;
+  const {explanations, waits, depends_on: dependencies, note, last_output: output = []} = overall.data;
   const first = explanations.find((explanation) => !explanation.nodes.some((on) => on.verdict === "here")) ?? explanations[0];
   const {advice, outcomes, deep_checks: [deepCheck, ...commands]} = onNode.data;
   return [
     note ? el("p", {class: "critical"}, note) : "",
     ...Object.values(waits).map((text) => el("p", {class: "critical"}, text)),
     ...explanations.map((explanation) => drawExplanation(explanation, node, explanation === first)),
+    ...output.map((line) => el("p", {}, el("code", {}, line))),
     dependencies.length ? el("h3", {}, "It depends on") : "",
     ...dependencies.map((explanation) => drawExplanation(explanation, node, false)),
     deepCheck ? el("div", {class: "advice"}, deepCheck, ...commands.map((line) => command(line.trim()))) : "",

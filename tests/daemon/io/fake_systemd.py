@@ -162,9 +162,10 @@ class FakeManager:
                     "LoadState": self.loads.get(unit or "", "loaded" if unit else "not-found"),
                     "KillMode": "control-group",
                     "ActiveState": self.units.get(unit or "", "inactive"),
+                    "ExecMainStatus": 3 if unit in self.fails else 0,
                     "Result": "exit-code" if unit in self.fails else "success",
                 }[body[1]]
-                reply("v", ("s", value))
+                reply("v", ("i" if isinstance(value, int) else "s", value))
             case "StartUnit" | "StopUnit" | "ReloadUnit":
                 unit = body[0]
                 if member == "StartUnit" and unit in self.loads:

@@ -132,7 +132,7 @@ def test_a_monitor_tells_what_the_unit_is(tmp_path: Path):
         assert (await rig.do("web", "monitor")).code == 0
         assert (await rig.do("idle", "monitor")).code == 7
         failed = await rig.do("bad", "monitor")
-        assert (failed.code, b"exit-code" in failed.stderr) == (7, True)
+        assert (failed.code, b"exit status 3" in failed.stderr) == (7, True)
 
     with_rig(tmp_path, body, web="active", idle="inactive", bad="failed")
 
@@ -202,7 +202,7 @@ def test_a_job_that_fails_fails_the_start(tmp_path: Path):
     async def body(rig: Rig) -> None:
         rig.manager.fails.add("web.service")
         exit = await rig.do("web", "start")
-        assert (exit.code, b"failed (exit-code)" in exit.stderr) == (1, True)
+        assert (exit.code, b"failed (exit status 3)" in exit.stderr) == (1, True)
 
     with_rig(tmp_path, body, web="inactive")
 

@@ -156,7 +156,7 @@ def test_services_of_a_node_that_is_lost_in_maintenance_start_once_it_is_fenced(
     made.power_off(id)
     made.until(lambda: made.active("db"), 10_000)
     assert {name for _, name, _ in made.judge.fencings} == {f"n{id}"}
-    assert any("resuming resource management" in line for line in made.story)
+    assert any("started or stopped manually" in line for line in made.story)
 
 
 def test_without_fencing_they_wait_for_the_node_or_a_person():

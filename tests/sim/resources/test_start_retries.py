@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from itertools import pairwise
+from unittest.mock import patch
 
 import pytest
 
@@ -11,6 +12,7 @@ from pcsx.agents import Exit
 from pcsx.cib.new_cluster import DEFAULTS_PREFIX, RESOURCE_DEFAULTS
 from pcsx.cib.start_failures import PAUSES_S, StartFailures
 from pcsx.pe.schedule import schedule
+from pcsx.protocol import Cleanup, RunAgent
 from pcsx.readiness.rehearsal import Rehearsal
 from tests.sim.planning import POWER, WEB, Planning
 
@@ -27,6 +29,7 @@ class Outage(Planning):
         self.calls_made: list[tuple[int, str, str]] = []
         """The time, the node and `TASK RESOURCE` of each start and stop."""
         self.stop_fails_on = ""
+        self.start_ms, self.delayed = 0, set()
 
     def begin(self, for_ms: int = 3000) -> Outage:
         self.boot()
@@ -47,6 +50,9 @@ class Outage(Planning):
         invocation = machine.children.get(child)
         name = invocation and dict(invocation.env).get("OCF_RESOURCE_INSTANCE")
         if name and (task := invocation.argv[-1]) in ("start", "stop"):
+            if task == "start" and self.start_ms and (machine.id, child) not in self.delayed:
+                self.delayed.add((machine.id, child))
+                return self._later(machine, self.start_ms, lambda: self._child(machine, child))
             self.calls_made.append((self.now_ms, machine.name, f"{task} {name}"))
             if (task, name) == ("start", "web") and machine.name in self.broken:
                 return self._ended(machine, child, Exit(code=self.code, took_ms=5))
@@ -84,7 +90,7 @@ def on_fail(value: str) -> str:
 
 
 @pytest.mark.parametrize(
-    ("resources", "code", "copies"),
+    ("resources", "code", "count"),
     [
         (WEB, GENERIC, 1),
         (WEB, NOT_INSTALLED, 1),
@@ -93,12 +99,12 @@ def on_fail(value: str) -> str:
     ],
     ids=["generic", "not installed", "not configured", "clone"],
 )
-def test_service_is_back_soon_after_a_short_fault(resources: str, code: int, copies: int):
+def test_service_is_back_soon_after_a_short_fault(resources: str, code: int, count: int):
     cluster = Outage(resources, code=code).begin(1000)
     cluster.set_defaults()
     cluster.run(5000)
     cluster.broken = ""
-    cluster.until(lambda: len(cluster.active("web")) == copies, 8000)
+    cluster.until(lambda: len(cluster.active("web")) == count, 8000)
 
 
 def test_pause_grows_and_passing_checks_end_it(typed):
@@ -166,3 +172,78 @@ def test_rehearsal_does_not_count_on_a_retry():
     rehearsal = Rehearsal(cib, later, {})
     rehearsal.settle()
     assert not rehearsal.places("start")
+
+
+def copies(cluster: Outage, for_ms: int, resource: str = "web") -> set[str]:
+    """Return all nodes on which *resource* runs at some time in the next *for_ms*."""
+    nodes = set()
+    for _ in range(for_ms // 20):
+        cluster.run(20)
+        nodes.update(cluster.active(resource))
+    return nodes
+
+
+@pytest.mark.parametrize("trigger", ["retry", "cleanup", "expiry"])
+def test_copy_that_was_started_manually_is_adopted(trigger: str):
+    web = WEB if trigger == "retry" else meta("failure-timeout", "4s")
+    cluster = Outage(f'<group id="site">{web}{DB}</group>').begin(1000)
+    cluster.broken = ""
+    cluster.machines[3].services |= {"web": "started", "db": "started"}
+    if trigger == "cleanup":
+        cluster.ask(1, Cleanup(resource="web", node="n1"))
+    cluster.calls_made.clear()
+    cluster.run(6000)
+    assert cluster.active("web") == cluster.active("db") == ["n3"] and not cluster.calls_made
+    assert cluster.machines[3].node.member.local.history.is_running("db")
+
+
+def debug_start(cluster: Outage) -> None:
+    with patch.object(cluster.judge, "spawned"):  # it expects an order for each start
+        cluster.ask(1, RunAgent("ocf:pcsx:dummy", "start", "web", (), (), 20_000, "n3"))
+        cluster.run(200)
+
+
+def test_nothing_starts_beside_a_slow_debug_start():
+    cluster = Outage().begin(1000)
+    cluster.broken, cluster.start_ms = "", 5000
+    debug_start(cluster)
+    cluster.start_ms = 0
+    cluster.ask(1, Cleanup(resource="web"))
+    assert copies(cluster, 7000) == {"n3"}
+    assert cluster.machines[3].node.member.local.history.is_running("web")
+
+
+def test_failed_debug_start_pauses_the_retries(monkeypatch):
+    monkeypatch.setattr("pcsx.daemon.requests.manual_actions.PAUSE_S", 7)
+    cluster = Outage().begin(1000)
+    debug_start(cluster)
+    cluster.broken = ""
+    assert not copies(cluster, 5000)
+    cluster.until(lambda: cluster.active("web"), 4000)
+
+
+@pytest.mark.parametrize("has_failed", [True, False])
+def test_new_parameter_aborts_a_hanging_retry_but_no_first_start(typed, has_failed: bool):
+    cluster = Outage()
+    if has_failed:
+        cluster.begin(1000)
+    else:
+        cluster.boot()
+    cluster.broken, cluster.start_ms = "", 15_000
+    cluster.until(lambda: cluster.delayed, 10_000)
+    cluster.start_ms = 0
+    assert typed(cluster, 2, "resource update web state=/run/good --force").status == 0
+    assert bool(copies(cluster, 2000)) == has_failed
+
+
+def test_program_that_exits_after_each_start_is_retried_with_growing_pauses():
+    cluster = Outage(web_with('<operations><op id="m" name="monitor" interval="1s"/></operations>'))
+    cluster.broken = ""
+    cluster.begin(500).set_defaults()
+    for _ in range(300):
+        cluster.run(100)
+        for machine in cluster.machines.values():
+            machine.services.pop("web", None)
+    pauses_ms = [then - first for first, then in pairwise(cluster.times("start web", "n1"))]
+    assert 4 <= len(pauses_ms) <= 5 and min(pauses_ms[2:]) > 3500
+    cluster.until(lambda: cluster.active("web"), 16_000)

@@ -676,6 +676,13 @@ class Connections:
         }
         return list(connection.dialogue.ask(outgoing))
 
+    def abort_start(self, name: str, order: Claim) -> list[ConnectionEffect]:
+        """Abort the start *order* on the remote node *name*. If this is lost, it times out."""
+        connection = self._connections.get(name)
+        if connection is None or connection.dialogue is None or not connection.is_attached:
+            return []
+        return list(connection.dialogue.ask({"ask": "abort", "order": order}))
+
     def forward(self, node: int, message: ViewMessage) -> list[ConnectionEffect]:
         """Forward a message about the remote node *node*, if it is connected here."""
         remote = self._cluster_state.ledger.remotes.by_id.get(node)

@@ -39,7 +39,7 @@ from pcsx.daemon.remote.port import (
 )
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.records import ActionOrder
+from pcsx.daemon.state.records import ActionOrder, OrderId
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.ring.config import Address
 from pcsx.ring.ring import Ring
@@ -163,6 +163,11 @@ class MemberRemotes(MemberPart):
         if self.connections.has(name):
             return self._apply_effects(self.connections.order(name, orders), now)
         return self._apply_effects(self.containers.order(name, orders, now), now)
+
+    def abort_start(self, node: int, order: OrderId, now: Now) -> list[Effect]:
+        """Abort the start *order* on the remote node *node*, if that is connected here."""
+        name = self._cluster_state.name_of(node)
+        return self._apply_effects(self.connections.abort_start(name, order), now)
 
     def forward(
         self, sender: int, node: int, message: messages.ViewMessage, now: Now

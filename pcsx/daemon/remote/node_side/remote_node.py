@@ -54,6 +54,7 @@ from pcsx.daemon.executor.executor import (
 )
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, MulticastStatus
 from pcsx.daemon.executor.own_stops import OwnStops, StopDeadline
+from pcsx.daemon.executor.port import AbortStart
 from pcsx.daemon.executor.throttle import THRESHOLD, jobs_at_once
 from pcsx.daemon.executor.unprobed import left_running
 from pcsx.daemon.owners import Owners
@@ -388,6 +389,8 @@ class RemoteNode:
                 effects += self._update_rules(received, now)
                 for order in orders_of(received["orders"]):
                     effects += self._run(ExecuteOrder(order), now)
+            case "abort":
+                effects += self._run(AbortStart(received["order"]), now)
             case "tell":
                 effects += self._handle_message(decode_message(received["message"]), now)
                 if received.get("status"):

@@ -38,9 +38,9 @@ class NodeTooOld(Failed):
     """A node runs a release that does not support the query."""
 
 
-def facts_of(node: str) -> MachineFacts:
-    """Return the facts of a node of the running cluster."""
-    return MachineFacts(node, partial(_run_query, _call_daemon, node))
+def facts_of(node: str, call: Callable[[RunAgent], AgentReply] | None = None) -> MachineFacts:
+    """Return the facts of a node of the running cluster. *call* replaces a new connection."""
+    return MachineFacts(node, partial(_run_query, call or _call_daemon, node))
 
 
 def local_facts() -> MachineFacts:

@@ -1,0 +1,41 @@
+"""Read a resource's journal on a node, without its secrets."""
+
+from __future__ import annotations
+
+from typing import Final, TypedDict
+
+from pcsx.cib.secrets import secrets_of
+from pcsx.errors import Failed
+from pcsx.pe.model import Primitive
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.shell.agents.secrets import private_in
+from pcsx.shell.core.run import Run
+from pcsx.text.plain_text import one_line
+from pcsx.text.redact import redacted, without_values
+
+UNIT_STANDARDS: Final = ("systemd", "service", "lsb")
+
+
+class Journal(TypedDict):
+    """The last *lines* of the unit or syslog tag *source*."""
+
+    resource: str
+    node: str
+    source: str
+    lines: list[str]
+
+
+def read_journal(run: Run, primitive: Primitive, node: str, facts: MachineFacts) -> Journal:
+    """Return the journal of *primitive* from the *facts* of *node*, or raise a `PcsxError`."""
+    standard, _, agent = primitive.agent
+    if standard in UNIT_STANDARDS:
+        query, source = "unit-journal", agent
+    else:  # the tag under which OCF agents write to syslog
+        query, source = "tag-journal", f"{agent}({primitive.base_id})"
+    output = facts.query(query, source)
+    if output.status:
+        raise Failed(output.err.strip() or f"journalctl exited with status {output.status}")
+    private = private_in(run, run.cib())
+    text = without_values(output.out.encode(), secrets_of(run.cib(), private)).decode()
+    lines = [one_line(redacted(line, private)) for line in text.splitlines()]
+    return {"resource": primitive.base_id, "node": node, "source": source, "lines": lines}

@@ -1,0 +1,52 @@
+"""Find the last line that a failed service has written to the journal, which is usually its error.
+
+The line is fetched with the caller's rights, and is never part of the status, which more users can
+read than the logs.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Final
+
+from pcsx.errors import PcsxError
+from pcsx.pe.model import WorkingSet
+from pcsx.shell.agents.journal import UNIT_STANDARDS, read_journal
+from pcsx.shell.core.run import Run
+from pcsx.shell.crm.recipes.survey import facts_of
+
+SERVICES_MAX: Final = 3
+TIMEOUT_MS: Final = 3000
+LINE_MAX: Final = 300
+_ENTRY: Final = re.compile(r"\d{4}-\S+ \S+ (?!systemd\[1\]:)\S+: +(\S.*)")
+"""An entry in journalctl's format `short-iso` that is not from the service manager."""
+
+
+def last_output_lines(run: Run, work: WorkingSet, ids: Iterable[str]) -> list[str]:
+    """Return a line for each of the units *ids* that has failed and is running nowhere."""
+    down = {id for id in ids if not any(rsc.active for rsc in work.by_base_id.get(id, ()))}
+    newest = {
+        failure.rsc.base_id: failure
+        for failure in sorted(work.failures, key=lambda failure: failure.operation.changed_s)
+        if failure.rsc.base_id in down and not failure.rsc.active and failure.node.online
+        if failure.rsc.agent[0] in UNIT_STANDARDS
+    }
+    lines = []
+    for id, failure in list(newest.items())[:SERVICES_MAX]:
+        node = failure.node.name
+        facts = facts_of(node, lambda ask: run.source.call(replace(ask, timeout_ms=TIMEOUT_MS)))
+        try:
+            journal = read_journal(run, failure.rsc, node, facts)
+        except PcsxError:
+            continue  # the user may not read it, or `pcsx logs` reports why it cannot be read
+        if message := last_message(journal["lines"]):
+            lines.append(f"Last output of {id} on {node}: {message[:LINE_MAX]}")
+    return lines
+
+
+def last_message(journal: Iterable[str]) -> str:
+    """Return the last message in a unit's *journal* that its own processes have written."""
+    messages = [entry[1] for line in journal if (entry := _ENTRY.fullmatch(line))]
+    return messages[-1] if messages else ""
