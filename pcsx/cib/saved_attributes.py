@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable
-from typing import Final
+from typing import Final, NamedTuple
 
 from pcsx.cib.checks import RESULT_PREFIX
 from pcsx.cib.running_state import TransientKind, kind_of
@@ -17,6 +17,7 @@ from pcsx.cib.status import placed
 from pcsx.cib.transient import PRIVATE
 from pcsx.common.lean import dataclass
 from pcsx.text.json_input import json_object
+from pcsx.text.typed_json import decode
 
 Pairs = tuple[tuple[str, str], ...]
 
@@ -47,6 +48,14 @@ def carried(attributes: Iterable[tuple[str, str]]) -> Pairs:
     return tuple(sorted(pair for pair in attributes if pair[1] and is_carried(pair[0])))
 
 
+class ContainerAttributes(NamedTuple):
+    """The *attributes* of the bundle *node* on this machine, as they were at *at_ms*."""
+
+    node: str
+    at_ms: int
+    attributes: Pairs
+
+
 @dataclass(frozen=True, slots=True)
 class SavedAttributes:
     """What the daemon's run number *run* in the *cluster* (a UUID) knew at *at_ms*.
@@ -64,6 +73,7 @@ class SavedAttributes:
     """An earlier run that *attributes* come from, if the cluster might have fenced it."""
     stale_scores: Pairs = ()
     """The promotion scores that are too old to be used, unless their instance is promoted."""
+    containers: tuple[ContainerAttributes, ...] = ()
 
     def to_text(self) -> str:
         """Return the content of the file."""
@@ -76,6 +86,7 @@ class SavedAttributes:
                 "drained": self.is_drained,
                 "origin": self.origin,
                 "stale_scores": dict(self.stale_scores),
+                "containers": self.containers,
             }
         )
 
@@ -88,6 +99,7 @@ class SavedAttributes:
                 str(fields["cluster"]), int(fields["run"]), int(fields["at_ms"]),
                 _pairs(fields["attributes"]), fields["drained"] is True, int(fields["origin"]),
                 _pairs(fields["stale_scores"]),
+                decode(tuple[ContainerAttributes, ...], fields.get("containers", [])),
             )  # fmt: skip
         except (ValueError, KeyError, TypeError, OverflowError):
             return None

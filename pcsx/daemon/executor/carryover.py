@@ -13,7 +13,14 @@ from typing import Final
 
 from pcsx.agents.outcome import DEGRADED_PROMOTED, RUNNING_PROMOTED
 from pcsx.cib.running_state import TransientKind, kind_of
-from pcsx.cib.saved_attributes import BY_SHELL, REFRESH_MS, SavedAttributes, carried, is_carried
+from pcsx.cib.saved_attributes import (
+    BY_SHELL,
+    REFRESH_MS,
+    ContainerAttributes,
+    SavedAttributes,
+    carried,
+    is_carried,
+)
 from pcsx.cib.status import placed
 from pcsx.cib.transient import PRIVATE
 from pcsx.cib.uncommitted_tickets import UNCOMMITTED_TICKETS
@@ -44,6 +51,10 @@ class Carryover:
         self._inherited: set[str] = set()
         """The names of the inherited attributes that this run has not set itself."""
         self._stale_scores: dict[str, str] = {}
+        self.containers: dict[str, Mapping[str, str]] = {}
+        """The current attributes of the bundle nodes on this machine, which are saved too."""
+        self.inherited_containers: dict[str, ContainerAttributes] = {}
+        """Those of an earlier run, until their node is connected or its container is stopped."""
 
     def restore(self, text: str, cluster: str, run: int, now: Now) -> Pairs:
         """Begin the daemon's *run* in *cluster*; return the valid attributes of the file *text*."""
@@ -57,10 +68,15 @@ class Carryover:
             return ()
         self.origin, self._is_origin_drained = saved.origin or run - 1, saved.is_drained
         self._stale_scores = dict(saved.stale_scores)
-        attributes = dict(saved.attributes)
+        self.inherited_containers = {container.node: container for container in saved.containers}
+        return self.inherit(saved.attributes, age_ms)
+
+    def inherit(self, saved: Pairs, age_ms: int) -> Pairs:
+        """Return those of the *saved* attributes that are still valid after *age_ms*."""
+        attributes = dict(saved)
         for name in list(attributes):
             # A drained node can be cut off from its storage without its daemon ever hearing of it.
-            if saved.is_drained and kind_of(name) is TransientKind.UNFENCING:
+            if self._is_origin_drained and kind_of(name) is TransientKind.UNFENCING:
                 del attributes[name]
             # A replica may have fallen behind meanwhile, and its old score could get it promoted.
             elif age_ms > FRESH_MS and placed(name)[1].startswith(_SCORE_PREFIX):
@@ -109,6 +125,7 @@ class Carryover:
         deletions = tuple((name, "") for name in sorted(self._inherited)) if is_fenced else ()
         if is_fenced:
             self._stale_scores.clear()
+            self.inherited_containers.clear()
         self.origin, self._is_origin_drained, self.is_changed = 0, False, True
         self._inherited.clear()
         return deletions
@@ -122,9 +139,14 @@ class Carryover:
     ) -> SaveAttributes:
         """Return the effect that saves *attributes*. *is_drained* is set by a clean, empty exit."""
         self.is_changed, self._saved_ms = False, now.ms
+        containers = self.inherited_containers | {
+            node: ContainerAttributes(node, now.ms, carried(values.items()))
+            for node, values in self.containers.items()
+        }
         saved = SavedAttributes(
             self._cluster, self._run, now.ms, carried(attributes.items()),
             is_drained=self._is_origin_drained if self.origin else is_drained,
             origin=self.origin, stale_scores=tuple(sorted(self._stale_scores.items())),
+            containers=tuple(containers.values()),
         )  # fmt: skip
         return SaveAttributes(saved.to_text())

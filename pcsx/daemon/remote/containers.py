@@ -74,6 +74,8 @@ class _Container:
     boot: Boot
     start: int = 0
     """The child id of the connection's pending start; 0 once the node is online."""
+    is_probe: bool = False
+    """Whether that start is really a probe, to which a stopped container is no failure."""
     port: int = 0
     """The control port that the container must open before it is used; 0: none."""
     calls: dict[int, str] = field(default_factory=dict)
@@ -111,6 +113,8 @@ class Containers:
         """The containers by the name of their node."""
         self._newly_started: set[str] = set()
         """Containers that have been started since their node was last online."""
+        self._handled: set[str] = set()
+        """Containers that this boot has started, stopped or connected to."""
         self._exited: set[str] = set()
         """Containers whose init process has exited, and which have not been stopped since."""
         self._start_deadlines: dict[int, int] = {}
@@ -142,6 +146,9 @@ class Containers:
         if remote is None or remote.key:  # a node with a key runs its own daemon
             return None
         host, command = self._host_node.executor.host, spawn.invocation
+        if order.task in ("start", "stop"):
+            self._forget_attributes(name)
+            self._handled.add(order.resource)
         if order.task == "stop":
             if order.resource in self._exited:
                 self._exited.discard(order.resource)
@@ -166,6 +173,25 @@ class Containers:
             return [replace(spawn, invocation=replace(command, timeout_ms=left_ms))]
 
         return self._serve_tools(spawn.child, order.resource, name, until_ms, begin, fresh=True)
+
+    def _forget_attributes(self, name: str) -> None:
+        """Keep the next run of the daemon from giving old attributes to a new container."""
+        carryover = self._host_node.carryover
+        carryover.containers.pop(name, None)
+        carryover.inherited_containers.pop(name, None)
+        carryover.is_changed = True
+
+    def _inherit_attributes(self, hosted: _Container, known: Pairs, now: Now) -> Pairs:
+        """Return the attributes of a container that has kept running: *known*, or else saved."""
+        saved = self._host_node.carryover.inherited_containers.pop(hosted.remote.name, None)
+        if known or saved is None:
+            return known
+        # All members have restarted, and many agents set their promotion score only at the start.
+        return hosted.local.carryover.inherit(saved.attributes, now.ms - saved.at_ms)
+
+    def _save_changed_attributes(self, hosted: _Container) -> None:
+        if hosted.local.carryover.is_changed:
+            hosted.local.carryover.is_changed, self._host_node.carryover.is_changed = False, True
 
     def _serve_tools(
         self, child: int, container: str, node: str, until_ms: int,
@@ -206,9 +232,16 @@ class Containers:
                 if hosted is None:
                     return [done]
                 return [*_kill_calls(hosted), _report_gone(hosted, ReachReason.HEARD), done]
+            case "monitor" if self._is_left_running(dict(order.meta).get("container", "")):
+                # In maintenance no start would follow, so the service inside would stay unknown.
+                return self._start(child, order, now)
             case "monitor":
                 return [ConnectionEnded(child, Exit(code=0 if self.is_up(order.resource) else 7))]
         return [ConnectionEnded(child, Exit(code=0))]
+
+    def _is_left_running(self, container: str) -> bool:
+        """Return whether a probe has found *container*, which an earlier boot must have started."""
+        return container not in self._handled and container in self._host_node.executor.active
 
     def kill(self, child: int) -> list[ConnectionEffect] | None:
         """Abort the start *child*; return None if it is unknown here or runs as a process."""
@@ -224,20 +257,25 @@ class Containers:
             self._facts.named(order.resource),
             self._host_node.executor.active.get(container_id),
         )
+        is_probe = order.task == "monitor"
         if remote is None or container_order is None:
             host_name = self._host_node.executor.host.node
             text = f"its container {container_id} is not running on {host_name}".encode()
-            return [ConnectionEnded(child, Exit(code=1, stderr=text))]
+            return [ConnectionEnded(child, Exit(code=7 if is_probe else 1, stderr=text))]
         old = self._running.pop(remote.name, None)
         last_boot, attributes = self._facts.last(remote)
         boot = Boot(last_boot + 1, self._boot.nonce)
         engine, local = container_order.agent[2], self._local_node(remote)
-        hosted = _Container(remote, container_id, engine, local, boot, start=child)
+        hosted = _Container(
+            remote, container_id, engine, local, boot, start=child, is_probe=is_probe
+        )
         self._running[remote.name] = hosted
         if container_id in self._newly_started:
             hosted.port = inside.control_port_of(container_order, order)
         else:
-            hosted.local.attributes |= attributes  # its services are still running
+            hosted.local.attributes |= self._inherit_attributes(hosted, attributes, now)
+        self._host_node.carryover.containers[remote.name] = hosted.local.attributes
+        self._handled.add(container_id)
         self._newly_started.discard(container_id)
 
         def begin(_: Now) -> list[ConnectionEffect]:
@@ -277,6 +315,8 @@ class Containers:
         process = count_of(text.decode("ascii", "replace")) if event.exit.code == 0 else 0
         if not process:
             del self._running[hosted.remote.name]
+            if hosted.is_probe:
+                return [ConnectionEnded(hosted.start, Exit(code=7))]
             stderr = event.exit.stderr or f"the container {hosted.id} is not running".encode()
             exit = replace(event.exit, code=1, stderr=stderr)
             return [ConnectionFailed(hosted.id), ConnectionEnded(hosted.start, exit)]
@@ -358,6 +398,7 @@ class Containers:
         self, hosted: _Container, local_effects: list[LocalEffect], now: Now
     ) -> list[ConnectionEffect]:
         effects: list[ConnectionEffect] = []
+        self._save_changed_attributes(hosted)
         for effect in local_effects:
             match effect:
                 case MulticastStatus(message):
@@ -417,6 +458,7 @@ class Containers:
         match message:
             case AttributesChanged(_, pairs) if hosted is not None:
                 hosted.local.set(pairs)
+                self._save_changed_attributes(hosted)
             case CleanupRequested(_, resource, refresh, operation, interval_ms) if (
                 hosted is not None
             ):

@@ -206,3 +206,28 @@ def test_removed_bundle_stops_after_its_dependents_and_before_its_successor(is_r
     assert all(n > box[-1] for n, (name, _) in enumerate(logged) if name.startswith("crate"))
     assert made.active("db") and len(made.inside()) == 2 * is_renamed
     assert not made.judge.fencings
+
+
+@pytest.mark.parametrize("has_node_maintenance", [False, True])
+def test_bundle_keeps_its_primary_and_fails_over_after_a_restart_in_maintenance(
+    typed, has_node_maintenance: bool
+):
+    made = bundled(count=2, replicas=2)
+    made.containers.scores_on_monitor = False
+    (primary,), since = promoted(made), len(made.story)
+    host = host_of(made, primary)
+    lines = [
+        "maintenance on",
+        "cluster stop --all",
+        "cluster start --all --wait",
+        "maintenance off",
+    ]
+    if has_node_maintenance:
+        lines = [f"node maintenance n{host}", *lines, f"node unmaintenance n{host}"]
+    for line in lines:
+        assert typed(made, 1, line).status == 0, line
+        made.run(2000)
+    assert not [line for line in made.story[since:] if " stop ok" in line or " demote " in line]
+    assert promoted(made) == [primary]
+    made.switch_off(made.machines[host])
+    made.until(lambda: bool(promoted(made)), 30_000)
