@@ -29,6 +29,9 @@ REMOTE: Final = "remote-nodes"
 CONNECTION: Final = ("ocf", "pacemaker", "remote")
 """The agent of connections to remote nodes."""
 
+UNREACHABLE_META: Final = "pcsx-unreachable"
+"""Marks a connection that `with_stopped` has stopped, and no administrator has disabled."""
+
 REPLICAS_MAX: Final = 200
 """Maximum number of replicas of a bundle."""
 
@@ -280,11 +283,14 @@ def with_stopped(cib: Cib, absent: Collection[str]) -> Cib:
             if _guest_node_pairs(resource):
                 _remove_implied_node(resource)
                 continue
+            role = _pairs_of(resource, "meta_attributes").get("target-role", "")
             for old in resource.findall("meta_attributes/nvpair[@name='target-role']"):
                 _remove(old)
             id = f"{resource.get('id')}-absent"
             meta = etree.Element("meta_attributes", id=id)
             etree.SubElement(meta, "nvpair", id=f"{id}-role", name="target-role", value="Stopped")
+            if role.lower() != "stopped":
+                etree.SubElement(meta, "nvpair", id=f"{id}-why", name=UNREACHABLE_META, value="1")
             resource.insert(0, meta)
 
     return cib.edited(change)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from pcsx.cib.remote import UNREACHABLE_META
 from pcsx.pe.assign.nodes import current_node
 from pcsx.pe.constraints.location import health_values, score_or_none
 from pcsx.pe.model import (
@@ -287,7 +288,7 @@ class StatusReport:
             words.append("Monitoring")
         role = role_of(rsc.meta.get("target-role"))
         if role == Role.STOPPED:
-            words.append("disabled")
+            words.append("disabled" if is_disabled(rsc) else "unreachable")
         elif role == Role.UNPROMOTED and rsc.top.promotable:
             words.append(f"target-role:{rsc.meta['target-role']}")
         if rsc.blocked:
@@ -360,6 +361,8 @@ def is_active(rsc: Resource, *, partly: bool) -> bool:
 
 def is_disabled(rsc: Resource) -> bool:
     """Return whether `target-role` keeps *rsc* from running or from being promoted."""
+    if UNREACHABLE_META in rsc.meta:
+        return False
     role = role_of(rsc.meta.get("target-role"))
     return role == Role.STOPPED or (role == Role.UNPROMOTED and rsc.top.promotable)
 

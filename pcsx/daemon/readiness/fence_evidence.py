@@ -110,10 +110,12 @@ class FenceEvidence(MemberPart):
             return []
         metadata = known.metadata_of(device.id)
         is_power_off = result["state"] == "off" and cuts_power(device, metadata, name)
+        node = state.node_table.nodes.get(state.id_of(name))
+        is_connected = state.is_standalone_remote(name) and node is not None and node.present
         outcome = result_of_test(
             has_answered=result["ok"],
             is_power_off=is_power_off,
-            is_online=is_power_off and state.is_online(state.id_of(name)),
+            is_online=is_power_off and (is_connected or state.is_online(state.id_of(name))),
         )
         self._evidence_for(name, now).record_test(device.id, outcome, result["reason"], now.wall_s)
         # Query the device again, or an earlier fault would stay in the status for many minutes.

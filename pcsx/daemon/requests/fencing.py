@@ -213,11 +213,15 @@ def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effe
             raise Failed(f"fence device '{request.device}' does not exist, or is disabled")
         selected_ids = [request.device] if request.device else ids
         waiting: dict[str, deque[tuple[str, str, Invocation]]] = {}
+        state = member.cluster_state
+        # A guest node is fenced by stopping its machine, and needs no device.
+        targets = [str(node.name) for node in state.config.nodes]
+        targets += filter(state.is_standalone_remote, state.implied)
         for id in selected_ids:
-            for node in member.cluster_state.config.nodes:
-                inquiry = member.fences.fencer.known.status_call(id, node.name)
+            for target in targets:
+                inquiry = member.fences.fencer.known.status_call(id, target)
                 if inquiry is not None:
-                    waiting.setdefault(id, deque()).append((str(node.name), *inquiry))
+                    waiting.setdefault(id, deque()).append((target, *inquiry))
         results: list[DeviceProbe] = []
         name, devices = member.cluster_state.name, member.fences.fencer.known.devices
 

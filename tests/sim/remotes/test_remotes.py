@@ -233,3 +233,16 @@ def test_a_member_that_starts_as_stopped_rejects_setups():
     made.machines[2].out = True
     made.boot(2)
     assert made.machines[2].node.incoming.acceptor.cluster == "sim"
+
+
+def test_stonith_test_covers_remote_nodes_and_a_lost_one_is_not_called_disabled(typed):
+    made = served()
+    ran = typed(made, 1, "stonith test")
+    assert ran.status == 0 and "n4" in ran.out
+    made.switch.dead.add(4)
+    ran = typed(made, 1, "stonith test")
+    assert ran.status == 1 and "fence device for n4" in ran.err
+    made.switch.dead.clear()
+    made.switch_off(made.machines[4])
+    made.until(lambda: bool(made.active("db")), 30_000)
+    assert "Stopped (unreachable)" in typed(made, 1, "status").out

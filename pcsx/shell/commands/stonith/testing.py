@@ -6,6 +6,7 @@ from typing import Final
 
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import read
+from pcsx.cib.remote import NodeKind, implied_nodes
 from pcsx.cib.unsupported_agents import unusable_findings
 from pcsx.errors import Failed, FailureCause, NoCluster, PcsxError, unknown
 from pcsx.replies import DeviceProbe
@@ -69,6 +70,9 @@ def test(run: Run, words: list[str]) -> None:
         raise Failed(FAILURES[cause].wording(), hint, cause)
     _print_results(run, results)
     targets = [str(node["name"]) for node in known]
+    targets += [
+        name for name, node in implied_nodes(run.cib()).items() if node.kind is NodeKind.REMOTE
+    ]
     _evaluate_results(run, results, targets if not device and "node" not in options else [])
     run.judge(unusable)
 
