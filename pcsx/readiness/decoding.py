@@ -1,6 +1,6 @@
 """Decode the inputs of failover readiness that come from another node, the daemon or a file.
 
-They may be of release 0.3 or 0.4, so missing keys get defaults. Each function returns None if the
+They may be of another release, so missing keys get defaults. Each function returns None if the
 value is invalid. It never raises, because any resource agent can overwrite a report's attribute.
 """
 
@@ -17,14 +17,11 @@ from pcsx.readiness.model import (
     StartReport,
     TargetEvidence,
 )
-from pcsx.text.released_texts import RISK_FIX
 from pcsx.text.typed_json import decode
 
 EDITION: Final = 2
-"""The version of the forecasts and start checks of this release; 0 stands for release 0.3."""
-REACH_EDITION: Final = 2
-"""From this edition on, a node reports a service as tested only if another node has reached it."""
-NO_FAULTS: Final = OwnFaults(links=[], narrow=[], lossy=[], witness=False, disk="", outdated=[])
+"""The version of the forecasts and start checks. Release 0.5 distrusts lower ones."""
+NO_FAULTS: Final = OwnFaults(links=[], narrow=[], lossy=[], witness=False, disk="")
 NO_FORECAST: Final = LossForecast(
     down={}, failing_starts={}, successors={}, takeovers=[], members={}, dead_links=[],
     unknown_memory=[], idle={}, idle_details={}, failed_devices=[], stopped={}, barred=[],
@@ -50,12 +47,7 @@ _T = TypeVar("_T")
 
 def decode_start_report(value: object) -> StartReport | None:
     """Return the report in a member's attribute, or in its reply to `CheckReadiness`."""
-    report = _decode(StartReport, value, _START_REPORT)
-    if report is not None and isinstance(value, dict) and "needs" not in value:
-        # Older releases send no `needs`, so derive them: each is its risk, up to the suggested fix.
-        fixes = {id: RISK_FIX.search(why) for id, why in report["risks"].items()}
-        report["needs"] = {id: fix.string[: fix.start()] for id, fix in fixes.items() if fix}
-    return report
+    return _decode(StartReport, value, _START_REPORT)
 
 
 def decode_forecast(value: object) -> ForecastReport | None:
@@ -72,7 +64,7 @@ def decode_fence_evidence(value: object) -> dict[str, TargetEvidence] | None:
 
 
 def decode_facts(value: object) -> ReadinessFacts | None:
-    """Return the `reserve_facts` of a reply to `GetStatus`. A daemon of 0.2 or older has none."""
+    """Return the `reserve_facts` of a reply to `GetStatus`."""
     if not isinstance(value, dict):
         return None
     # `_decode` fills in only the top-level keys, so complete the nested records here.

@@ -69,7 +69,7 @@ class StartReport(TypedDict):
     basis: str
     """A checksum of the configuration that was checked."""
     edition: int
-    """The version of the checks; 0 for release 0.3."""
+    """The version of the checks."""
     fault: str
     """Why the checks did not finish; empty if they did."""
     faults: dict[str, str]
@@ -123,8 +123,6 @@ class OwnFaults(TypedDict):
     """Whether the witness is not responding."""
     disk: DiskFault
     """What is wrong with the state directory."""
-    outdated: list[str]
-    """The members that are running release 0.3, if others are running 0.4."""
 
 
 class MemberFaults(OwnFaults):
@@ -245,7 +243,7 @@ class ForecastReport(LossForecast):
     basis: str
     """A checksum of the state that it was computed for."""
     edition: int
-    """The version of the simulation; 0 for release 0.3, which lists no standbys."""
+    """The version of the simulation."""
     fault: str
     """Why the simulation failed; empty if it did not."""
 

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from pcsx.common.health import AgentHealth
 from pcsx.readiness.assessment import CHECKED, Assessment, Grade, strongest, weakest
-from pcsx.readiness.decoding import NO_FORECAST, REACH_EDITION
+from pcsx.readiness.decoding import NO_FORECAST
 from pcsx.readiness.drift import find_drift
 from pcsx.readiness.model import (
     BarredStandby,
@@ -211,13 +211,9 @@ class TakeoverTable:
                 return assessment
         elif id not in self._validated[node]:
             assessment = Assessment(Grade.UNCHECKABLE, f"{id} has not been checked on {node}")
-        elif not report["edition"]:
-            why = f"{node} is running release 0.3, which runs fewer readiness checks"
-            assessment = Assessment(Grade.UNCHECKABLE, why)
         else:
             assessment = CHECKED
-        # An older node reports a service as tested even if no client could reach it.
-        tested_s = report["tested"].get(id) if report["edition"] >= REACH_EDITION else 0
+        tested_s = report["tested"].get(id)
         return Assessment(Grade.TESTED, tested_s=tested_s) if tested_s else assessment
 
 

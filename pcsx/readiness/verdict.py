@@ -77,9 +77,9 @@ class _Loss(NamedTuple):
 
 
 def assess_readiness(facts: ReadinessFacts | None) -> Readiness:
-    """Return the failover readiness. *facts* is None for a CIB file or a 0.2.0 daemon."""
+    """Return the failover readiness. *facts* is None for a CIB file."""
     if facts is None:
-        why = "failover readiness is available only in a running cluster, on release 0.3.0 or later"
+        why = "failover readiness is available only in a running cluster"
         return Readiness(
             state="unknown", text="", unknown=[why], **Assessment(Grade.UNCHECKABLE, why).rating,
             nodes=[], services=[], fencing=[], problems=[], advice=[],
@@ -96,7 +96,6 @@ def assess_readiness(facts: ReadinessFacts | None) -> Readiness:
     missing_inputs = [*_missing_inputs(facts)]
     unverified_facts = (
         *missing_inputs,
-        *_describe_old_forecast(facts),
         *_describe_unknown_memory(facts),
     )
     gaps = [Assessment(Grade.UNCHECKABLE, why) for why in unverified_facts]
@@ -182,12 +181,6 @@ def _missing_inputs(facts: ReadinessFacts) -> Iterator[str]:
     members = [node["name"] for node in facts["nodes"] if not node["remote"]]
     if names := [name for name in members if name not in facts["checked"]]:
         yield f"the services have not been checked on {listed(names)} yet"
-
-
-def _describe_old_forecast(facts: ReadinessFacts) -> Iterator[str]:
-    # A forecast from 0.3 lists no standbys. Its empty table must not count as checked.
-    if facts["forecast"] is not None and not facts["forecast"]["edition"]:
-        yield "the DC is running release 0.3, which runs fewer readiness checks"
 
 
 def _describe_unknown_memory(facts: ReadinessFacts) -> Iterator[str]:

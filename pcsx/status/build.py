@@ -44,7 +44,6 @@ from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.verdict import assess_readiness
 from pcsx.status.agent_health import add_health
 from pcsx.status.check_status import check_objects
-from pcsx.status.dc_waits import released_waits
 from pcsx.status.fencing_limits import limits_object
 from pcsx.status.guest_status import migration_objects
 from pcsx.status.model import (
@@ -69,7 +68,6 @@ from pcsx.status.pgsql_health import add_replica_health
 from pcsx.status.problems import problems
 from pcsx.status.promotion_waits import promotion_wait
 from pcsx.status.ticket_status import ticket_objects
-from pcsx.text.released_texts import stop_code
 
 SCHEMA: Final = "pcsx-status/1"
 _T = TypeVar("_T")
@@ -111,7 +109,7 @@ def status_object(cib: Cib, live: DaemonFacts | None, wall: datetime) -> tuple[S
     if not stop_reasons and facts and facts["forecast"] and not is_small(work):
         texts, details = facts["forecast"]["idle"], facts["forecast"]["idle_details"]
         stop_reasons = {
-            id: StopReason(text, *details.get(id) or (stop_code(text), ""))
+            id: StopReason(text, *details.get(id) or ("other", ""))
             for id, text in texts.items()
             if _is_stopped(work, id)
         }
@@ -215,7 +213,7 @@ def _cluster_object(work: WorkingSet, live: DaemonFacts | None, fault: str) -> S
 
 
 def _waits(cluster: DaemonCluster) -> list[DcWait]:
-    return cluster.get("waits") or released_waits(cluster.get("waits_for", ""))
+    return cluster.get("waits", [])
 
 
 def _device_count(work: WorkingSet) -> int:

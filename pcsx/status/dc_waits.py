@@ -10,7 +10,7 @@ from pcsx.common.problems import Problem, new_problem
 from pcsx.status.expected_resources import stopped_resources
 from pcsx.status.model import DcWait, Status
 from pcsx.text.listing import listed
-from pcsx.text.released_texts import FENCING_WAIT, WAIT_SEPARATOR, operation_wait_times
+from pcsx.text.released_texts import WAIT_SEPARATOR
 
 OUTAGE_S: Final = 30
 """A service that is down while an operation takes this long is more than about to start."""
@@ -34,17 +34,6 @@ def operation_wait(text: str, took_s: int, timeout_s: int) -> DcWait:
 def describe_waits(waits: Iterable[DcWait]) -> str:
     """Return *waits* as one text."""
     return WAIT_SEPARATOR.join(wait["text"] for wait in waits)
-
-
-def released_waits(text: str) -> list[DcWait]:
-    """Return the waits in the *text* of release 0.4 or earlier, which sends nothing else."""
-    return [_released_wait(part) for part in text.split(WAIT_SEPARATOR) if part]
-
-
-def _released_wait(text: str) -> DcWait:
-    if times := operation_wait_times(text):
-        return operation_wait(text, *times)
-    return fencing_wait(text) if FENCING_WAIT.matches(text) else plain_wait(text)
 
 
 def wait_problems(status: Status) -> Iterator[Problem]:

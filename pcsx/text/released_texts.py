@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import re
 from enum import Enum, StrEnum
-from typing import Final, Literal, NamedTuple
+from typing import Final, NamedTuple
 
 PLACEHOLDER: Final = r"\{([a-z_]+)\}"
 
@@ -121,23 +121,6 @@ FENCING_WAIT: Final = fragment(2, "fencing")
 """The word by which nodes recognise that the DC is waiting to fence a node."""
 OPERATION_WAIT: Final = whole(3, "waiting for the {operation}, {took} of {timeout} s{more}")
 MORE_OPERATIONS: Final = suffix(3, " (and {count} more)")
-_SUSPENDED: Final = fragment(4, " is suspended, because ")
-_FAILED: Final = fragment(3, "fail")
-
-
-def operation_wait_times(text: str) -> tuple[int, int] | None:
-    """Return the elapsed time and the timeout, in seconds, if the DC waits for an operation."""
-    match = OPERATION_WAIT.search(text)
-    if match and all(re.fullmatch("[0-9]{1,9}", time) for time in match.group("took", "timeout")):
-        return int(match["took"]), int(match["timeout"])
-    return None
-
-
-def stop_code(reason: str) -> Literal["failed", "suspended", "other"]:
-    """Return the code of the *reason* why a resource is stopped, in a forecast that has none."""
-    if _SUSPENDED.matches(reason):
-        return "suspended"
-    return "failed" if _FAILED.matches(reason) else "other"
 
 
 # --- failover readiness ---------------------------------------------------------------------------

@@ -45,12 +45,7 @@ class ClusterRecords:
 
     def lacks(self) -> Iterator[str]:
         """Yield a sentence for each kind of record that is unavailable."""
-        if not self.facts["is_kept"]:
-            yield (
-                "Failures and moves will be listed once all nodes are running release 0.3.0 or "
-                "later."
-            )
-        elif not self.facts["is_current"]:
+        if not self.facts["is_current"]:
             yield "This node does not have quorum, so other nodes might have newer events."
         if self.changes is None:
             yield "This account is not allowed to read configuration changes."

@@ -1,7 +1,4 @@
-"""Follow the cluster's state in a thread, through the local daemon.
-
-An older daemon cannot wait for a change, so it is polled.
-"""
+"""Follow the cluster's state in a thread, through the local daemon."""
 
 from __future__ import annotations
 
@@ -13,13 +10,11 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.client import Client
-from pcsx.errors import Failed, PcsxError
+from pcsx.errors import PcsxError
 from pcsx.protocol import GetState, GetStatus, NextChange
 from pcsx.status.build import status_object
 from pcsx.status.model import Status
 
-POLL_S: Final = 0.2
-"""Interval for polling a daemon that cannot wait for a change, in seconds."""
 WAIT_MS: Final = 5000
 """Longest wait for a change, in ms. A daemon that is silent for twice as long counts as lost."""
 RETRY_S: Final = 0.5
@@ -57,15 +52,9 @@ class Watcher(threading.Thread):
             self._stop_requested.wait(RETRY_S)
 
     def _follow(self, client: Client) -> None:
-        revision, can_wait = "", True
+        revision = ""
         while not self._stop_requested.is_set():
-            if can_wait:
-                try:
-                    revision = client.call(NextChange(revision, WAIT_MS))["revision"]
-                except Failed:
-                    can_wait = False
-            else:
-                self._stop_requested.wait(POLL_S)
+            revision = client.call(NextChange(revision, WAIT_MS))["revision"]
             state = fetch_state(client)
             self._on_state(time.time(), state)
 
@@ -75,9 +64,7 @@ def fetch_state(client: Client) -> Status:
     for _ in range(BUSY_RETRIES):
         answer = client.call(GetState())
         if state := answer.get("state"):
-            if "waits" in state:
-                return state
-            break  # the daemon of an older release, whose status lacks some keys
+            return state
         time.sleep(BUSY_DELAY_S)
     live = client.call(GetStatus())
     return status_object(Cib.from_bytes(live["cib"].encode()), live, datetime.now(UTC))[0]

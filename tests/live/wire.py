@@ -124,7 +124,7 @@ def mdns(address: str, seconds: float, rate: float) -> int:
     sender = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     sender.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton(address))
     sender.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, 255)
-    service = b"\x0b_pcsx-lobby\x04_tcp\x05local\x00"
+    service = b"\x0a_pcsx-node\x04_tcp\x05local\x00"
     began, sent = time.time(), 0
     while time.time() < began + seconds:
         label = b"forged-%d" % sent

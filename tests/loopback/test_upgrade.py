@@ -85,7 +85,7 @@ class Releases(Town):
 
         with self.monkeypatch.context() as patch:
             patch.setenv("PCSX_SOCKET", str(self[name].socket))
-            assert restarting.DaemonRestart(LiveSource(60), restart_daemon, print).run()
+            restarting.DaemonRestart(LiveSource(60), restart_daemon, print).run()
 
     def replace_witness(self, tree: Path) -> None:
         """Restart the witness from *tree*, and wait until both members are connected to it."""

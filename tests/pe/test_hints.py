@@ -152,18 +152,10 @@ def test_a_large_cluster_gets_its_reasons_from_the_forecast(monkeypatch) -> None
     ("text", "details", "expected"),
     [
         ("reworded", {"web": ["failed", "short"]}, ("failed", "short")),
-        ("a: its start failed", {}, ("failed", None)),
-        (
-            "web is suspended, because its failed stop caused a to be fenced",
-            {},
-            ("suspended", None),
-        ),
         ("a: it is offline", {}, ("other", None)),
     ],
 )
-def test_reason_in_a_forecast_has_a_code_even_if_the_dc_is_older(
-    text, details, expected, monkeypatch
-) -> None:
+def test_reason_in_a_forecast_has_a_code(text, details, expected, monkeypatch) -> None:
     monkeypatch.setattr("pcsx.pe.hints._SIZE_MAX", 0)
     forecast = {"basis": "", "fault": "", "idle": {"web": text}, "idle_details": details}
     facts = {"nodes": [], "faults": {}, "readiness": {}, "checked": [], "forecast": forecast}

@@ -1,4 +1,4 @@
-"""Reports and facts of releases 0.3 and 0.4 are read, and invalid ones count as missing."""
+"""Reports and facts that lack optional keys are read, and invalid ones count as missing."""
 
 from __future__ import annotations
 
@@ -16,7 +16,6 @@ from pcsx.readiness.decoding import (
 )
 from pcsx.readiness.findings import start_findings
 from pcsx.readiness.redaction import without_details
-from pcsx.readiness.verdict import assess_readiness
 
 REPORT = {
     "faults": {}, "risks": {}, "unchecked": {}, "invalid": {}, "files": {}, "validated": ["web"],
@@ -30,16 +29,10 @@ FACTS = {
     "checked": ["a"],
     "forecast": FORECAST,
 }
-"""These four have only the keys of release 0.3."""
+"""These four have only few of the keys."""
 
 
-def test_facts_of_release_0_3_are_never_rated_as_checked():
-    readiness = assess_readiness(decode_facts(FACTS))
-    assert (readiness["state"], readiness["answer"]) == ("whole", "unverified")
-    assert not readiness["advice"]
-
-
-def test_rows_of_release_0_4_keep_their_json_form():
+def test_rows_keep_their_json_form():
     node = NODE | {"obstacle": ["why", "next"], "fencing": [3, "why", "next", 0], "doubts": []}
     facts = decode_facts(FACTS | {"nodes": [node], "extra_copies": [["web", "a"]]})
     assert facts["nodes"][0]["fencing"] == Assessment(Grade.EXCUSED, "why", "next")
@@ -66,15 +59,8 @@ def test_invalid_value_counts_as_missing(decode, value):
     assert decode(value) is None
 
 
-@pytest.mark.parametrize(
-    "keys",
-    [
-        {"risks": {"web": "it starts at boot. Run there: systemctl disable web"}},
-        {"risks": {"web": "any other wording"}, "needs": {"web": "it starts at boot"}},
-    ],
-    ids=["release 0.4", "this release"],
-)
-def test_risk_that_a_recipe_has_reported_is_not_repeated(keys):
+def test_risk_that_a_recipe_has_reported_is_not_repeated():
+    keys = {"risks": {"web": "any other wording"}, "needs": {"web": "it starts at boot"}}
     reports = {"a": decode_start_report(REPORT | keys)}
     assert not [*start_findings(reports, ["on a: it starts at boot"], is_new=True)]
     assert [*start_findings(reports, ["on a: something else"], is_new=True)]

@@ -101,7 +101,6 @@ def test_older_test_is_weaker_than_a_newer_one_and_stronger_than_a_check():
     [
         ({}, Grade.CHECKED, Grade.TESTED, ""),
         ({"validated": []}, Grade.UNCHECKABLE, Grade.TESTED, "not been checked"),
-        ({"edition": 0}, Grade.UNCHECKABLE, Grade.UNCHECKABLE, "0.3"),
         (UNCHECKED, Grade.UNCHECKABLE, Grade.TESTED, "its files move"),
         ({"severities": {"web": "unchecked"}}, Grade.UNCHECKABLE, Grade.UNCHECKABLE, "too many"),
         ({"risks": {"web": "at boot"}}, Grade.UNCHECKABLE, Grade.UNCHECKABLE, "at boot"),
@@ -306,7 +305,7 @@ def test_without_facts_or_nodes_nothing_is_known():
     assert readiness(nodes=[])["state"] == "unknown"
 
 
-@pytest.mark.parametrize("forecast", [{"edition": 0}, {"unknown_memory": ["n2"]}])
+@pytest.mark.parametrize("forecast", [{"unknown_memory": ["n2"]}])
 def test_incomplete_forecast_leaves_the_failover_unverified(forecast: dict):
     assert summarize(readiness(forecast=forecast)) == ("unverified", "whole", [True] * 3)
 

@@ -59,7 +59,6 @@ def summary(reserve: dict) -> tuple:
         (TESTED, ("tested", "whole", True), False),
         (MOVES, ("unverified", "whole", True), False),
         (MOVES | TESTED, ("tested", "whole", True), False),
-        ({"edition": 0}, ("unverified", "whole", True), False),
         ({"validated": []}, ("unverified", "whole", True), False),
         (MOVES | TESTED | {"severities": {"web": "excused"}}, ("unverified", "whole", None), False),
         (MOVES | TESTED | {"severities": {"web": "late"}}, ("unverified", "lost", None), True),
@@ -232,7 +231,3 @@ def test_only_a_service_that_should_run_and_cannot_loses_readiness(situation, wh
     reserve = verdict(**{"histories": {}} | situation)
     assert (reserve["text"] == "not ready for failover") == bool(why)
     assert reserve["nodes"][1]["why"] == why and (reserve["state"] == "lost" or not why)
-
-
-def test_run_on_an_older_release_counts_only_as_checked():
-    assert rows(verdict(TESTED | {"edition": 1}, TESTED)) == {"b": "checked", "c": "tested"}

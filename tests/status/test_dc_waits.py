@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.daemon import events
-from pcsx.daemon.state.readiness_reports import WAITS, WAITS_FOR
+from pcsx.daemon.state.readiness_reports import WAITS
 from pcsx.daemon.status.answers import cluster_of
 from pcsx.status.build import status_object
 from pcsx.status.dc_waits import fencing_wait, operation_wait, plain_wait
@@ -36,20 +36,6 @@ def test_warning_depends_on_the_fields_only(wait, is_drilling, commands, monkeyp
     assert advice({"waits": [wait]}, monkeypatch, is_drilling=is_drilling) == commands
 
 
-@pytest.mark.parametrize(
-    ("text", "commands"),
-    [
-        ("waiting for the start of db on a, 9 of 20 s (and 2 more)", []),
-        ("waiting for the start of db on a, 10 of 20 s", ["pcsx status --watch"]),
-        ("waiting for the start of db on a, 9 of 20 s; waiting for b", ["pcsx status --watch"]),
-        ("waiting for the start of db on a, x of y s", ["pcsx status --watch"]),
-        ("waiting to retry fencing b (failed once): no answer", ["pcsx stonith history"]),
-    ],
-)
-def test_text_of_an_older_daemon_is_translated(text, commands, monkeypatch):
-    assert advice({"waits_for": text}, monkeypatch) == commands
-
-
 @pytest.mark.parametrize(("seconds", "severities"), [(29, []), (30, ["critical"])])
 def test_service_that_is_down_during_a_long_operation_is_critical(seconds, severities):
     reported = {"waits": [operation_wait("waiting for the demote of db on a", seconds, 300)]}
@@ -59,7 +45,7 @@ def test_service_that_is_down_during_a_long_operation_is_critical(seconds, sever
     assert all(problem["resources"] == ["vip"] for problem in waiting)
 
 
-def test_other_members_use_the_fields_of_the_dc_or_else_its_text():
+def test_other_members_use_the_fields_of_the_dc():
     simulated = made_of()
     simulated.faults = Faults(fence_fails=1.0)
     simulated.power_off(3)
@@ -78,9 +64,6 @@ def test_other_members_use_the_fields_of_the_dc_or_else_its_text():
         waits = cluster_of(state, member.controller, devices=devices, version="")["waits"]
         return [wait["kind"] for wait in waits]
 
-    text, reported[WAITS_FOR] = reported[WAITS_FOR], "reworded"
     assert kinds() == ["fencing"]
-    reported[WAITS_FOR], reported[WAITS] = text, "[1]"
-    assert kinds() == ["fencing"]
-    del reported[WAITS]
-    assert kinds() == ["fencing"]
+    reported[WAITS] = "[1]"
+    assert kinds() == []

@@ -1,23 +1,17 @@
-"""The cluster is followed through daemons that can wait for a change, and through older ones."""
+"""The cluster is followed through the local daemon."""
 
 from __future__ import annotations
 
 import socket
 import threading
 from pathlib import Path
-from types import SimpleNamespace
 
-import pytest
-
-from pcsx.errors import Failed
-from pcsx.protocol import GetState, pack
-from pcsx.web.watcher import Watcher, fetch_state
+from pcsx.protocol import pack
+from pcsx.web.watcher import Watcher
 from tests.loopback.test_client import heard, serve
-from tests.pe.small import cluster, primitive
 
 
-@pytest.mark.parametrize("is_old", [False, True])
-def test_each_change_is_seen(tmp_path: Path, is_old: bool):
+def test_each_change_is_seen(tmp_path: Path):
     states = [{"turn": turn, "waits": []} for turn in range(3)]
     seen, done = [], threading.Event()
 
@@ -28,8 +22,6 @@ def test_each_change_is_seen(tmp_path: Path, is_old: bool):
             if asked["do"] == "state":
                 answer = {"ok": {"state": states[revision]}}
                 revision += 1
-            elif is_old:
-                answer = {"error": Failed("unknown request 'next-change'").to_json()}
             else:
                 assert asked["revision"] == (str(revision) if revision else "")
                 answer = {"ok": {"revision": str(revision + 1)}}
@@ -48,14 +40,6 @@ def test_each_change_is_seen(tmp_path: Path, is_old: bool):
     watcher.join(20)
     daemon.join(20)
     assert seen == states
-
-
-def test_status_of_an_older_release_is_rebuilt_from_its_facts():
-    cib = cluster(primitive("web")).to_bytes().decode()
-    facts = {"cib": cib, "cluster": {"quorate": True}, "nodes": []}
-    old_state = {"state": {"schema": "pcsx-status/1"}}
-    client = SimpleNamespace(call=lambda request: old_state if request == GetState() else facts)
-    assert [resource["id"] for resource in fetch_state(client)["resources"]] == ["web"]
 
 
 def test_daemon_that_does_not_answer_is_reported(tmp_path: Path):

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import os
 from collections.abc import AsyncIterator, Callable
+from contextlib import suppress
 from ipaddress import ip_address
 from typing import Any, Final
 
@@ -21,11 +22,6 @@ from pcsx.system.own_address import own_address
 
 SERVICE: Final = "_pcsx-node._tcp.local."
 """The mDNS service type. Instance names are random, to tell apart nodes with the same name."""
-OLD_SERVICE: Final = "_pcsx-lobby._tcp.local."
-"""The service type of release 0.2, which uses the node's name as the instance name.
-
-It is sent on the network, so it must keep this spelling.
-"""
 MAX_FOUND: Final = 256
 MAX_ADDRESSES: Final = 32
 WATCH_S: Final = 1.0
@@ -66,23 +62,17 @@ class MdnsDiscovery:
     async def _register(self, zeroconf: Any, order: Announce, addresses: list[str]) -> None:
         from zeroconf import ServiceInfo
 
-        async def register(service: str, name: str, server: str, hosts: list[str]) -> None:
+        # Discovery is optional, so no error of the library may stop the daemon.
+        with suppress(Exception):
             info = ServiceInfo(
-                service,
-                f"{name}.{service}",
+                SERVICE,
+                f"{self._label}.{SERVICE}",
                 port=self._port,
                 properties={"fp": order.fingerprint, "v": "1", "name": order.name},
-                parsed_addresses=hosts,
-                server=f"{server}.local.",
+                parsed_addresses=addresses,
+                server=f"{self._label}.local.",
             )
             await zeroconf.async_register_service(info, allow_name_change=True)
-
-        await asyncio.gather(
-            register(SERVICE, self._label, self._label, addresses),
-            # Release 0.2 picks an arbitrary address from the list, so it gets only the best one.
-            register(OLD_SERVICE, order.name, f"{self._label}-old", addresses[:1]),
-            return_exceptions=True,
-        )
 
     async def discover(self, for_ms: int) -> None:
         """Search for waiting nodes for *for_ms*, and report each one once.
@@ -108,7 +98,7 @@ class MdnsDiscovery:
         options = {"question_type": DNSQuestionType.QM}
         browser = AsyncServiceBrowser(
             zeroconf.zeroconf,
-            [SERVICE, OLD_SERVICE],
+            [SERVICE],
             handlers=[on_change],
             question_type=DNSQuestionType.QM,
         )
@@ -133,8 +123,6 @@ class MdnsDiscovery:
             key: (value or b"").decode(errors="replace")[:64]
             for key, value in (info.properties or {}).items()
         }
-        if info.type == OLD_SERVICE and b"name" in properties:
-            return  # the same node is announced under `SERVICE`
         name = properties.get(b"name") or info.name.removesuffix(f".{info.type}")
         hosts = sorted(map(ip_address, info.parsed_addresses()), key=lambda ip: (ip.version, ip))
         addresses = tuple(map(str, hosts[:MAX_ADDRESSES]))

@@ -123,7 +123,6 @@ def _report_of(faults: list[_Fault]) -> OwnFaults:
         "links": links("links"),
         "narrow": links("narrow"),
         "lossy": links("lossy"),
-        "outdated": [],
         "witness": any(fault.kind == "witness" for fault in faults),
         "disk": next((fault.disk for fault in faults if fault.disk), ""),
     }

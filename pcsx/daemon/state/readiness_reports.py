@@ -35,10 +35,8 @@ FENCE_EVIDENCE: Final = f"{REPORT_PREFIX}fence-evidence"
 """A member's results about the fencing of each other node (`TargetEvidence`)."""
 NO_VOTE: Final = f"{REPORT_PREFIX}no-vote"
 """Set while a member's disk hangs or has failed, or its log is lost."""
-WAITS_FOR: Final = f"{REPORT_PREFIX}waits-for"
-"""What the DC is waiting for, as text for releases up to 0.4."""
 WAITS: Final = f"{REPORT_PREFIX}waits"
-"""The same as a list of `status.model.DcWait`."""
+"""What the DC is waiting for, as a list of `status.model.DcWait`."""
 
 _T = TypeVar("_T")
 

@@ -25,13 +25,13 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.extra_copies import extra_copies_of
 from pcsx.daemon.state.ledger import Fencing
 from pcsx.daemon.state.node_states import ALERT_FAULTS, FENCE_FAULTS, LOG
-from pcsx.daemon.state.readiness_reports import WAITS, WAITS_FOR
+from pcsx.daemon.state.readiness_reports import WAITS
 from pcsx.daemon.state.takeover_wait import watchdog_of
 from pcsx.replies import QuorumProgress
 from pcsx.ring.force_new import must_rejoin
 from pcsx.ring.transport.frames import Reach
 from pcsx.status.agent_health import fields_in, lines_in
-from pcsx.status.dc_waits import describe_waits, plain_wait, released_waits
+from pcsx.status.dc_waits import describe_waits, plain_wait
 from pcsx.status.model import (
     AlertFault,
     DaemonCluster,
@@ -121,9 +121,9 @@ def _dc_waits(cluster_state: ClusterState, controller: Controller) -> list[DcWai
     dc = cluster_state.node_table.nodes.get(cluster_state.dc)
     if dc is None or cluster_state.in_charge:
         return own_waits(cluster_state, controller)
-    with suppress(KeyError, ValueError):  # a DC of release 0.4 or earlier reports only the text
+    with suppress(KeyError, ValueError):
         return decode(list[DcWait], json_value(dc.attributes[WAITS]))
-    return released_waits(dc.attributes.get(WAITS_FOR, ""))
+    return []
 
 
 def _absent_remotes(cluster_state: ClusterState) -> Iterator[str]:

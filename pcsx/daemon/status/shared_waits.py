@@ -10,8 +10,7 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.controller import ControllerIdle
 from pcsx.daemon.ports.own_report import OwnReport
 from pcsx.daemon.ports.part import MemberPart, NewsHandler
-from pcsx.daemon.state.readiness_reports import WAITS, WAITS_FOR
-from pcsx.status.dc_waits import describe_waits
+from pcsx.daemon.state.readiness_reports import WAITS
 from pcsx.status.model import DcWait
 from pcsx.values import Now
 
@@ -39,5 +38,5 @@ class SharedWaits(MemberPart):
         """Report the present wait. The member also calls this every few seconds."""
         waits = self._waits()
         self._due_ms = now.ms + REFRESH_MS if waits else None
-        report = {WAITS_FOR: describe_waits(waits), WAITS: json.dumps(waits) if waits else ""}
+        report = {WAITS: json.dumps(waits) if waits else ""}
         return self._own_report.send(report, now)

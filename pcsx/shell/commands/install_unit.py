@@ -224,17 +224,9 @@ def _restart(run: Run) -> bool:
         if _systemctl("restart", "pcsx.service"):
             raise Failed("the daemon did not start again", "To see why, run: journalctl -u pcsx")
 
-    is_kept = restarting.DaemonRestart(
+    restarting.DaemonRestart(
         LiveSource(_ANSWER_S), restart_daemon, run.note, holds_locks=holds_locks(),
         is_busy_remote=os.path.exists(_REMOTE_CREDENTIALS) and _may_run_resources(),
     ).run()  # fmt: skip
-    outcome = (
-        "kept running"
-        if is_kept
-        else (
-            "were first moved to other nodes, because another node is running an older version of "
-            "pcsx"
-        )
-    )
-    run.print(f"The daemon was restarted. Its resources {outcome}.")
+    run.print("The daemon was restarted. Its resources kept running.")
     return True

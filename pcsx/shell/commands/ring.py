@@ -54,7 +54,7 @@ def status(run: Run, words: list[str]) -> None:
         | {"links": _traffic(peer["links"])}
         for name, peer in peers.items()
     }
-    suite = cluster.get("cipher_suite", "default")  # pcsx 0.3 does not report one
+    suite = cluster["cipher_suite"]
     run.give(
         {
             "view": cluster["view"], "quorate": cluster["quorate"], "profile": cluster["profile"],
@@ -102,11 +102,10 @@ def status(run: Run, words: list[str]) -> None:
 
 
 def _traffic(links: list[LinkStats]) -> list[dict[str, int]]:
-    """Return the bytes sent and received on each link. pcsx 0.1 does not count them."""
+    """Return the bytes sent and received on each link."""
     return [
         {"link": number, **{key: link[key] for key in ("sent_bytes", "received_bytes")}}
         for number, link in enumerate(links)
-        if "sent_bytes" in link
     ]
 
 

@@ -23,7 +23,7 @@ from pcsx.readiness.machine.virtual_machines import (
     virtual_domain_remote_uri,
 )
 from pcsx.shell.core.run import Run
-from pcsx.shell.crm.recipes.survey import NodeTooOld, facts_of
+from pcsx.shell.crm.recipes.survey import facts_of
 from pcsx.shell.guests import definitions
 from pcsx.shell.nodes.readiness import check_start_readiness
 from pcsx.shell.output.running import nodes_of, read_now
@@ -128,12 +128,7 @@ def convert_guests(run: Run, ids: Sequence[str]) -> None:
         if agent != VIRTUAL_DOMAIN:
             raise Failed(f"{id} does not use the VirtualDomain agent")
         _require_plain_primitive(cib, id)
-        try:
-            params[id] = _new_parameters(run, id, nodes)
-        except NodeTooOld:
-            raise Failed(
-                "a node is running pcsx 0.3.0 or older", "Upgrade all nodes first."
-            ) from None
+        params[id] = _new_parameters(run, id, nodes)
 
     def edit(base: Cib) -> Cib:
         for id, new in params.items():

@@ -20,7 +20,6 @@ from pcsx.errors import Failed, PcsxError
 from pcsx.readiness.machine.domain_xml import GuestDomain, compact_xml
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.virtual_machines import read_domain
-from pcsx.shell.crm.recipes.survey import NodeTooOld
 from pcsx.text.listing import listed
 
 DEFINITION_MAX: Final = 100 << 10
@@ -54,8 +53,6 @@ def ask_nodes(
     def answer(node: MachineFacts) -> str:
         try:
             return ask(node)
-        except NodeTooOld:
-            raise
         except PcsxError:
             return ""
 

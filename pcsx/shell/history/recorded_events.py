@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
 from pcsx.common.history_model import EventJson, EventKind, EventTask, HistoryPage
-from pcsx.errors import Failed, FailureCause
+from pcsx.errors import Failed
 from pcsx.protocol import GetEvents
 from pcsx.text.typed_json import decode
 
@@ -32,10 +32,6 @@ def read_pages(call: Callable[[GetEvents], HistoryPage], request: GetEvents) -> 
             page = decode(HistoryPage, call(request))
         except ValueError as error:
             raise Failed(f"the daemon's event history cannot be read ({error})") from error
-        except Failed as error:
-            if error.cause != FailureCause.UNKNOWN_REQUEST:
-                raise
-            return NO_HISTORY  # the daemon was not restarted since the upgrade
         events += page["events"]
         if not page["more"]:
             return {**page, "events": events}

@@ -78,12 +78,7 @@ def timeline(run: Run, history: ChangeHistory, since: datetime | None) -> list[T
             earlier = (*_fencing_entries(run), *_decision_entries(run, since, began))
             until = began and began.replace(microsecond=0)
             entries += (older for older in earlier if until is None or older.at < until)
-        if not recorded["is_kept"]:
-            run.note(
-                "Until all nodes are upgraded, the history shows only the failures and moves "
-                "found in recent scheduler decisions on this node and the DC."
-            )
-        elif not recorded["is_current"]:
+        if not recorded["is_current"]:
             run.note("This node has no quorum, so other nodes might have newer events.")
     recent = (entry for entry in entries if since is None or entry.at >= since)
     return sorted(recent, key=_sort_key)

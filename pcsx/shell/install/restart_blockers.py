@@ -1,6 +1,6 @@
 """Decides whether a node's daemon can restart now without disturbing any service.
 
-The daemon that is asked may be as old as release 0.2, so only long-standing fields are read.
+The daemon that is asked may be of the previous release.
 """
 
 from __future__ import annotations

@@ -62,7 +62,7 @@ class DaemonRestart:
         self._name = ""
         """This node's name, once the daemon has reported it."""
 
-    def run(self) -> bool:
+    def run(self) -> None:
         """Restart the daemon. Raise `Failed` if that is put off, or if the node stays offline."""
         try:
             self._require_recent_cluster()
@@ -70,11 +70,10 @@ class DaemonRestart:
         except NoCluster:
             if not self._is_busy_remote:
                 self._restart_daemon()
-                return True
+                return
         self._take_turn()
         self._restart_daemon()
         self._end_turn()
-        return True
 
     def _require_recent_cluster(self) -> None:
         # The other nodes would reject the new daemon, which would then stop its services.

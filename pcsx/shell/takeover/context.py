@@ -24,11 +24,6 @@ ROLLBACK_HINT: Final = "To hand all services back to Pacemaker, run: pcsx cluste
 ACCEPT_ACTIONS: Final = "accept-actions"
 """The option that lets the next manager stop or move services. `--force` does not."""
 
-RC_UNKNOWN_ACTION: Final = 3
-"""The exit code with which the agent of releases up to 0.4.0 rejects the newer actions."""
-_RC_UNKNOWN_SERVICE: Final = 6
-"""The exit code with which the agent of release 0.2.0 rejects the service `tools`."""
-
 
 @dataclass(frozen=True, slots=True)
 class Context:
@@ -93,9 +88,7 @@ class Context:
             assert isinstance(request, RunAgent)
             if isinstance(response, PcsxError):
                 failures[request.node] = str(response)
-            elif (response["rc"] or response["status"]) and not _is_unknown(
-                task, service, response["rc"]
-            ):
+            elif response["rc"] or response["status"]:
                 failures[request.node] = response["reason"] or response["stderr"]
         return dict(sorted(failures.items()))
 
@@ -115,13 +108,6 @@ def service_error(node: str, task: str, reason: str) -> Finding:
     """Return the error that Pacemaker and Corosync could not *task* (start, stop) on *node*."""
     text = f"cannot {task} Pacemaker and Corosync on {node}: {reason.strip()}"
     return Finding.error("takeover-service", node, text)
-
-
-def _is_unknown(task: str, service: str, rc: int) -> bool:
-    """Return whether *rc* only means that the node's release lacks an optional task."""
-    if task.startswith("check-"):
-        return rc == RC_UNKNOWN_ACTION
-    return (task, service, rc) == ("start", "tools", _RC_UNKNOWN_SERVICE)
 
 
 def wait_until(condition: Callable[[], bool], limit_s: float, step_s: float = 0.2) -> bool:

@@ -17,7 +17,7 @@ from pcsx.cib.document import Cib
 from pcsx.errors import Finding, PcsxError
 from pcsx.protocol import Request, RunAgent
 from pcsx.shell.agents.runs import run_without_daemon
-from pcsx.shell.takeover.context import AGENT, RC_UNKNOWN_ACTION, SERVICE_TIMEOUT_S, Context
+from pcsx.shell.takeover.context import AGENT, SERVICE_TIMEOUT_S, Context
 
 _STOPPED_WITH: Final = ("Requires", "Requisite", "BindsTo", "PartOf", "StopPropagatedFrom")
 """The dependencies with which a unit stops when the other one does."""
@@ -58,9 +58,6 @@ def check_nodes(
         assert isinstance(request, RunAgent)
         if isinstance(response, PcsxError):
             yield _unreadable(request.node, str(response))
-        elif response["rc"] == RC_UNKNOWN_ACTION:
-            text = f"the systemd units on {request.node} were not checked, because its pcsx is old"
-            yield Finding.warning("not-checked", request.node, text)
         elif response["rc"] or response["status"]:
             yield _unreadable(request.node, response["reason"] or response["stderr"])
         else:

@@ -19,7 +19,7 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.shell.crm import read
 from pcsx.shell.crm.recipes.catalog import RECIPES
-from pcsx.shell.crm.recipes.survey import NodeSurvey, NodeTooOld
+from pcsx.shell.crm.recipes.survey import NodeSurvey
 from pcsx.shell.guests.conversion import translate_parameters
 from pcsx.shell.guests.definitions import refuse_second_resource
 from pcsx.text.redact import redacted
@@ -32,7 +32,7 @@ OTHER_UUID = uuid_of("other")
 HOST_MODEL = "<mode name='host-model' supported='yes'><model>EPYC</model></mode>"
 
 
-def host(name="n1", files=None, *, errors=None, running="", is_old=False) -> MachineFacts:
+def host(name="n1", files=None, *, errors=None, running="") -> MachineFacts:
     """Return a host with libvirt. *errors* has virsh's message by a part of its command line."""
     files = {"/shared/a": "", "/local": ""} | (files or {})
 
@@ -44,8 +44,6 @@ def host(name="n1", files=None, *, errors=None, running="", is_old=False) -> Mac
         return {"status": int(bool(error)), "out": out.get(verb, ""), "err": f"error: {error}"}
 
     def ask(question: str, about: str) -> object:
-        if is_old and question in ("text", "virsh"):
-            raise NodeTooOld("too old")
         mount = "/shared" if about.startswith("/shared") else "/"
         links = json.dumps([{"ifname": "br0"}]) if about.startswith("addresses") else ""
         answers = {
@@ -99,10 +97,9 @@ def test_recipe_refuses_an_ambiguous_guest(other: MachineFacts, message: str):
         survey(host("n1", {"/vm1.xml": GUEST}), other)
 
 
-@pytest.mark.parametrize(("is_old", "uri"), [(True, "qemu:///system"), (False, "xen:///system")])
-def test_recipe_keeps_virtual_domain_where_the_new_agent_cannot_run(is_old: bool, uri: str):
+def test_recipe_keeps_virtual_domain_where_the_new_agent_cannot_run():
     files = {"/vm1.xml": GUEST}
-    params, findings = survey(host("n1", files), host("n2", files, is_old=is_old), hypervisor=uri)
+    params, findings = survey(host("n1", files), host("n2", files), hypervisor="xen:///system")
     assert params["agent"] == "VirtualDomain"
     assert [finding.severity for finding in findings] == [Severity.WARNING]
 

@@ -20,6 +20,8 @@ from pcsx.shell.procedures.drill_plan import next_return, places_of, plan_drill,
 from pcsx.shell.procedures.outages import downtime_checks
 from pcsx.shell.procedures.recovery_plan import next_repair
 from pcsx.status.build import status_object
+from pcsx.status.dc_waits import fencing_wait, plain_wait
+from pcsx.status.model import DcWait
 
 NOON = datetime(2030, 1, 1, 12, tzinfo=UTC)
 
@@ -140,14 +142,16 @@ def test_a_node_waits_for_the_turn_and_the_reserve_and_gives_up_after_a_failure(
 
 
 def test_the_wait_for_a_move_of_a_drill_is_not_a_warning():
-    def warns(cib: Cib, waits_for: str) -> bool:
-        live = {"cluster": {"waits_for": waits_for}, "nodes": []}
+    def warns(cib: Cib, wait: DcWait) -> bool:
+        live = {"cluster": {"waits": [wait]}, "nodes": []}
         return "Waiting" in str(status_object(cib, live, NOON)[0]["problems"])
 
     cib = running(primitive("a"))
     drilled = procedures.with_drill_scores(cib, "a", "Started", {"n2": "INFINITY"})
-    assert warns(cib, "waiting for the stop of a") and warns(drilled, "waiting for the fencing")
-    assert not warns(drilled, "waiting for the stop of a")
+    assert warns(cib, plain_wait("waiting for the stop of a")) and warns(
+        drilled, fencing_wait("waiting for the fencing")
+    )
+    assert not warns(drilled, plain_wait("waiting for the stop of a"))
 
 
 def test_connection_of_a_remote_node_is_not_drilled():

@@ -42,7 +42,7 @@ def started(count: int = 3, **more) -> Cluster:
 def upgrade(typed, monkeypatch):
     """Restart a daemon as the packages do; *meanwhile* runs while it is down."""
 
-    def run(cluster: Cluster, id: int, meanwhile: Callable[[], object] = tuple, **more) -> bool:
+    def run(cluster: Cluster, id: int, meanwhile: Callable[[], object] = tuple, **more) -> None:
         def restart_daemon() -> None:
             stop_daemon(cluster, id)
             cluster.run(500)
@@ -55,7 +55,7 @@ def upgrade(typed, monkeypatch):
 
         with typed.connected(cluster, id), monkeypatch.context() as patch:
             patch.setattr(time, "time", wall_s)
-            return restarting.DaemonRestart(LiveSource(60), restart_daemon, print, **more).run()
+            restarting.DaemonRestart(LiveSource(60), restart_daemon, print, **more).run()
 
     return run
 
@@ -99,7 +99,7 @@ def test_upgrade_of_each_node_disturbs_nothing(upgrade, count, down, options, pr
         stop_node(cluster, count)
     since = len(cluster.story)
     for id in range(1, count + 1 - down):
-        assert upgrade(cluster, id)
+        upgrade(cluster, id)
         assert node_attributes(cluster, f"n{id}") == {}
     assert_undisturbed(cluster, since)
 
@@ -129,7 +129,7 @@ def test_upgrade_that_would_cost_quorum_needs_maintenance_mode(
     assert "pcsx maintenance on" in refused.value.hint
 
     assert typed(cluster, 1, "maintenance on").status == 0
-    assert upgrade(cluster, 1)
+    upgrade(cluster, 1)
     assert typed(cluster, 1, "maintenance off").status == 0
     assert_undisturbed(cluster, since)
 
@@ -181,7 +181,7 @@ def test_second_upgrade_waits_while_another_node_restarts(upgrade, monkeypatch):
         with pytest.raises(Failed, match="n1 is restarting its daemon"):
             upgrade(cluster, 2)
 
-    assert upgrade(cluster, 1, upgrade_n2) and upgrade(cluster, 2)
+    upgrade(cluster, 1, upgrade_n2) and upgrade(cluster, 2)
 
 
 def test_two_upgrades_that_begin_together_do_not_both_go_ahead(upgrade, monkeypatch):
@@ -201,7 +201,7 @@ def test_two_upgrades_that_begin_together_do_not_both_go_ahead(upgrade, monkeypa
 def test_maintenance_of_an_administrator_stays(typed, upgrade):
     cluster = started()
     assert typed(cluster, 2, "node maintenance").status == 0
-    assert upgrade(cluster, 2)
+    upgrade(cluster, 2)
     assert node_attributes(cluster, "n2") == {"maintenance": "on"}
 
 
@@ -222,7 +222,7 @@ def test_service_stopped_by_hand_in_maintenance_puts_off_the_restart(
     with pytest.raises(Failed, match=f"another node would take over {name}, found stopped"):
         upgrade(cluster, id)
     services[name] = state
-    assert upgrade(cluster, id)
+    upgrade(cluster, id)
 
 
 def test_primary_demoted_by_hand_in_maintenance_puts_off_the_restart(typed, upgrade):
@@ -233,7 +233,7 @@ def test_primary_demoted_by_hand_in_maintenance_puts_off_the_restart(typed, upgr
     with pytest.raises(Failed, match="another node would take over sql, found"):
         upgrade(cluster, 2)
     cluster.machines[2].services["sql"] = "promoted"
-    assert upgrade(cluster, 2)
+    upgrade(cluster, 2)
 
 
 @pytest.mark.parametrize("words", ["node maintenance n2", "maintenance on --node n2", ""])
@@ -248,13 +248,13 @@ def test_maintenance_requested_during_the_restart_outlasts_it(typed, upgrade, wo
             call = cluster.ask(1, Tool("crm_attribute", ("-Nn2", "-nmaintenance", "-von")))
             cluster.until(lambda: call.done, 5000)
 
-    assert upgrade(cluster, 2, request)
+    upgrade(cluster, 2, request)
     assert list(node_attributes(cluster, "n2")) == ["maintenance"]
 
 
 def test_timed_maintenance_requested_during_the_restart_ends_on_time(typed, upgrade):
     cluster = started()
-    assert upgrade(cluster, 2, lambda: typed(cluster, 1, "maintenance on --node n2 --for 30s"))
+    upgrade(cluster, 2, lambda: typed(cluster, 1, "maintenance on --node n2 --for 30s"))
     assert list(node_attributes(cluster, "n2")) == ["maintenance"]
     cluster.until(lambda: not node_attributes(cluster, "n2"), 60_000)
 
@@ -293,9 +293,9 @@ def test_node_without_quorum_or_with_locks_keeps_its_daemon(upgrade):
 def test_upgrade_of_a_remote_node_and_of_its_host_disturbs_nothing(upgrade, properties):
     cluster = served(properties=properties)
     since = len(cluster.story)
-    assert upgrade(cluster, 4, is_busy_remote=True)
+    upgrade(cluster, 4, is_busy_remote=True)
     cluster.run(3000)
-    assert upgrade(cluster, cluster.host_of("n4").id)
+    upgrade(cluster, cluster.host_of("n4").id)
     cluster.run(10_000)
     assert not [line for line in cluster.story[since:] if "db stop" in line], cluster.tail(90)
     assert cluster.active("db") == ["n4"] and not cluster.judge.fencings
@@ -310,14 +310,14 @@ def test_host_without_fencing_waits_until_its_dependents_are_drained(typed, upgr
     with pytest.raises(Failed, match=f"the services on {name} would stop"):
         upgrade(cluster, host)
     assert typed(cluster, host, f"node drain {name}").status == 0
-    assert upgrade(cluster, host)
+    upgrade(cluster, host)
 
 
 def test_remote_node_upgrades_itself_under_access_lists(upgrade):
     cluster = served()
     cluster.edit(lambda tree: set_property(tree, "enable-acl", "true"))
     since, seen = len(cluster.story), {}
-    assert upgrade(cluster, 4, lambda: seen.update(node_attributes(cluster, "n4")))
+    upgrade(cluster, 4, lambda: seen.update(node_attributes(cluster, "n4")))
     assert seen["maintenance"] == "on" and restarts.MARK in seen
     cluster.run(3000)
     assert node_attributes(cluster, "n4") == {}

@@ -540,8 +540,7 @@ def _await_new_addresses(run: Run) -> None:
             hint = (
                 "This node will keep trying until pcsx is restarted. Check that the addresses are "
                 "correct, and that pcsx is running on the other nodes. If a node is not listening "
-                "on its new address, correct `address` in its pcsx.toml. If a node is running "
-                "pcsx 0.3, upgrade it and run this command there too."
+                "on its new address, correct `address` in its pcsx.toml."
             )
             raise TimedOut("storing the new addresses", wait_s, hint)
         time.sleep(0.5)

@@ -6,7 +6,6 @@ the resource or meta attributes that connect to it.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Final
@@ -29,7 +28,6 @@ ADVISED: Final = [
     *({"name": name, "timeout": "60s"} for name in _SLOW_OPERATIONS),
 ]
 """The recommended operations of a connection resource. The daemon implements its agent."""
-READY_S: Final = 20.0
 SETTLE_S: Final = 120.0
 GUEST_OPTIONS = ("remote-addr", "remote-connect-timeout", "remote-port")
 
@@ -98,15 +96,7 @@ def _enroll_machine(run: Run, name: str, host: str, port: str) -> Iterator[None]
         yield
         return
     address = _address(host, port)
-    deadline = time.monotonic() + READY_S
-    while not run.source.call(RemoteAdd(name, address))["ready"]:
-        # The first remote node makes all nodes switch to the protocol that supports remote nodes.
-        if time.monotonic() > deadline:
-            raise Failed(
-                "timed out waiting for the cluster to enable support for remote nodes",
-                "To see why, run: pcsx ring status",
-            )
-        time.sleep(0.01)
+    run.source.call(RemoteAdd(name, address))
     try:
         yield
     # The change may have been committed, so keep the enrollment for a repeat of the command.

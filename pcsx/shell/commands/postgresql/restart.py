@@ -86,8 +86,8 @@ def _require_ready(run: Run, database: Database, nodes: list[str]) -> None:
     if silent := [node for node in nodes if node not in reports]:
         raise Failed(
             f"the server on {', '.join(silent)} cannot be restarted at the moment",
-            "The server is being reinitialized or is in recovery, or its node is running pcsx "
-            "0.3.0. For details, run: pcsx postgresql status",
+            "The server is being reinitialized or is in recovery. "
+            "For details, run: pcsx postgresql status",
         )
     # A server that fell back to its previous parameters is exempt, because only a restart clears
     # that error.

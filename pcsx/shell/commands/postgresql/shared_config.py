@@ -48,7 +48,7 @@ def stored_rules(cib: Cib, database: Database) -> list[str]:
 
 
 def read_reports(run: Run, database: Database) -> Reports:
-    """Return the report of each running server, by node. pcsx 0.3.0 does not publish reports."""
+    """Return the report of each running server, by node."""
     words = ("--query", "--all", f"--name={attribute_of(database.server)}")
     return decode_reports(run.source.call(Tool("attrd_updater", words))["stdout"])
 
@@ -129,10 +129,7 @@ def _report_outcome(run: Run, database: Database) -> None:
     for node in nodes_of(run.cib(), database.server):
         if node not in reports or reports[node].applied != wanted:
             text = f"{node} has not applied the change yet"
-            hint = (
-                "The node is busy, in maintenance, or running pcsx 0.3.0. For details, run: pcsx "
-                "postgresql show"
-            )
+            hint = "The node is busy or in maintenance. For details, run: pcsx postgresql show"
             run.warn(text, subject=database.id, hint=hint)
         for error in reports[node].errors if node in reports else ():
             run.warn(f"{node} {error}", subject=database.id)

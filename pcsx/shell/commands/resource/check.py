@@ -164,7 +164,7 @@ def _unproven_checks(run: Run) -> list[str]:
 
 
 def _describe_consequence(run: Run, added: ConfiguredCheck) -> str:
-    """Return what a new check that keeps failing does. Beside older releases, it restarts."""
+    """Return what a new check that keeps failing does."""
     id, start_s = added.resource, added.check.start_ms / 1000
     if added.key in _unproven_checks(run):
         return f"Until it has passed once, it will not restart {id}."

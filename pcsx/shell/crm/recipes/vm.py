@@ -37,7 +37,6 @@ primitive $id ocf:heartbeat:VirtualDomain params config=$config hypervisor="$hyp
 def _gather(values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
     """Return `uuid`, `xml` and what follows from them; without these, `VirtualDomain` is used."""
     from pcsx.agents.bundled.vm.parameters import LOCAL_QEMU
-    from pcsx.shell.crm.recipes.survey import NodeTooOld
     from pcsx.shell.guests import definitions
 
     id, config, uri = values["id"], values["config"], values["hypervisor"]
@@ -45,18 +44,15 @@ def _gather(values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> G
     agent = read.agent_of(cib, id) if cib is not None else None
     stored = read.every_parameter(cib, id) if cib is not None and agent == VM_AGENT else {}
 
-    def fall_back(reason: str, **more: str) -> Gathered:
+    def fall_back(reason: str) -> Gathered:
         text = f"{id} uses the VirtualDomain agent, because {reason}"
-        return peers | more, [Finding.warning("start-risk", id, text)]
+        return peers, [Finding.warning("start-risk", id, text)]
 
     if agent == VIRTUAL_DOMAIN:  # a repeated run must not replace the agent
         return peers, []
     if not re.fullmatch(LOCAL_QEMU, uri):
         return fall_back("ocf:pcsx:vm supports only the local QEMU driver")
-    try:
-        xml = definitions.read_on_nodes(id, nodes, config) or stored.get("definition", "")
-    except NodeTooOld:
-        return fall_back("a node is running pcsx 0.3.0 or older", has_old_nodes="true")
+    xml = definitions.read_on_nodes(id, nodes, config) or stored.get("definition", "")
     if not xml:
         return fall_back(f"the file {config} does not exist")
     uuid = definitions.identify(id, xml, nodes, uri, stored.get("uuid", ""))
@@ -89,14 +85,13 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
             yield Unmet(f"{config} is not a valid guest definition ({error})")
             return
     yield from virtual_machines.storage_and_network(node, domain)
-    if "has_old_nodes" not in values:  # these cannot ask libvirt
-        yield from virtual_machines.backing_chains(node, domain)
-        yield from virtual_machines.hypervisor(node, domain, uri)
-        params = {"migration_transport": "ssh", "hypervisor": uri}
-        remote_uri = virtual_machines.virtual_domain_remote_uri(params)
-        remote_uri = virtual_machines.REMOTE_URI if "xml" in values else remote_uri
-        peers = [name for name in values.get("peers", "").split(",") if name not in ("", node.name)]
-        yield from virtual_machines.migration(node, domain, uri, remote_uri, peers)
+    yield from virtual_machines.backing_chains(node, domain)
+    yield from virtual_machines.hypervisor(node, domain, uri)
+    params = {"migration_transport": "ssh", "hypervisor": uri}
+    remote_uri = virtual_machines.virtual_domain_remote_uri(params)
+    remote_uri = virtual_machines.REMOTE_URI if "xml" in values else remote_uri
+    peers = [name for name in values.get("peers", "").split(",") if name not in ("", node.name)]
+    yield from virtual_machines.migration(node, domain, uri, remote_uri, peers)
 
 
 def _advice(values: Values) -> str:
