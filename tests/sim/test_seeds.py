@@ -14,6 +14,7 @@ from tests.sim.swarm.scenario import Scenario
 
 pytestmark = pytest.mark.gate
 
+SEEDS = [pytest.param(seed, marks=pytest.mark.slow if seed > 30 else ()) for seed in range(1, 301)]
 NEW_FROM = 100_000_000
 BATCH = 10
 PACKAGE = Path(__file__).parents[2] / "pcsx"
@@ -21,8 +22,7 @@ CORPUS = sorted(Path(__file__).with_name("corpus").glob("*.json"))
 ENUMERATED = enumerated()
 
 
-@pytest.mark.parametrize("seed", range(1, 301))
-@pytest.mark.sample(10)
+@pytest.mark.parametrize("seed", SEEDS)
 def test_seed_breaks_no_invariant(seed: int):
     Chaos(draw(seed)).run()
 

@@ -48,7 +48,11 @@ ERASERS: Final = {
     "delete-and-undo": (_step("delete"), _step("delete", wait_ms=4000, is_undo=True)),
     "remove-node": (_step("remove-node", "host", 4000),),
     "remove-remote": (_step("remove-remote", wait_ms=4000),),
-    "remove-lost-remote": (_step("isolate"), _step("remove-remote", wait_ms=14_000)),
+    "remove-lost-remote": (
+        _step("break-device"),
+        _step("isolate"),
+        _step("remove-remote", wait_ms=14_000),
+    ),
 }
 _ABOUT_HOST: Final = {"host", "crash-host", "restart-host"}
 

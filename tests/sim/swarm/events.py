@@ -82,6 +82,7 @@ FAULTS: Final = (
     _fault(service_faults.stall, reaches_remotes=True),
     _fault(trouble.wall),
     _fault(trouble.share_power),
+    _fault(service_faults.break_device, DEVICE, reaches_remotes=True),
     _fault(trouble.strike_fencer, DEVICE, TWO_OR_MORE),
     _fault(half_alive.copy),
     # Administrators give nodes other addresses themselves.

@@ -48,8 +48,8 @@ def _policy(name: str) -> Feature:
 
 FEATURES: Final = (
     # --- the ring. Large clusters and fast heartbeats cost the most processor time.
-    _size(1, 0.08), _size(2, 0.35), _size(3, 0.5), _size(4, 0.04), _size(5, 0.02), _size(7, 0.005),
-    Feature("fast", share=0.06, arguments={"profile": "fast"}),
+    _size(1, 0.08), _size(2, 0.45), _size(3, 0.5), _size(4, 0.03), _size(5, 0.01), _size(7, 0.002),
+    Feature("fast", share=0.04, arguments={"profile": "fast"}),
     Feature("two-links", share=0.06, arguments={"links": 2}),
     _quorum_option("last-man-standing", last_man_standing_window="2000"),
     _quorum_option("wait-for-all"),
@@ -79,14 +79,14 @@ FEATURES: Final = (
     Feature("power-reports", share=0.25, needs=(DEVICE,), before_boot=set_up.report_power),
 
     # --- services, beside `db`
-    Feature("group", share=0.25, rewrite=lambda text: xml.GROUP + text),
-    Feature("clone", share=0.2, rewrite=xml.with_clone),
+    Feature("group", share=0.18, rewrite=lambda text: xml.GROUP + text),
+    Feature("clone", share=0.12, rewrite=xml.with_clone),
     Feature("promotable", share=0.5, needs=(("clone",),),
             resources=roles.RESOURCES.format(notify="false"), constraints=roles.CONSTRAINTS,
             before_boot=lambda scene: roles.judge_roles(scene.cluster)),
     Feature("notify", share=0.4, needs=(("promotable",),), meta={"stores": {"notify": "true"}}),
     Feature("monitor", share=0.5, rewrite=xml.with_monitor),
-    Feature("migration", share=0.2, needs=(TWO_OR_MORE, _MOVES), evidence="migrate_to",
+    Feature("migration", share=0.12, needs=(TWO_OR_MORE, _MOVES), evidence="migrate_to",
             meta={"db": {"allow-migrate": "true"}}),
     Feature("stay", share=0.5, needs=(("migration_fails",),), evidence="migration_fails",
             meta={"db": {"pcsx-failed-migration": "stay"}}),
@@ -95,13 +95,13 @@ FEATURES: Final = (
     Feature("ticket", share=0.1, set_up=set_up.add_ticket),
 
     # --- other kinds of node
-    Feature("guest", share=0.15, set_up=set_up.add_guest, recovery_ms=REMOTE_RECOVERY_MS),
+    Feature("guest", share=0.1, set_up=set_up.add_guest, recovery_ms=REMOTE_RECOVERY_MS),
     Feature("migrating-guest", share=0.4, needs=(("guest",),), set_up=set_up.allow_guest_migration),
-    Feature("remote", share=0.15, set_up=set_up.add_remote, recovery_ms=REMOTE_RECOVERY_MS),
+    Feature("remote", share=0.1, set_up=set_up.add_remote, recovery_ms=REMOTE_RECOVERY_MS),
     Feature("second-remote", share=0.1, needs=(("remote",),), set_up=set_up.add_remote),
     Feature("reconnect-interval", share=0.3, needs=(("remote",),),
             set_up=set_up.set_reconnect_interval, recovery_ms=20_000),
-    Feature("bundle", share=0.06, needs=(TWO_OR_MORE,), set_up=set_up.add_bundle,
+    Feature("bundle", share=0.04, needs=(TWO_OR_MORE,), set_up=set_up.add_bundle,
             recovery_ms=REMOTE_RECOVERY_MS),
     Feature("displaced", share=0.35, needs=(TWO_OR_MORE,), set_up=set_up.displace),
     Feature("slow-probes", share=0.2, set_up=set_up.slow_down_probes),
@@ -111,7 +111,7 @@ FEATURES: Final = (
     Feature("upgrade", share=0.12, before_boot=workloads.mix_releases,
             before_step=workloads.restart_for_upgrade),
     Feature("hung-workers", share=0.08, before_step=workloads.hang_workers),
-    Feature("administrators", share=0.06, after_step=workloads.administer, needs_cleanup=True),
+    Feature("administrators", share=0.04, after_step=workloads.administer, needs_cleanup=True),
     Feature("writers", share=0.2, after_step=workloads.write),
 )  # fmt: skip
 
@@ -134,15 +134,15 @@ LASTING_FAULTS: Final = (
                  evidence="agent_hangs", needs_cleanup=True),
     LastingFault("migration_fails", share=0.5, values=(0.5, 1.0), needs=(("migration",),),
                  evidence="migration_fails"),
-    LastingFault("fence_ms", share=0.15, values=((20, 3000), (8000, 8000)), needs=_FENCES,
+    LastingFault("fence_ms", share=0.08, values=((20, 3000), (8000, 8000)), needs=_FENCES,
                  evidence="fencing"),
-    LastingFault("fence_lingers_ms", share=0.15, values=(2000, 6000), needs=_FENCES,
+    LastingFault("fence_lingers_ms", share=0.08, values=(2000, 6000), needs=_FENCES,
                  evidence="fencing"),
-    LastingFault("fence_fails", share=0.15, values=(0.3, 1.0), needs=_FENCES,
+    LastingFault("fence_fails", share=0.1, values=(0.3, 1.0), needs=_FENCES,
                  evidence="fence_fails"),
     LastingFault("fence_hangs", share=0.06, values=(0.2, 0.7), needs=_FENCES,
                  evidence="fence_hangs"),
-    LastingFault("fence_late_ms", share=0.12, values=((500, 8000), *fence_races.DEVICE_MS),
+    LastingFault("fence_late_ms", share=0.08, values=((500, 8000), *fence_races.DEVICE_MS),
                  group="late device", needs=_FENCES, evidence="fencing"),
     # A device that reports success too early breaks S1, unless the fence race checks the power.
     LastingFault("fence_unverified_ms", share=0.12, values=fence_races.DEVICE_MS,

@@ -61,6 +61,13 @@ def cut_witness(scene: Scene) -> None:
     scene.note(f"{machine.name} cannot reach the witness")
 
 
+def break_device(scene: Scene) -> None:
+    """Let every fencing of a machine fail."""
+    machine = scene.victim
+    scene.cluster.switch.dead.add(machine.id)
+    scene.note(f"{machine.name} cannot be fenced")
+
+
 def end_container(scene: Scene) -> None:
     if processes := scene.cluster.containers.processes:
         _, name = scene.chance.choice(sorted(processes))
