@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pcsx.daemon.controller.held_actions import held_resources_of
 from pcsx.daemon.state.records import ActionOrder
 from tests.sim.agents import AgentCall, running_calls
 
@@ -72,6 +73,8 @@ class ServiceJudge:
         )
         if offline := [name for name in remotes if not cluster.online(name)]:
             return f"{offline[0]} is not connected"
+        if held := held_resources_of(members[0].member.cluster_state):
+            return f"the ownership record holds back {held}"
         nodes = {*remotes, *(machine.name for machine in members)}
         for primitive in resources.iterfind(".//primitive[@type='dummy']"):
             id = primitive.get("id")
