@@ -8,6 +8,8 @@ the node has been drained and disconnected.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from pcsx.daemon.controller.leased_tickets import revocations
 from pcsx.daemon.ports.controller import CommitFact
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -22,8 +24,10 @@ from pcsx.values import Now
 class Admissions:
     """Proposes each admission and departure once, and tracks those that are not committed yet."""
 
-    def __init__(self, cluster_state: ClusterState) -> None:
-        self._cluster_state = cluster_state
+    def __init__(
+        self, cluster_state: ClusterState, has_machine_stopped: Callable[[int], bool]
+    ) -> None:
+        self._cluster_state, self._has_machine_stopped = cluster_state, has_machine_stopped
         self._admitting: dict[int, int] = {}
         """By node, the boot whose admission is proposed and not yet committed."""
         self._ending: dict[int, int] = {}
@@ -72,7 +76,7 @@ class Admissions:
             if is_lost and not boot:  # it has not responded since the cluster started
                 boot = cluster_state.newest_boot(id)
             has_left = node.why is ReachReason.LEFT or self._is_emptied(id, at_rest=at_rest)
-            if not node.present and (has_left or is_lost):
+            if not node.present and (has_left or is_lost or self._has_ended_with_machine(id)):
                 if cluster_state.is_clean_down(id) or covers(
                     cluster_state.ledger.tickets, id, node.boot
                 ):
@@ -88,6 +92,17 @@ class Admissions:
         for record in read(cluster_state.ledger.tickets):
             effects += self._clear_left_running(record, now, at_rest)
         return effects
+
+    def _has_ended_with_machine(self, id: int) -> bool:
+        """Return whether *id* is a guest or bundle node whose status has outlived its machine.
+
+        Only a new connection would replace that status. Until then, the scheduler would see a
+        second copy of each service that has failed over, and restart it again and again.
+        """
+        node = self._cluster_state.node_table.nodes[id]
+        is_in_use = bool(node.history.active) or SHUTDOWN in node.attributes
+        # Missing history of the machine is no proof: the end of a boot releases all its services.
+        return is_in_use and self._has_machine_stopped(id)
 
     def _is_emptied(self, id: int, *, at_rest: bool) -> bool:
         """Return whether *id* is a remote node that was drained, and is to stay disconnected.

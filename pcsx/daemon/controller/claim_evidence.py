@@ -206,6 +206,13 @@ class ClaimEvidence:
         is_drained = SHUTDOWN in node.attributes and node.boot.counter == state.newest_boot(id)
         return Holder.DRAINED if is_drained else Holder.UNREACHABLE
 
+    def has_machine_stopped(self, id: int) -> bool:
+        """Return whether *id* is a guest or bundle node whose machine has provably stopped."""
+        # A machine that needs no claim also counts as down while a refresh has erased its history.
+        names = self._machines_of(id)
+        is_tracked = any(self.exclusive.must_run_once(name, promoted=False) for name in names)
+        return is_tracked and self._is_down(id, ())
+
     def _is_down(self, id: int, guests: tuple[int, ...]) -> bool:
         state = self._cluster_state
         # A node is removed only once it is empty, or on an administrator's word that it is off.

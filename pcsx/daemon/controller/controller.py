@@ -90,7 +90,7 @@ class Controller:
         self._delayed_until_ms = 0
         """The end of all delays of the next plan together; 0 if there is none."""
         self._delay_reason = ""
-        self._admissions = Admissions(cluster_state)
+        self._admissions = Admissions(cluster_state, self._has_machine_stopped)
         self.takeover_waits = UnfencedTakeover(cluster_state, takeover)
         self.runs = Runs(
             cluster_state, decisions, self._plans, self._admissions, self.takeover_waits
@@ -214,6 +214,9 @@ class Controller:
             runs.interlock = Interlock(state, runs.is_running, now)
         if runs.interlock is not None:
             runs.interlock.observe(event, now)
+
+    def _has_machine_stopped(self, node: int) -> bool:
+        return self.runs.interlock is not None and self.runs.interlock.has_machine_stopped(node)
 
     def _advance_interlock(self, now: Now) -> list[ControllerEffect]:
         if (interlock := self.runs.interlock) is None:

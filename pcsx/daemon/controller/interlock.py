@@ -83,6 +83,10 @@ class Interlock:
         self._evidence.review_all()
         return sorted({claim.resource for claim in self._evidence.record if claim.node == node})
 
+    def has_machine_stopped(self, node: int) -> bool:
+        """Return whether *node* is a guest or bundle node whose machine has provably stopped."""
+        return self._evidence.has_machine_stopped(node)
+
     def observe(self, event: ControllerEvent, now: Now) -> None:
         """Take the evidence from *event*, before any action follows from it."""
         evidence = self._evidence

@@ -137,3 +137,36 @@ def test_a_restart_of_the_host_s_daemon_leaves_the_guest_alone():
     assert boot_of(made, "n4") == boot and made.active("db") == ["n4"]
     logged = [line.split(maxsplit=3)[3] for line in made.story[since:] if " executor " in line]
     assert not [text for text in logged if text.startswith(("vm st", "db st"))]
+
+
+def test_guest_that_is_lost_while_it_shuts_down_is_restarted_only_once():
+    cluster = hosted()
+    cluster.delays_ms[4, "db", "stop"] = 5000
+    cluster.terminate(4)
+    cluster.run(500)
+    cluster.power_off(host_of(cluster))
+    cluster.until(lambda: cluster.active("db") == ["n4"] and cluster.at_rest(), 15_000)
+
+
+def test_service_of_a_lost_guest_that_cannot_start_again_is_not_restarted():
+    cluster = hosted()
+    host = host_of(cluster)
+    for other in {1, 2, 3} - {host}:
+        cluster.prefer("vm", f"n{other}", "-INFINITY")
+    cluster.switch_off(cluster.machines[host])
+    cluster.until(lambda: bool(cluster.active("db")) and cluster.at_rest(), 10_000)
+    cluster.run(1000)
+    cluster.observed.clear()
+    cluster.prefer("vip", f"n{host}")
+    cluster.run(6000)
+    assert "monitor" in cluster.observed and "stop" not in cluster.observed
+
+
+def test_disconnected_guest_whose_machine_is_running_does_not_count_as_ended():
+    cluster = hosted()
+    host, boot = host_of(cluster), boot_of(cluster, "n4")
+    cluster.switch.dead.add(host)
+    cluster.kill(host)
+    cluster.run(6000)
+    assert not cluster.members()[0].member.ledger.boots.is_over(cluster.remote_id("n4"), boot)
+    assert cluster.active("db") == ["n4"]

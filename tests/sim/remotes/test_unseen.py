@@ -151,7 +151,8 @@ def test_a_boot_ends_only_if_the_node_is_known_to_be_empty(doubt: str | None) ->
         node.remember_orders([Mock(task="start", resource="db")])
     elif doubt == "status forgotten":
         node.boot = Boot(0, 0)
-    admissions, now = Admissions(cluster), made.machines[1].clock.now(made.now_ms)
+    admissions = Admissions(cluster, lambda _node: False)
+    now = made.machines[1].clock.now(made.now_ms)
     assert bool(admissions.entries_to_commit(now, at_rest=True)) == (doubt is None)
     # No plan may start the connection again until the end is committed.
     admissions.entries_to_commit(now, at_rest=False)
