@@ -38,6 +38,12 @@ def test_new_seeds_break_no_invariant(batch: int):
         Chaos(draw(seed)).run()
 
 
+@pytest.mark.parametrize("name", ENUMERATED)
+@pytest.mark.sample(29)
+def test_erased_history_starts_nothing_twice(name: str):
+    Chaos(ENUMERATED[name]).run()
+
+
 @pytest.mark.parametrize("path", CORPUS, ids=lambda path: path.stem)
 @pytest.mark.sample(8)
 def test_scenario_that_once_failed_passes(path: Path):
