@@ -246,7 +246,7 @@ def test_sides_do_not_know_each_other(sides: tuple[str, str]):
 
 
 def test_status_builds_on_readiness_and_readiness_on_the_scheduler():
-    order = ("pe", "readiness", "status")
+    order = ("pe", "readiness", "status", "change")
     for module, name in every_import():
         here, there = (f"{each}.".split(".")[1] for each in (module, name))
         if here in order and there in order:
@@ -354,6 +354,60 @@ def test_only_its_writer_changes_the_cluster_state():
         and STATE_CHANGES.search(file.read_text())
     }
     assert writers == {"pcsx.daemon.member.state_writer"}
+
+
+COMMITTERS = {
+    "shell.core.run._commit": "commits a `Review`",
+    "shell.change.temporary.commit_step": "reverts and procedures' records must never be refused",
+    "shell.install.restarting._commit": "an upgrade's own mark",
+    "shell.commands.cluster.document.cib_upgrade": "writes an unchanged configuration to a file",
+    "shell.compat.host._execute": "Pacemaker's tools on a file",
+    "shell.sources.file_access.commit": "is a source",
+    "shell.sources.live.commit": "is a source",
+}
+"""The only functions outside the daemon that may hand a configuration to a source or the leader."""
+
+
+def _is_commit(node: ast.AST) -> bool:
+    if not isinstance(node, ast.Call):
+        return False
+    name = getattr(node.func, "attr", None) or getattr(node.func, "id", None)
+    # Unlike a session's `commit`, that of a source takes both configurations.
+    takes_cibs = len(node.args) > 1 or any(keyword.arg == "new" for keyword in node.keywords)
+    return name == "Commit" or (name == "commit" and takes_cibs)
+
+
+def test_no_commit_bypasses_the_review():
+    committers = {
+        f"{name_of(file).removeprefix('pcsx.')}.{function.name}"
+        for file in FILES
+        if name_of(file).startswith(("pcsx.shell", "pcsx.web", "pcsx.cli"))
+        and "ommit(" in file.read_text()
+        for top in tree_of(file).body
+        for function in (top.body if isinstance(top, ast.ClassDef) else [top])
+        if any(map(_is_commit, ast.walk(function)))
+    }
+    assert committers == COMMITTERS.keys()
+
+
+def test_only_procedures_commit_unreviewed_steps():
+    users = count_by_module(re.compile(r"\bcommit_step\b"))
+    assert {name for name in users if not name.startswith("pcsx.shell.procedures")} == {
+        "pcsx.shell.change.temporary"
+    }
+
+
+def test_no_decision_reads_the_name_of_a_command():
+    """Its words may only be counted or printed; what it means is its `Intent`."""
+    assert count_by_module(re.compile(r"(?<!len\()(?<!join\()run\.path\b(?!(, \S+)? = )")) == {}
+    readers = count_by_module(re.compile(r"\.(argv|command_path)\b|run\.(command|words)\b"))
+    assert [
+        name for name in readers if name.startswith(("pcsx.change", "pcsx.shell.change.facts"))
+    ] == []
+
+
+def test_the_shell_has_few_loose_files():
+    assert len(list(PACKAGE.glob("shell/*.py"))) <= 10
 
 
 def test_each_public_class_has_a_name_of_its_own():

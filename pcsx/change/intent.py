@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from enum import Flag, auto
+from enum import Enum, Flag, auto
 
 
 class Intent(Flag):
@@ -28,3 +28,16 @@ class Intent(Flag):
     """It changes only this machine's files, so there is nothing to wait for."""
     WAITS_ITSELF = auto()
     """It implements `--wait` itself, and cannot be rolled back."""
+
+
+class Origin(Enum):
+    """Where the new configuration comes from, which decides what still has to be validated."""
+
+    COMMAND = auto()
+    """`cib.edit` has built it, from arguments that the command has validated in pcs's words."""
+    HISTORY = auto()
+    """An undo or redo, which must be able to bring back a definition with its faults."""
+    TEXT = auto()
+    """The working copy of a session in crm syntax."""
+    XML = auto()
+    """A whole CIB, which may have been saved at any earlier time."""

@@ -117,7 +117,10 @@ def _engine_of(bundle: etree._Element) -> etree._Element | None:
 
 
 def check_remote(
-    old: Cib, new: Cib, proposal: Proposal, touched: Sequence[ChangedElement] | None = None
+    old: Cib,
+    new: Cib,
+    proposal: Proposal | None = None,
+    touched: Sequence[ChangedElement] | None = None,
 ) -> list[Finding]:
     """Return an error for each new remote or guest node: the cluster must add its machine first.
 

@@ -21,8 +21,5 @@ the instances of a replicated service report about their copies.
 **Outputs.** `verdict` returns `Readiness` for the status, the metrics and the web UI. `findings`
 and `guest_memory` have the warnings that commands print.
 
-**The change guard.** `impact` simulates a change (`rehearsal`) with the faults from `prechecks` and
-`present_faults`, and `unmanaged_dependents` finds the orders that it breaks. `impact_findings`
-turns the result into refusals and warnings, and `verification` names the services that must be
-healthy afterwards. `known_faults` passes faults to the scheduler.
+`prechecks` answers the change guard (`pcsx.change`). `known_faults` passes faults to the scheduler.
 """

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from pcsx.change.rules.guest_images import changed_definitions, check_images
 from pcsx.cib import kept_records, running_state
 from pcsx.cib.access import readable
 from pcsx.cib.attributes import found_by
@@ -42,7 +43,6 @@ from pcsx.tools.exits import (
     UNSAFE,
     ToolError,
 )
-from pcsx.tools.guest_images import changed_definitions, check_images
 from pcsx.tools.markup import element, joined
 from pcsx.tools.port import ToolResult, shown
 

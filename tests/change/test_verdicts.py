@@ -5,10 +5,12 @@ Scripts depend on what is refused, so change a cell only on purpose. A failure p
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from pcsx.change import review
 from tests.change.ways import WAYS, Case, Trial
 from tests.shell.test_guest_changes import definition
 from tests.shell.validation.support import live
@@ -110,3 +112,26 @@ def test_every_way_in_gives_the_recorded_verdict(live, name: str):
     row = {way: verdict_of(live, name, way) for way in WAYS}
     print(f"{name:<22}", *row.values())
     assert row == VERDICTS.get(name)
+
+
+def test_verify_and_dry_runs_agree_with_the_commit():
+    for name, row in VERDICTS.items():
+        assert row["verify"] == row["preview"] == row["commit"], name
+        assert row["dry-run"] == row["command"], name
+
+
+def test_every_rule_has_a_case(live, monkeypatch: pytest.MonkeyPatch):
+    untried = {rule.check for rule in (*review.VALIDITY, *review.SAFETY)}
+
+    def watched(check, change):
+        if findings := list(check(change)):
+            untried.discard(check)
+        return findings
+
+    for table in ("VALIDITY", "SAFETY"):
+        rules = [r._replace(check=partial(watched, r.check)) for r in getattr(review, table)]
+        monkeypatch.setattr(review, table, rules)
+    for name in list(CASES)[len(FAULTS) - 2 :]:
+        verdict_of(live, name, "commit")
+        verdict_of(live, name, "undo")
+    assert untried == set()

@@ -6,16 +6,16 @@ from datetime import UTC, datetime
 
 import pytest
 
+from pcsx.change.impact.findings import FindingRules, impact_findings
+from pcsx.change.impact.planner import ImpactPlanner, NodeFaults, PlannedOperation
+from pcsx.change.impact.rehearsal import StartFault
 from pcsx.cib.change_reach import may_affect_services
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, resources
 from pcsx.errors import Severity
 from pcsx.pe.injections import InjectedEvents
 from pcsx.pe.whatif import inject_events
-from pcsx.readiness.impact import ImpactPlanner, NodeFaults, PlannedOperation
-from pcsx.readiness.impact_findings import FindingRules, impact_findings
 from pcsx.readiness.machine.agents import _check_file_system
-from pcsx.readiness.rehearsal import StartFault
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.shell.preview.placement import settled
 

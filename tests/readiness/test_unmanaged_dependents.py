@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.change.impact.planner import PlannedOperation
 from pcsx.cib.edit import clones, nodes, resources
-from pcsx.readiness.impact import PlannedOperation
 from tests.readiness.test_impact import (
     DATABASE,
     after,

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from xml.sax.saxutils import quoteattr
 
 import pytest
 
+from pcsx.change.facts import PendingChange
+from pcsx.change.rules.guests import check_guests
 from pcsx.cib.checks import configured, from_words
 from pcsx.cib.edit import checks, resources
 from pcsx.cib.sections import section_bytes
 from pcsx.pe.checks import HOLD_PREFIX, steady_since
 from pcsx.pe.read.working_set import working_set
-from pcsx.shell.change.guest_changes import check_changed_guests
 from pcsx.tools.call import ToolCall, answer
 from pcsx.tools.exits import OK, UNSAFE
 from pcsx.tools.port import ToolFacts
@@ -49,7 +51,10 @@ def cluster(xml: str, attributes: str = ""):
 def test_harmful_definition_needs_force(old: str, new: str, codes: list[str]):
     base = cluster(old)
     changed = resources.update(base, "vm1", instance={"definition": new}, meta={})
-    assert [finding.force for finding in check_changed_guests(base, changed)] == codes
+    assert [
+        finding.force
+        for finding in check_guests(PendingChange(base, changed, SimpleNamespace(wall=small.NOON)))
+    ] == codes
 
 
 @pytest.mark.parametrize("attributes", ["", f"{HOLD_PREFIX}vm1=true"])

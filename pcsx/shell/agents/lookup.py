@@ -1,4 +1,4 @@
-"""Look up agents by name, read their metadata, and validate parameters against it.
+"""Look up agents by name, and read their metadata.
 
 Metadata comes from the file that `PCSX_AGENT_METADATA` names, or else from the local daemon, or
 else from running the agent, whose output is cached (`completion/metadata_cache.py`). The error
@@ -10,17 +10,16 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Mapping
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from pcsx.agents.metadata import AdvisedAction, AgentDescription, metadata_from_json, parse_metadata
 from pcsx.agents.names import AgentName, parse_agent
+from pcsx.change.rules.parameters import TARGET_REFUSED, is_systemd_target
 from pcsx.errors import Failed, Finding, PcsxError, Refused, did_you_mean
-from pcsx.shell.agents.addresses import address_findings
 from pcsx.shell.completion.metadata_cache import load_cached, store_cached
-from pcsx.shell.core.args import listed
 from pcsx.values import RoleName, count_of
 
 if TYPE_CHECKING:
@@ -30,20 +29,6 @@ if TYPE_CHECKING:
     from pcsx.shell.core.context import CommandContext
 
 ENVIRONMENT: Final = "PCSX_AGENT_METADATA"
-OCF_EXTRA: Final = ("trace_file", "trace_ra")
-"""Parameters that every OCF agent accepts, because the agents' common shell functions read them."""
-
-FENCER_PARAMETERS: Final = (
-    "pcmk_action_limit", "pcmk_delay_base", "pcmk_delay_max", "pcmk_host_argument",
-    "pcmk_host_check", "pcmk_host_list", "pcmk_host_map", "pcmk_list_action",
-    "pcmk_list_retries", "pcmk_list_timeout", "pcmk_monitor_action", "pcmk_monitor_retries",
-    "pcmk_monitor_timeout", "pcmk_off_action", "pcmk_off_retries", "pcmk_off_timeout",
-    "pcmk_on_action", "pcmk_on_retries", "pcmk_on_timeout", "pcmk_reboot_action",
-    "pcmk_reboot_retries", "pcmk_reboot_timeout", "pcmk_status_action", "pcmk_status_retries",
-    "pcmk_status_timeout", "priority",
-)  # fmt: skip
-"""Parameters that every fence device accepts, because the fencer reads them."""
-
 _PACKAGES: Final = {
     "heartbeat": ("resource-agents", "Dummy"),
     "pacemaker": ("pacemaker-resource-agents (Red Hat and SUSE: pacemaker-cli)", "Stateful"),
@@ -51,16 +36,6 @@ _PACKAGES: Final = {
 """By provider: the package that ships its agents, and one agent to test whether it is there."""
 
 _ABBREVIABLE_STANDARDS: Final = ("ocf", "stonith")
-
-TARGET_REFUSED: Final = (
-    "a systemd target stays active when its services fail, and stopping it can leave them running"
-)
-"""Why a systemd target is rejected: a failover would run its services on two nodes."""
-
-
-def is_systemd_target(name: AgentName) -> bool:
-    """Return whether *name* is a target unit of systemd."""
-    return name.standard in ("systemd", "service") and name.type.endswith(".target")
 
 
 class Agents:
@@ -301,141 +276,3 @@ def _is_deep_monitor(action: AdvisedAction, metadata: AgentDescription) -> bool:
         and count_of(other.depth) < count_of(action.depth)
         for other in metadata.actions
     )
-
-
-def allowed_parameters(name: AgentName, metadata: AgentDescription) -> set[str]:
-    """Return the names of all parameters that agent *name* accepts."""
-    allowed = {parameter.name for parameter in metadata.parameters}
-    allowed |= {old for parameter in metadata.parameters for old in parameter.obsoletes}
-    if name.standard == "ocf":
-        allowed |= set(OCF_EXTRA)
-    if name.standard == "stonith":
-        allowed |= set(FENCER_PARAMETERS)
-    return allowed
-
-
-def shown_parameters(name: AgentName, metadata: AgentDescription) -> list[str]:
-    """Return the parameter names that messages suggest: all except deprecated ones, sorted."""
-    hidden = {parameter.name for parameter in metadata.parameters if parameter.deprecated}
-    if name.standard == "stonith":
-        hidden |= {"action"}
-    return sorted(allowed_parameters(name, metadata) - hidden)
-
-
-def check_new_parameters(
-    name: AgentName, metadata: AgentDescription, params: Mapping[str, str], *, kind: str
-) -> Iterator[Finding]:
-    """Yield the errors in the *params* of a new resource of agent *name*."""
-    yield from _check_unknown(name, metadata, params, kind=kind)
-    yield from _check_required(name, metadata, params, kind=kind)
-    yield from _check_fence_action(name, params)
-    yield from address_findings(name.type, params)
-
-
-def check_changed_parameters(
-    name: AgentName,
-    metadata: AgentDescription,
-    updates: Mapping[str, str],
-    before: Mapping[str, str],
-    *,
-    kind: str,
-) -> Iterator[Finding]:
-    """Yield the errors that applying *updates* to the parameters *before* would introduce."""
-    added = {key: value for key, value in updates.items() if value}
-    yield from _check_unknown(name, metadata, added, kind=kind)
-    after = {key: value for key, value in {**before, **updates}.items() if value}
-    removed = {key for key, value in updates.items() if not value}
-    for finding in _check_required(name, metadata, after, kind=kind):
-        if any(f"'{key}'" in finding.text for key in removed):
-            yield finding
-    yield from _check_fence_action(name, added)
-    yield from address_findings(name.type, added)
-
-
-def _check_unknown(
-    name: AgentName, metadata: AgentDescription, params: Mapping[str, str], *, kind: str
-) -> Iterator[Finding]:
-    allowed = allowed_parameters(name, metadata)
-    unknown = sorted(set(params) - allowed)
-    if unknown:
-        word = "option" if len(unknown) == 1 else "options"
-        yield Finding.error(
-            "parameter-unknown",
-            str(name),
-            f"invalid {kind} {word} {listed(unknown)}, allowed options are: "
-            f"{listed(shown_parameters(name, metadata))}",
-            hint=did_you_mean(unknown, allowed, 1),
-            force="parameter-unknown",
-        )
-
-
-def _check_required(
-    name: AgentName, metadata: AgentDescription, params: Mapping[str, str], *, kind: str
-) -> Iterator[Finding]:
-    names = {parameter.name: parameter for parameter in metadata.parameters}
-    missing = []
-    for parameter in metadata.parameters:
-        if not parameter.required or parameter.deprecated:
-            continue
-        if name.standard == "stonith" and parameter.name in ("action", "port", "plug"):
-            continue
-        accepted = {parameter.name, *parameter.obsoletes}
-        accepted |= {new for new, other in names.items() if parameter.name in other.obsoletes}
-        if not accepted & set(params):
-            missing.append(parameter.name)
-    if missing:
-        word, verb = ("option", "is") if len(missing) == 1 else ("options", "are")
-        yield Finding.error(
-            "parameter-missing",
-            str(name),
-            f"required {kind} {word} {listed(sorted(missing))} {verb} missing",
-            force="parameter-missing",
-        )
-
-
-def _check_fence_action(name: AgentName, params: Mapping[str, str]) -> Iterator[Finding]:
-    if name.standard == "stonith" and params.get("action"):
-        yield Finding.error(
-            "fence-action",
-            "action",
-            "stonith option 'action' is deprecated and might be removed in a future release, "
-            "therefore it should not be used, use 'pcmk_off_action', 'pcmk_reboot_action' instead",
-            force="fence-action",
-        )
-
-
-def check_unique_parameters(
-    name: AgentName,
-    metadata: AgentDescription,
-    params: Mapping[str, str],
-    others: Iterable[tuple[str, Mapping[str, str]]],
-) -> Iterator[Finding]:
-    """Yield the values that must be unique but that another resource already has."""
-    known = list(others)
-    groups: dict[str, list[str]] = {}
-    for parameter in metadata.parameters:
-        if parameter.unique_group:
-            groups.setdefault(parameter.unique_group, []).append(parameter.name)
-    for names in groups.values():
-        values = {key: params.get(key, "") for key in sorted(names)}
-        if not any(values.values()):
-            continue
-        duplicates = sorted(
-            id for id, other in known if {key: other.get(key, "") for key in values} == values
-        )
-        if not duplicates:
-            continue
-        if len(values) == 1:
-            key, value = next(iter(values.items()))
-            subject = f"Value '{value}' of option '{key}' is"
-        else:
-            keys, all_values = listed(values), listed(values.values())
-            subject = f"Values {all_values} of options {keys} are"
-        yield Finding.error(
-            "parameter-not-unique",
-            str(name),
-            f"{subject} not unique across '{name}' resources. Following resources are configured "
-            f"with the same {'value' if len(values) == 1 else 'values'} of the instance "
-            f"{'attribute' if len(values) == 1 else 'attributes'}: {listed(duplicates)}",
-            force="parameter-not-unique",
-        )

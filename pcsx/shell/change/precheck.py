@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from contextlib import suppress
-from typing import Final, NamedTuple
+from typing import Final
 
+from pcsx.change.facts import Precheck
 from pcsx.cib.document import Cib
 from pcsx.client import Client
 from pcsx.errors import Finding, PcsxError, TimedOut
@@ -27,21 +28,6 @@ from pcsx.text.listing import listed
 
 TIMEOUT_S: Final = 5.0
 """Longest wait for a node's answer, in seconds. After that, the change is verified afterwards."""
-
-
-class Precheck(NamedTuple):
-    """What the nodes say about the starts that a change needs."""
-
-    faults: dict[tuple[str, str], str]
-    """The reason for each start that is certain to fail, by primitive and node."""
-    fatal: frozenset[tuple[str, str]]
-    """Those of the starts after which the scheduler would try no other node."""
-    unanswered: dict[str, str]
-    """Why a node's checks are missing, by node."""
-    warnings: list[Finding]
-    """The missing checks, and the findings that might be wrong."""
-    unchecked: frozenset[tuple[str, str]] = frozenset()
-    """The starts about which nothing is known, by primitive and node."""
 
 
 def check_starts(new: Cib, resources: Collection[str]) -> Precheck:

@@ -7,7 +7,6 @@ maintenance that the administrator has just extended, or has asked for without a
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 
 from pcsx.cib.document import Cib
 from pcsx.cib.history import ChangeHistory
@@ -45,17 +44,21 @@ def _move_deadline(run: Run, name: str, after_s: float) -> None:
 
 def _repeated_changes(run: Run, edit: Callable[[Cib], Cib]) -> Iterator[str]:
     """Yield the unconfirmed changes that consist only of settings which *edit* also writes."""
-    with suppress(NotAuthorised):  # this user cannot read the history
+    try:
         reply = run.source.call(Changes())
-        if not reply["trials"]:
-            return
-        run.reread()
-        cib = run.cib()
-        history = ChangeHistory(Change.from_bytes(text.encode()) for text in reply["changes"])
-        for record in (record for record in history.newest() if record.name in reply["trials"]):
-            after = history.at(cib, record.change.version)
-            # Confirming a change that has other parts would also keep those.
-            if settings := whole_change(rebase(after, record.patch.inverse()), after):
-                repeated = edit(reverted(cib, settings))
-                if all(setting.is_in_effect(repeated) for setting in settings):
-                    yield record.name
+    except NotAuthorised:
+        text = "you may not read the history, so an earlier time limit may still undo this setting"
+        run.warn(text, code="not-checked")
+        return
+    if not reply["trials"]:
+        return
+    run.reread()
+    cib = run.cib()
+    history = ChangeHistory(Change.from_bytes(text.encode()) for text in reply["changes"])
+    for record in (record for record in history.newest() if record.name in reply["trials"]):
+        after = history.at(cib, record.change.version)
+        # Confirming a change that has other parts would also keep those.
+        if settings := whole_change(rebase(after, record.patch.inverse()), after):
+            repeated = edit(reverted(cib, settings))
+            if all(setting.is_in_effect(repeated) for setting in settings):
+                yield record.name

@@ -31,7 +31,7 @@ from pcsx.status.model import StatusMigration
 from pcsx.values import parse_bool
 
 if TYPE_CHECKING:
-    from pcsx.readiness.verification import Scope
+    from pcsx.change.impact.verification import Scope
 
 _RESOURCE_ATTRIBUTES: Final = ("rsc", "with-rsc", "first", "then")
 """The attributes by which a constraint names resources."""
@@ -78,7 +78,7 @@ class Shortfalls:
     @cached_property
     def scope(self) -> Scope | None:
         """What the command affects, or None for everything. This takes two simulations."""
-        from pcsx.readiness.verification import find_scope
+        from pcsx.change.impact.verification import find_scope
 
         wanted = self._wanted
         named = self._expand_to_primitives([*self._names, *(e.id for e in wanted.expectations)])

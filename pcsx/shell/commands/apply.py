@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection
 from typing import TYPE_CHECKING, Final
 
 from pcsx.change.intent import Intent
-from pcsx.cib.editable import Element, unseal
-from pcsx.cib.elements import RESOURCES
+from pcsx.change.preserve import with_meta_kept
+from pcsx.cib.editable import unseal
 from pcsx.errors import Failed
 from pcsx.shell.core import args
 from pcsx.shell.core.asking import yes
@@ -40,7 +39,11 @@ def apply(run: Run, words: list[str]) -> None:
     defined = _defined_names(run, text)
     run.wanted.names |= defined
     formats.load(session, text, way="update", format=formats.format_of(text, run.option("format")))
-    _keep_operator_meta(Workspace(unseal(session.base)), session.workspace, defined)
+    new, kept = with_meta_kept(
+        session.base, session.document(), lambda name, _: name in OPERATOR_META
+    )
+    if kept:
+        session.workspace = Workspace(unseal(new))
     after = owners.after_apply(before, owner, defined, prunes=run.flag("prune"))
     obsolete = [name for name in before if name not in defined and after.get(name) == set()]
     if obsolete := [name for name in obsolete if session.workspace.find(name)]:
@@ -50,7 +53,7 @@ def apply(run: Run, words: list[str]) -> None:
     owners.mark(session.workspace, after)
     if not run.flag("dry-run") and session.changed and not _confirm(run, session):
         raise Failed("nothing was changed", "Use --yes to apply the changes without confirmation.")
-    session.commit()
+    session.commit(shown=run.findings)
     run.changed = bool(run.changed)
 
 
@@ -79,36 +82,6 @@ def _defined_names(run: Run, text: str) -> set[str]:
     return set(session.workspace.names())
 
 
-def _keep_operator_meta(old: Workspace, new: Workspace, names: Collection[str]) -> None:
-    """Copy the `OPERATOR_META` attributes of the resources *names* from *old* to *new*.
-
-    An attribute that *new* sets itself is not copied.
-    """
-    for name in names:
-        previous, current = old.find(name), new.find(name)
-        if previous is None or current is None or previous.tag not in RESOURCES:
-            continue
-        already_set = {
-            pair.get("name") for block in current.all("meta_attributes") for pair in block.children
-        }
-        for index, block in enumerate(previous.children):
-            kept = [
-                pair
-                for pair in block.children
-                if pair.get("name") in {*OPERATOR_META} - already_set
-            ]
-            if block.tag != "meta_attributes" or block.find("rule") is not None or not kept:
-                continue
-            target = next(
-                (b for b in current.all("meta_attributes") if b.find("rule") is None), None
-            )
-            if target is None:
-                target = Element(block.tag, dict(block.attributes))
-                current.children.insert(index, target)
-            for pair in kept:
-                target.children.insert(block.children.index(pair), pair.copy())
-
-
 def _confirm(run: Run, session: Session) -> bool:
     """Show the difference and ask whether to apply it. Without a terminal, return True at once."""
     is_interactive = (
@@ -116,12 +89,11 @@ def _confirm(run: Run, session: Session) -> bool:
     )
     if not is_interactive:
         return True
-    from pcsx.shell.change.outage_guard import check_edit
     from pcsx.shell.preview import change
 
     lines = change.difference(session.base, session.document()).lines
     print("\n".join(lines), file=sys.stderr)
-    run.judge(check_edit(run, session.base, session.document()))
+    run.judge(session.review().findings)
     return yes("Apply these changes? [y/N] ")
 
 

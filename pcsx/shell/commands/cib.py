@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import datetime
 from pathlib import Path
 
-from pcsx.change.intent import Intent
-from pcsx.errors import Failed, Severity
+from pcsx.change.intent import Intent, Origin
+from pcsx.errors import Failed
 from pcsx.shell.commands.resource.describing import description
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -137,15 +137,11 @@ def commit(run: Run, words: list[str]) -> None:
     Example:
         pcsx cib commit plan --confirmed 5m
     """
-    from pcsx.cib.change_check import check_change
     from pcsx.cib.patch import merge
-    from pcsx.shell.validation.change import validated
 
     name = _shadow_name(run, words)
     base, current = shadows.read(name)
-    findings = check_change(run.cib(), merge(base, current, run.cib()), schema=False)
-    run.judge(finding for finding in findings if finding.severity is Severity.WARNING)
-    has_changed = run.change(lambda cib: validated(run, cib, merge(base, current, cib)), shape=True)
+    has_changed = run.change(lambda cib: merge(base, current, cib), origin=Origin.XML)
     if has_changed and not run.flag("dry-run"):
         shadows.write(name, run.cib())
         run.note(f"Committed {name}.")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
-from pcsx.change.intent import Intent
+from pcsx.change.intent import Intent, Origin
 from pcsx.errors import Failed
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -321,10 +321,9 @@ def restore(run: Run, words: list[str]) -> None:
 def _restore(run: Run, past: Cib) -> None:
     """Replace the configuration with *past*, whose errors count only as warnings."""
     from pcsx.cib.sections import with_configuration
-    from pcsx.shell.validation.change import validated
 
     run.is_import = True
-    run.change(lambda base: validated(run, base, with_configuration(base, past)), shape=True)
+    run.change(lambda base: with_configuration(base, past), origin=Origin.XML)
 
 
 command.verb("keep", usage="[CHANGE]", intent=Intent.READS)(changes.keep)

@@ -399,13 +399,14 @@ class ConfigureLevel:
 
     def verify(self, _: list[str]) -> None:
         """Check the configuration and report any problems. The exit status is 1 on errors."""
-        from pcsx.shell.crm.advice import REFUSED
+        from pcsx.change.review import verify_configuration
+        from pcsx.change.rules.advice import REFUSED
 
         findings = [
             entry
             if not entry.subject or entry.subject in entry.text
             else replace(entry, text=f"{entry.subject}: {entry.text}")
-            for entry in self.session.verify()
+            for entry in verify_configuration(self.session.pending())
         ]
         self.run.judge(findings)
         if any(finding.code in REFUSED or finding.code == "meta-unknown" for finding in findings):

@@ -215,7 +215,7 @@ def drain(run: Run, words: list[str]) -> None:
     Example: let the node run resources again
         pcsx node unstandby n1
     """
-    from pcsx.readiness.impact import PlannedOperation
+    from pcsx.change.impact.planner import PlannedOperation
     from pcsx.shell.change.outage_guard import guard_operation
     from pcsx.shell.output.running import running_on
     from pcsx.shell.procedures.evacuation import evacuated, keep_standby

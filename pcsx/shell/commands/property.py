@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from pcsx.change.intent import Intent
+from pcsx.change.rules.options import WATCHDOG_TIMEOUT, is_watchdog_timeout_allowed
 from pcsx.cib import options
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import properties
@@ -15,7 +16,6 @@ from pcsx.errors import Finding, did_you_mean
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
-from pcsx.shell.validation.options import WATCHDOG_TIMEOUT, is_watchdog_timeout_allowed
 
 command = CommandGroup(
     "property",

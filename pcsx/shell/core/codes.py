@@ -338,6 +338,10 @@ fencing.
 defaults-overridden: Defaults apply only to resources that do not set their own value.
 still-in-maintenance: Another node, a resource or the whole cluster is still in maintenance mode, \
 because it has a separate maintenance setting. Turn that setting off too.
+ends-maintenance: The file ends a maintenance, so the cluster starts services that were stopped \
+by hand. Use --dry-run to see this beforehand.
+outdated-check: A health check still uses a port or an address that the change takes from its \
+service. Delete it with pcsx resource check delete, and add a new one.
 no-such-set: There is no set of defaults with this id.
 several-sets: There are several sets of defaults. Specify one by its id.
 no-such-node: The cluster does not have a node with this name.

@@ -1,7 +1,7 @@
 """`CommandContext`: the options, configuration and messages of one command invocation.
 
-It is the base class of `Run`, which adds the ability to commit changes. Validation code is given
-only a `CommandContext`, so it can read the configuration and warn, but cannot change it.
+It is the base class of `Run`, which adds the ability to commit changes. Code that is given
+only a `CommandContext` can read the configuration and warn, but cannot change it.
 """
 
 from __future__ import annotations
@@ -101,12 +101,14 @@ class CommandContext:
         """The words after those, without the options."""
         self.is_unchecked = False
         """The guard could not check a change to a running service, which must be verified."""
+        self.guard_again: Callable[[Cib], None] | None = None
+        """Repeats the guard of an operation, if its first commit finds a newer configuration."""
         self.findings: list[Finding] = []
         self.ignores_copies = False
         """Whether the command manages shadow configurations, and therefore bypasses the active one.
         """
         self.accepted: set[str] = set()
-        """Codes of errors that this command accepts with a warning, even without `--force`."""
+        """Codes of errors that do not apply, because this command removes their cause."""
         self.is_import = False
         """The change comes from a backup or another cluster, so its errors are only warnings."""
         self.admit: Admit = lambda _run: None
@@ -165,11 +167,6 @@ class CommandContext:
     def force(self) -> bool:
         """Return whether `--force` was given, which overrides the checks that allow it."""
         return self.flag("force")
-
-    @property
-    def forced(self) -> tuple[str, ...]:
-        """Return the codes of errors that the daemon should accept; `*` for all, with `--force`."""
-        return ("*",) if self.force else tuple(sorted(self.accepted))
 
     @property
     def as_json(self) -> bool:

@@ -11,13 +11,16 @@ Options and messages are in the base class, in `context.py`.
 from __future__ import annotations
 
 import json
+import os
 import sys
+import time
 from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from pcsx.errors import Conflict, Failed, NoCluster, PcsxError, Refused, Severity, clipped
+from pcsx.change.intent import Origin
+from pcsx.errors import Conflict, Failed, Finding, NoCluster, PcsxError, Refused, Severity, clipped
 from pcsx.shell.core.context import WAIT_S, CommandContext, Source
 from pcsx.shell.core.envelope import add_result, new_envelope
 from pcsx.shell.core.wanted import WantedState
@@ -25,12 +28,17 @@ from pcsx.text.plain_text import printable
 from pcsx.text.redact import redacted, redacted_value
 
 if TYPE_CHECKING:
+    from pcsx.change.review import Review
     from pcsx.cib.document import Cib
     from pcsx.shell.core.envelope_model import Envelope
     from pcsx.shell.preview.change import Difference, PlanStep
 
 WOULD_CHANGE: Final = 2
 """The exit status of a dry run with `--exit-code` that would change something."""
+_REVIEWS_S: Final = 10.0
+"""How long a commit is reviewed again because others keep committing first."""
+_BACKOFF_S: Final = 0.1
+"""The longest random pause before that, which keeps racing commands apart."""
 
 
 class Verifier(Protocol):
@@ -81,18 +89,19 @@ class Run(CommandContext):
         self,
         edit: Callable[[Cib], Cib],
         *,
-        shape: bool = False,
-        exact: bool = False,
+        origin: Origin = Origin.COMMAND,
         undo_s: float | None = None,
         guarded: bool = True,
+        reviewer: Callable[[Cib, Cib], Review] | None = None,
+        exact: bool = False,
     ) -> bool:
-        """Apply *edit* to the configuration, validate and commit it; return whether it changed.
+        """Apply *edit* to the configuration, review and commit it; return whether it changed.
 
-        *shape* also validates against the schema, for content that came from outside. On a file,
-        `--wait` is refused before anything is changed; `waiting.py` does the waiting. *exact* is as
-        in `Source.commit`. *undo_s* is the deadline of a temporary change (`temporary.py`).
-        *guarded* is false for a step of an operation that `outage_guard.py` has
-        checked as a whole, as it has every temporary change.
+        *undo_s* is the deadline of a temporary change (`temporary.py`). *guarded* is false for a
+        step of an operation that `outage_guard.py` has checked as a whole, as it has every
+        temporary change. A session passes its own *reviewer*, which knows what the user has
+        accepted. With *exact*, a concurrent change raises `Conflict`; otherwise the edit is merged
+        with it and reviewed again.
         """
         if self.rollback_s:
             self.live_only("--rollback watches the services")
@@ -105,39 +114,66 @@ class Run(CommandContext):
             base = self._cib = newest
         new = edit(base)
         if new != base:
-            from pcsx.shell.change.change_check import validate_change
+            from pcsx.change.review import review_change
+            from pcsx.shell.agents.secrets import learn_private_words
+            from pcsx.shell.change.facts import pending_change
 
-            new = validate_change(self, base, new, shape=shape)
-            if self.is_live:
-                from pcsx.shell.change.guest_changes import check_changed_guests
-                from pcsx.shell.change.held_dependents import check_held_dependents
-                from pcsx.shell.change.memory_warning import warn_of_memory
-                from pcsx.shell.change.outage_guard import check_edit
-                from pcsx.shell.change.unprobed_nodes import warn_of_unprobed_nodes
-
-                self.judge(check_held_dependents(base, new))
-                self.judge(check_changed_guests(base, new))
-                self.judge(check_edit(self, base, new) if guarded and undo_s is None else ())
-                warn_of_unprobed_nodes(self, base, new)
-                warn_of_memory(self, base, new)
+            learn_private_words(self, new)
+            change = pending_change(self, base, new, origin, guarded=guarded and undo_s is None)
+            review = reviewer(base, new) if reviewer else review_change(change)
+            # A command has printed the findings on its arguments; a session outlives its commits.
+            shown = [] if reviewer else list(self.findings)
+            review = self._conclude(review, shown, exact=exact, undo_s=undo_s)
+            if review.change.base is not base:
+                newest = review.change.base
+            base, new = review.change.base, review.change.new
         if new == base:
             _require_same_version(base, newest)
         self.changed = bool(self.changed) or new != base
-        if self._before is None:
-            self._before = base
-        if self.wanted.before is None:
-            self.wanted.before = base
+        self._before = self._before or base
+        self.wanted.before = self.wanted.before or base
         if self.flag("dry-run"):
             self._cib = new
-        elif new != base:
-            self._commit(base, new, exact=exact, undo_s=undo_s)
-            if old := self.source.old_schema:
-                self.note(
-                    f"{self.file} was written for {old}, and was converted to the current schema"
-                )
         return new != base
 
-    def _commit(self, base: Cib, new: Cib, *, exact: bool, undo_s: float | None) -> None:
+    def _conclude(
+        self, review: Review, shown: list[Finding], *, exact: bool, undo_s: float | None
+    ) -> Review:
+        """Report the findings of *review* that are not *shown*, and commit; return the last review.
+
+        Two changes that are each safe can be harmful together. So the leader accepts the commit
+        only on the configuration that was reviewed, and a newer one is reviewed again.
+        """
+        from pcsx.change.review import review_again
+        from pcsx.cib.authors import is_agent
+
+        is_bound = exact or (self.source.live and not (self.force or is_agent(os.environ)))
+        deadline = time.monotonic() + _REVIEWS_S
+        while True:
+            known = {(f.severity, f.code, f.text) for f in shown}
+            self.judge(f for f in review.findings if (f.severity, f.code, f.text) not in known)
+            shown += review.findings
+            if self.flag("dry-run") or review.change.new == review.change.base:
+                return review
+            if self.guard_again:
+                self.guard_again(review.change.base)
+            try:
+                self._commit(review, exact=is_bound, undo_s=undo_s)
+                return review
+            except Conflict:
+                if exact or not is_bound:
+                    raise
+            time.sleep(os.urandom(1)[0] / 255 * _BACKOFF_S)
+            self._cib = self.source.newest()
+            review = review_again(review, self._cib)
+            if time.monotonic() > deadline:  # a busy agent must not lock the administrator out
+                text = "the configuration keeps changing, so its latest changes were not checked"
+                self.warn(text, code="not-checked")
+                is_bound = False
+
+    def _commit(self, review: Review, *, exact: bool, undo_s: float | None) -> None:
+        base, new = review.change.base, review.change.new
+        self.is_unchecked |= bool(review.unchecked)
         # A command that makes a temporary change verifies the services itself.
         if not self.verification and (self.rollback_s or (self.is_unchecked and undo_s is None)):
             self.verification = self.begin_verification(self)
@@ -146,13 +182,16 @@ class Run(CommandContext):
         confirm_s = undo_s or self.confirm_s or verified_s
         try:
             version = self.source.commit(
-                base, new, self.command, force=self.forced, confirm_s=confirm_s, exact=exact
+                base, new, self.command, force=review.forced_codes, confirm_s=confirm_s, exact=exact
             )
         except (Conflict, Refused):
             if self.flag("idempotent"):
                 self.was_overtaken = self.source.cib().version.epoch != base.version.epoch
             raise
         self._cib, self.has_acted = new.with_version(version), True
+        self.was_overtaken, self.guard_again = False, None
+        if old := self.source.old_schema:
+            self.note(f"{self.file} was written for {old}, and was converted to the current schema")
         if verification:
             verification.add(base, self._cib, is_temporary=undo_s is not None)
         if self.confirm_s:
@@ -161,6 +200,11 @@ class Run(CommandContext):
     def note_new_deadline(self, change: str) -> None:
         """Report that the unconfirmed *change* is now undone when `--confirmed` says."""
         self._is_undo_pending = True
+        if (text := self.option("confirmed")).isdecimal() and len(text) <= 2:
+            self.warn(
+                f"The change will be undone after {text} seconds. If you meant minutes or hours, "
+                f"use {text}m or {text}h."
+            )
         self.note(
             f"Change {change} will be undone in {self.confirm_s:g} s. "
             f"To keep it: pcsx config keep {change}"

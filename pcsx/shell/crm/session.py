@@ -10,25 +10,23 @@ tree, and `seal` converts it back.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from copy import copy
 from typing import TYPE_CHECKING, Final
 
+from pcsx.change.facts import PendingChange
+from pcsx.change.intent import Intent, Origin
 from pcsx.cib import patch
-from pcsx.cib.change_check import check_change, check_cib
-from pcsx.cib.check import check
 from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.edit.resources import set_meta
 from pcsx.cib.editable import Element, seal, unseal
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.status import bare
 from pcsx.cib.upgrade import read_document
-from pcsx.errors import Different, Failed, Finding, Refused, added_findings
+from pcsx.errors import Different, Failed, Finding, Refused
 from pcsx.shell.agents.secrets import private_in
-from pcsx.shell.change.change_check import with_members
-from pcsx.shell.change.keep_state import with_state_kept
-from pcsx.shell.change.likely_mistakes import new_mistakes
+from pcsx.shell.change.facts import pending_change
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.files import read_text
 from pcsx.shell.crm import Workspace, read, show
@@ -38,14 +36,12 @@ from pcsx.shell.crm.lexer import LineFinding, LogicalLine, at_line
 from pcsx.shell.crm.merging import merged
 from pcsx.shell.crm.reading import plain_agent, read_definition
 from pcsx.shell.crm.workspace import name_of
-from pcsx.shell.validation.change import as_warning, validate_change
-from pcsx.shell.validation.crmsh import is_accepted_by_crmsh
-from pcsx.shell.validation.virtual_ips import check_virtual_ips
 from pcsx.values import parse_bool, parse_role
 
 if TYPE_CHECKING:
     from pcsx.agents.metadata import AgentDescription
     from pcsx.agents.names import AgentName
+    from pcsx.change.review import Review
     from pcsx.shell.agents.lookup import Agents
     from pcsx.shell.core.run import Run
 
@@ -84,6 +80,9 @@ class Session:
         """Whether errors that crmsh accepts are only warnings."""
         self.is_piped = False
         """Whether the lines come from a script or a file, which may be a saved configuration."""
+        self.intent = Intent.NONE
+        """What the uncommitted lines add to the intent of the command."""
+        self._last_review: Review | None = None
         self._has_saved_text = False
         self.base: Cib = run.cib()
         self.workspace = Workspace(unseal(self.base))
@@ -128,70 +127,38 @@ class Session:
         text = "\n".join(lines)
         return text or ("# a hidden value differs" if self.changed else "")
 
-    def verify(self) -> list[Finding]:
-        """Return all findings for the working copy, including those from the agents' metadata."""
-        from pcsx.shell.change.outage_guard import check_edit
-        from pcsx.shell.crm.advice import check_agents
+    def pending(self, base: Cib | None = None, new: Cib | None = None) -> PendingChange:
+        """Return the change from *base* to *new*; by default, the one that a commit would make."""
+        if new is None and self._has_saved_text:
+            self._put_state_back(self.base)
+        change = pending_change(self.run, base or self.base, new or self.document(), Origin.TEXT)
+        return change._replace(
+            intent=change.intent | self.intent,
+            is_like_crmsh=self.is_like_crmsh,
+            tolerated_codes=frozenset(self.tolerated_codes),
+            waived=self.waived,
+        )
 
-        new = self.document()
-        from_change = validate_change(self.run, self.base, new, self.agents())
-        from_change += check_virtual_ips(self.run, self.base, new)
-        from_change += check_edit(self.run, self.base, new)
-        reported = {(finding.code, finding.subject) for finding in from_change}
-        from_metadata = [
-            finding for finding in check_agents(new, self.agents())
-            if (finding.code, finding.subject) not in reported
-        ]  # fmt: skip
-        findings = self._with_waivers([*check_cib(new), *from_change], new)
-        return [*findings, *from_metadata, *new_mistakes(None, new)]
+    def review(self, base: Cib | None = None, new: Cib | None = None) -> Review:
+        """Return the verdict on the `pending` change."""
+        from pcsx.change.review import review_change
 
-    def findings_of(self, new: Cib, *, asks_nodes: bool = True) -> list[Finding]:
-        """Return the findings that committing *new* would add to the configuration.
+        self._last_review = review_change(self.pending(base, new))
+        return self._last_review
 
-        Some checks query the nodes. Without *asks_nodes*, they are left to `Run.change`.
-        """
-        from pcsx.shell.change.outage_guard import check_edit
-        from pcsx.shell.crm.advice import changed_advice
-
-        findings = check_change(self.base, new)
-        # Waive errors that existed before and have only moved with a renamed element.
-        if any(finding.force for finding in findings):
-            added = set(added_findings(check(self.base), check(new)))
-            self.waived |= {entry for entry in check(new) if entry.force and entry not in added}
-        if asks_nodes or self.waived:
-            self.run.accepted = set()  # those of an earlier commit would hide errors
-            findings += check_virtual_ips(self.run, self.base, new)
-            findings += check_edit(self.run, self.base, new)
-        with_waivers = self._with_waivers(findings, new)
-        # Accept the waived errors for this commit only; all commits share the same `run`.
-        self.run.accepted = {
-            finding.force
-            for finding, after in zip(findings, with_waivers, strict=True)
-            if finding != after
-        }
-        from_validation = validate_change(self.run, self.base, new, self.agents())
-        advice = changed_advice(self.base, new, self.agents())
-        return [
-            *with_waivers,
-            *self._with_waivers(from_validation, new),
-            *advice,
-            *new_mistakes(self.base, new),
-        ]
-
-    def commit(self, *, agreed: bool = False, waits: bool = True) -> bool:
+    def commit(
+        self, *, agreed: bool = False, shown: Collection[Finding] = (), waits: bool = True
+    ) -> bool:
         """Commit the working copy; raises `Refused` with all errors.
 
-        *agreed* means that the user has just confirmed the findings and the plan. The findings are
-        then not repeated, and any newer change is a `Conflict`. If *waits* is false, `--wait` is
-        deferred to the next commit.
+        *agreed* means that the user has just confirmed the last `review` and the plan, so that any
+        newer change is a `Conflict`. Its findings, and those that are *shown*, are not repeated. If
+        *waits* is false, `--wait` is deferred to the next commit.
         """
         if self.findings:
             findings, self.findings = self.findings, []
             raise Refused(findings)
-        base = self.base
-        if self._has_saved_text:
-            self._put_state_back(base)
-        new = with_members(self.run, base, self.document())
+        base, new = self.base, self.pending().new
         if new == base:
             if self.run.flag("dry-run"):
                 self.run.change(lambda cib: cib)  # the run reports that nothing would change
@@ -199,24 +166,26 @@ class Session:
             if waits:
                 self._wait()
             return False
-        if not agreed:
-            self.run.judge(self.findings_of(new, asks_nodes=False))
+
+        def reviewer(present: Cib, merged: Cib) -> Review:
+            review = self._last_review
+            if agreed and review and review.change.base == present and not review.is_refused:
+                review.findings = []
+            else:
+                review = self.review(present, merged)
+                review.findings = [finding for finding in review.findings if finding not in shown]
+            return review
+
         self.run.source.begin_command()
-        self.run.change(
+        has_changed = self.run.change(
             lambda present: new if present is base else patch.merge(base, new, present),
+            reviewer=reviewer,
             exact=agreed,
-            guarded=not agreed,
         )
-        # an older daemon ignores `exact`
-        if agreed and self.run.cib().version.epoch > base.version.epoch + 1:
-            self.run.warn(
-                "Another change was committed just before yours, so the plan might be different. "
-                "Run history to see that change."
-            )
         self.begin_with(self.run.cib())
         if waits:
             self._wait()
-        return True
+        return has_changed
 
     def _wait(self) -> None:
         """With `--wait`, wait for the committed state; raise if the cluster does not reach it."""
@@ -226,23 +195,11 @@ class Session:
             self.run.changed = bool(self.run.changed)
             wait_for_wanted(self.run)
 
-    def _with_waivers(self, findings: Iterable[Finding], new: Cib) -> list[Finding]:
-        """Return *findings*, with warnings in place of the errors that are waived."""
-
-        def is_accepted(finding: Finding) -> bool:
-            if finding in self.waived or finding.code in self.tolerated_codes:
-                return True
-            return self.is_like_crmsh and is_accepted_by_crmsh(
-                finding, self.base, new, self.agents()
-            )
-
-        return [as_warning(finding) if is_accepted(finding) else finding for finding in findings]
-
     def begin_with(self, base: Cib, new: Cib | None = None) -> None:
         """Start again from *base*, with the uncommitted changes that lead to *new*."""
         self.base, self.workspace = base, Workspace(unseal(base if new is None else new))
         self._undo_stack.clear()
-        self.waived.clear()
+        self.waived, self.intent = set(), Intent.NONE
         self._has_saved_text = False
 
     def refresh(self) -> None:
@@ -250,7 +207,7 @@ class Session:
         self.base = self.read_again(newest=False)
         self.workspace = Workspace(unseal(self.base))
         self.findings.clear()
-        self.waived.clear()
+        self.waived, self.intent = set(), Intent.NONE
 
     # --- concurrent changes
 
@@ -393,15 +350,22 @@ class Session:
                 self.workspace.root = new
 
     @contextmanager
-    def keeping_state(self) -> Iterator[None]:
+    def keeping_state(self, intent: Intent = Intent.REPLACES) -> Iterator[None]:
         """Let the block replace definitions wholesale, and put the running state back after it."""
         before = self.document()
         yield
         self._put_state_back(before)
+        self.intent |= intent
 
     def _put_state_back(self, before: Cib) -> None:
-        document = self.document()
-        if (kept := with_state_kept(self.run, before, document)) != document:
+        from pcsx.change.preserve import keep_running_state
+
+        if not self.run.source.live or (document := self.document()) == before:
+            return
+        notes: list[Finding] = []
+        kept = keep_running_state(pending_change(self.run, before, document), notes)
+        self.run.judge(note for note in notes if note not in self.run.findings)
+        if kept != document:
             self.workspace.root = unseal(kept)
 
     def set_meta(self, name: str, option: str, value: str) -> None:
@@ -443,7 +407,8 @@ class Session:
         defined = {definition.name for definition in definitions}
         removed = [name for name in names if name not in defined and self.workspace.find(name)]
         # Whoever edits just the set or the node that holds a record means to change that record.
-        with self.keeping_state() if len(names) > 1 else nullcontext():
+        # Likewise, whoever deletes the line of a maintenance in an editor means to end it.
+        with self.keeping_state(Intent.NONE) if len(names) > 1 else nullcontext():
             if removed:
                 self.workspace.delete(removed)
             self.workspace.drop_missing_options(definitions, names)

@@ -7,8 +7,6 @@ from typing import Final
 
 from pcsx.errors import Failed
 
-GUIDE: Final = 'See "Migrate from keepalived" in the manual (docs/migrate/keepalived.md)'
-
 _BLOCK: Final = re.compile(
     rb"^[ \t]*(?:global_defs|vrrp_(?:instance|script|sync_group)|virtual_server)\b[^\n{]*\s*\{",
     re.MULTILINE,
@@ -21,4 +19,6 @@ def refuse_keepalived_conf(data: bytes, name: str) -> None:
     """Raise `Failed` if *data*, the content of the file *name*, is a keepalived.conf."""
     if not _OWN_FORMAT.search(data) and _BLOCK.search(data):
         text = f"{name} is a keepalived configuration, which pcsx cannot read"
-        raise Failed(text, f"{GUIDE} for the equivalent commands and the change-over.")
+        from pcsx.change.rules.virtual_ips import KEEPALIVED_GUIDE
+
+        raise Failed(text, f"{KEEPALIVED_GUIDE} for the equivalent commands and the change-over.")

@@ -13,7 +13,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pcsx.change.intent import Intent
+from pcsx.change.intent import Intent, Origin
 from pcsx.cib.subject import DAEMON
 from pcsx.errors import Failed, FailureCause, Finding
 from pcsx.shell.core import args
@@ -139,7 +139,9 @@ def undo_or_redo(run: Run, words: list[str], *, back: bool) -> None:
         _undo_or_redo_transient(run, history, record, back=back)
         return
     effect = effect.inverse() if back else effect
-    changed = run.change(lambda present: history.turned(present, record, effect), shape=True)
+    changed = run.change(
+        lambda present: history.turned(present, record, effect), origin=Origin.HISTORY
+    )
     verb = "Undid" if back else "Repeated"
     if not run.flag("dry-run"):
         text = f"{verb} {record.name}: {command}"

@@ -12,6 +12,8 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Final
 
+from pcsx.change.impact.rehearsal import ServicePart
+from pcsx.change.impact.verification import Scope, find_missing_parts, find_scope
 from pcsx.cib.checks import HOLDS, ConfiguredCheck, configured
 from pcsx.cib.document import Cib
 from pcsx.common.health import STABLE_S
@@ -20,8 +22,6 @@ from pcsx.pe.checks import instances_on
 from pcsx.pe.model import Node
 from pcsx.pe.transition import REPORTED
 from pcsx.protocol import RunMonitors
-from pcsx.readiness.rehearsal import ServicePart
-from pcsx.readiness.verification import Scope, find_missing_parts, find_scope
 from pcsx.shell.change.temporary import POLL_INTERVAL_S, RETRY_TIMEOUT_S, retry
 from pcsx.shell.nodes.checks import try_on_node
 from pcsx.shell.output.running import active_nodes, read_now

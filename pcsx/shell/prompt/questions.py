@@ -53,7 +53,7 @@ def _plan(session: Session) -> list[str]:
 
 
 def _build_proposal(session: Session) -> _Proposal:
-    return _Proposal(_difference(session), session.findings_of(session.document()), _plan(session))
+    return _Proposal(_difference(session), session.review().findings, _plan(session))
 
 
 def _print_lines(lines: Iterable[str]) -> None:

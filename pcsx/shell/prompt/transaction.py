@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.cib.editable import unseal
-from pcsx.errors import Failed
+from pcsx.errors import Failed, Finding
 from pcsx.protocol import RunAgent
 from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.sources.memory import MemorySource
@@ -99,13 +99,18 @@ class CommandGate:
         new = source.cib()
         if unseal(new).same(session.workspace.root):
             return
-        before = set(session.findings_of(session.document())) if self._is_forced else set()
+        before = _forceable_errors(session) if self._is_forced else set()
         with session.one_line(line):
             session.workspace = Workspace(unseal(new))
         if self._is_forced:  # the commit must not require --force again
-            forced = set(session.findings_of(new)) - before
-            session.waived |= {f for f in forced if f.force}
+            session.waived |= _forceable_errors(session) - before
         session.run.note("Added to the working copy; run commit to apply it.")
+
+
+def _forceable_errors(session: Session) -> set[Finding]:
+    from pcsx.change.review import review_change
+
+    return review_change(session.pending()._replace(is_forced=True)).overridden
 
 
 def _is_harmless(run: CommandContext) -> bool:

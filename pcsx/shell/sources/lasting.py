@@ -28,6 +28,8 @@ def without_temporary_changes(run: Run, cib: Cib) -> Cib:
     try:
         reply = run.source.call(Changes())
     except NotAuthorised:  # a user who may not read the history can still save what is visible
+        text = "you may not read the history, so a temporary change in progress would be included"
+        run.warn(text, code="not-checked")
         return cib
     ends = reply.get("temporary", {})  # a daemon of release 0.4 or older does not report them
     names = {name for name, end in ends.items() if end is None or cib.version < Version(*end)}

@@ -31,7 +31,7 @@ from pcsx.protocol import (
 )
 
 if TYPE_CHECKING:
-    from pcsx.readiness.verification import Scope
+    from pcsx.change.impact.verification import Scope
     from pcsx.replies import ProgressMessage
     from pcsx.status.model import IdleReply, StatusReply
 

@@ -78,7 +78,7 @@ def test_nothing_is_explained_that_is_never_told() -> None:
         )
     }
     # `explain` goes on knowing the codes of earlier releases.
-    released = {"parameter-deprecated", "parameter-value", "resource-tagged"}
+    released = {"parameter-deprecated", "parameter-value", "resource-tagged", "unordered-removal"}
     assert sorted({*MEANINGS} - _given() - made - released) == []
 
 

@@ -153,7 +153,7 @@ def test_new_last_member_that_would_drag_its_group_around_is_announced(site):
 
 
 def test_scheduler_error_blocks_no_change(site, monkeypatch):
-    monkeypatch.setattr("pcsx.readiness.rehearsal.decide", lambda _work: 1 / 0)
+    monkeypatch.setattr("pcsx.change.impact.rehearsal.decide", lambda _work: 1 / 0)
     assert "the effect on the services is unknown" in site.must("node standby n2")
 
 

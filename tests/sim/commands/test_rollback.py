@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.change.impact.verification import Scope, find_scope
 from pcsx.cib.checks import HOLDS, configured
 from pcsx.cib.edit.resources import disable, enable
 from pcsx.daemon.state.timers import LEASE_MS
 from pcsx.protocol import Tool
-from pcsx.readiness.verification import Scope, find_scope
 from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.procedures import health
 from pcsx.shell.sources.live import LiveSource

@@ -9,11 +9,11 @@ from unittest.mock import patch
 import pytest
 
 from pcsx.agents import Exit
+from pcsx.change.impact.rehearsal import Rehearsal
 from pcsx.cib.new_cluster import DEFAULTS_PREFIX, RESOURCE_DEFAULTS
 from pcsx.cib.start_failures import PAUSES_S, StartFailures
 from pcsx.pe.schedule import schedule
 from pcsx.protocol import Cleanup, RunAgent
-from pcsx.readiness.rehearsal import Rehearsal
 from tests.sim.planning import POWER, WEB, Planning
 
 GENERIC, NOT_INSTALLED, NOT_CONFIGURED = 1, 5, 6

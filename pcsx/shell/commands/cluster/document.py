@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from pcsx.change.intent import Intent
+from pcsx.change.intent import Intent, Origin
 from pcsx.cib import patch, sections, upgrade
 from pcsx.cib.change_check import check_cib
 from pcsx.cib.document import MAX_BYTES, SECTIONS, Cib
@@ -87,11 +87,10 @@ def _read_xml(path: str) -> bytes:
 
 def _validate_and_commit(run: Run, edit: Callable[[Cib], Cib]) -> None:
     """Commit the result of *edit*, after the same validation that individual commands apply."""
-    from pcsx.shell.validation.change import validated
 
     # Scripts for pcs use --force on individual edits of a file, and then push it without.
     run.is_import = is_called("pcs")
-    run.change(lambda base: validated(run, base, edit(base)), shape=True)
+    run.change(edit, origin=Origin.XML)
 
 
 def cib_push(run: Run, words: list[str]) -> None:
@@ -191,8 +190,8 @@ def verify(run: Run, words: list[str]) -> None:
     document = FileSource(words[0]).cib() if words else run.cib()
     findings = check_cib(document)
     if run.flag("full"):
+        from pcsx.change.rules.advice import check_agents
         from pcsx.shell.agents.lookup import Agents
-        from pcsx.shell.crm.advice import check_agents
 
         findings += check_agents(document, Agents(run))
     run.give([finding.to_json() for finding in findings])

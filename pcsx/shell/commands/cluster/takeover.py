@@ -10,7 +10,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from pcsx.change.intent import Intent
+from pcsx.change.intent import Intent, Origin
 from pcsx.errors import Finding, NoCluster
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -116,14 +116,13 @@ def _other_managers(run: Run) -> list[Finding]:
 
 def _commit(run: Run, converted: Cib) -> None:
     from pcsx.cib.sections import with_configuration
-    from pcsx.shell.change.keep_state import with_state_kept
 
     if run.file is not None and not Path(run.file).exists():
         run.changed = True
         run.write_file(run.file, converted.to_bytes())
         return
     run.is_import = True
-    run.change(lambda base: with_state_kept(run, base, with_configuration(base, converted)))
+    run.change(lambda base: with_configuration(base, converted), origin=Origin.XML)
 
 
 def _lost_protection(

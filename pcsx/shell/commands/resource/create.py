@@ -9,6 +9,7 @@ from typing import Final
 from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName
 from pcsx.change.intent import Intent
+from pcsx.change.rules.parameters import check_new_parameters, check_unique_parameters
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import delete as deletion
 from pcsx.cib.edit import operations, read, resources
@@ -18,8 +19,6 @@ from pcsx.errors import Finding
 from pcsx.shell.agents.lookup import (
     Agents,
     advised_operations,
-    check_new_parameters,
-    check_unique_parameters,
 )
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words

@@ -162,7 +162,8 @@ def validate_agent(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource agent validate ocf:heartbeat:IPaddr2 ip=192.0.2.9 cidr_netmask=24
     """
-    from pcsx.shell.agents.lookup import Agents, check_new_parameters
+    from pcsx.change.rules.parameters import check_new_parameters
+    from pcsx.shell.agents.lookup import Agents
     from pcsx.shell.agents.runs import validate
 
     names, options = args.leading_and_pairs(words)

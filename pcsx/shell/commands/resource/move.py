@@ -221,7 +221,7 @@ def clear(run: Run, words: list[str]) -> None:
 def _guard_move(run: Run, edit: Callable[[Cib], Cib], node: str) -> None:
     """Guard the move to *node*, or to any other, by the state that its constraint brings about."""
     if run.is_live:
-        from pcsx.readiness.impact import PlannedOperation
+        from pcsx.change.impact.planner import PlannedOperation
         from pcsx.shell.change.outage_guard import guard_operation
 
         guard_operation(run, PlannedOperation(edit(run.cib())), target=node, evacuates=not node)

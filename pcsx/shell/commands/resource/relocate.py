@@ -102,9 +102,10 @@ def relocate_now(run: Run, words: list[str]) -> None:
         return base
 
     if relocations and run.is_live:
-        from pcsx.shell.change.outage_guard import check_edit
+        from pcsx.change.impact.planner import PlannedOperation
+        from pcsx.shell.change.outage_guard import guard_operation
 
-        run.judge(check_edit(run, run.cib(), add_constraints(run.cib())))
+        guard_operation(run, PlannedOperation(add_constraints(run.cib())))
     if run.flag("dry-run") or not relocations:
         run.changed = bool(relocations)
         return

@@ -98,7 +98,7 @@ def restart(run: Run, words: list[str]) -> None:
 
 def _guard_restart(run: Run, id: str, node: str, stopped: Cib) -> None:
     """Refuse a restart that cannot succeed. *stopped* is the configuration that stops *id*."""
-    from pcsx.readiness.impact import PlannedOperation
+    from pcsx.change.impact.planner import PlannedOperation
     from pcsx.shell.change.outage_guard import guard_operation
     from pcsx.shell.output.running import primitives_of, read_now
 

@@ -169,7 +169,7 @@ def _with_members(cib: Cib, words: list[str]) -> set[str]:
 
 def _require_no_later_outage(run: Run, words: list[str]) -> None:
     """Refuse if another service would stop in a later transition, as after a `ping` clone stops."""
-    from pcsx.readiness.impact import ImpactPlanner, NodeFaults, PlannedOperation
+    from pcsx.change.impact.planner import ImpactPlanner, NodeFaults, PlannedOperation
 
     base = run.cib()
     operation = PlannedOperation(resources.disable(base, words))

@@ -6,11 +6,12 @@ from collections.abc import Mapping
 
 from pcsx.agents.names import parse_agent
 from pcsx.change.intent import Intent
+from pcsx.change.rules.parameters import check_changed_parameters, check_unique_parameters
 from pcsx.cib.attributes import with_attribute
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.errors import Finding, Refused
-from pcsx.shell.agents.lookup import Agents, check_changed_parameters
+from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.commands.resource.create import refuse_guest_meta, validate_with_agent
 from pcsx.shell.commands.resource.groups import check_promotable
 from pcsx.shell.core import args
@@ -90,7 +91,7 @@ def validate_operation_names(run: Run, id: str, names: list[str]) -> None:
     agent = dict(read.agents_everywhere(run.cib())).get(id) if names else None
     name = parse_agent(agent) if agent is not None else None
     if name is not None and (metadata := Agents(run).metadata(name)) is not None:
-        from pcsx.shell.validation.resources import check_operation_names
+        from pcsx.change.rules.resources import check_operation_names
 
         run.judge(check_operation_names(names, metadata))
 
@@ -109,8 +110,6 @@ def _validate_parameters(
     before = read.parameters(run.cib(), id)
     kind = "stonith" if name.standard == "stonith" else kind
     findings = list(check_changed_parameters(name, metadata, params, before, kind=kind))
-    from pcsx.shell.agents.lookup import check_unique_parameters
-
     after = {key: value for key, value in {**before, **params}.items() if value}
     others = [
         (other, values)

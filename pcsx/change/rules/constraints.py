@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from itertools import combinations
-from typing import TYPE_CHECKING
 
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agents_everywhere, node_names
+from pcsx.cib.edit.tree import Element
 from pcsx.cib.elements import CONSTRAINTS
 from pcsx.cib.remote import implied_nodes
 from pcsx.errors import Finding, did_you_mean
 from pcsx.values import parse_role
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.cib.edit.tree import Element
 
 
 def check_constraints(cib: Cib, *, is_live: bool) -> Iterator[Finding]:

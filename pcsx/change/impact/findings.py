@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
+from pcsx.change.impact.planner import Impact, NodeFaults, Outage, Relocation
+from pcsx.change.impact.rehearsal import Place
+from pcsx.change.impact.unmanaged_dependents import BrokenOrder
 from pcsx.errors import Finding, Severity
-from pcsx.readiness.impact import Impact, NodeFaults, Outage, Relocation
-from pcsx.readiness.rehearsal import Place
-from pcsx.readiness.unmanaged_dependents import BrokenOrder
 from pcsx.text.listing import listed
-
-STALE_COPY: Final = "stale-copy"
-NEEDED_BY_UNMANAGED: Final = "needed-by-unmanaged"
-RISKS_TO_DATA: Final = (STALE_COPY, NEEDED_BY_UNMANAGED)
 
 
 class FindingRules(NamedTuple):
@@ -44,7 +40,7 @@ def impact_findings(impact: Impact, faults: NodeFaults, rules: FindingRules) -> 
         effect = "it cannot be promoted there" if withheld else "promoting it could lose writes"
         text = f"{id} on {node} is not known to be up to date, so {effect}"
         hint = "Nothing was changed. Wait until it has caught up, as pcsx status shows."
-        yield Finding.error("stale-copy", id, text, hint=hint, force=STALE_COPY)
+        yield Finding.error("stale-copy", id, text, hint=hint, force="stale-copy")
         return
     yield from _outages(impact.outages, rules)
     # The cause of an outage already names the starts that fail.
@@ -75,7 +71,7 @@ def _unmanaged_dependents(orders: Sequence[BrokenOrder]) -> Iterator[Finding]:
             f"maintenance. If you have stopped it by hand, run pcsx resource refresh {dependent}."
         )
         if is_local:
-            force = NEEDED_BY_UNMANAGED
+            force = "needed-by-unmanaged"
             yield Finding.error("needed-by-unmanaged", dependent, text, hint=hint, force=force)
         else:
             yield Finding.warning("needed-by-unmanaged", dependent, text)
@@ -109,6 +105,12 @@ def _outages(outages: Sequence[Outage], rules: FindingRules) -> Iterator[Finding
         text = f"{listed(names)} {verb} {effect}" + (f", because {cause}" if cause else "")
         if is_refused:
             hint = "Nothing was changed. Fix the cause first, or use --force to accept the outage."
+            if group[0].is_intended:
+                hint += f" To accept it always: pcsx resource meta {subject} pcsx-reserve=false"
+            else:
+                hint += (
+                    f" If it is a past failure that you have fixed: pcsx resource cleanup {subject}"
+                )
             yield Finding.error("causes-outage", subject, text, hint=hint, force="causes-outage")
         else:
             yield Finding.warning("stops-service", subject, text)

@@ -8,12 +8,13 @@ BMC or the witness would intercept their traffic.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
 from functools import lru_cache
 from ipaddress import ip_network
 from itertools import product
 from typing import TYPE_CHECKING, Final
 
+from pcsx.change.facts import PendingChange, ReviewFacts
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import every_parameter, groups, kind_of, resource_ids
 from pcsx.cib.virtual_ips import (
     VirtualIp,
@@ -23,46 +24,44 @@ from pcsx.cib.virtual_ips import (
     remote_owners,
     virtual_ips,
 )
-from pcsx.errors import Failed, Finding, NotAuthorised, PcsxError, Severity
-from pcsx.shell.validation.keepalived import check_keepalived
+from pcsx.errors import Finding, NotAuthorised, PcsxError, Severity
 
 if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
     from pcsx.readiness.machine.facts import InterfaceAddress
-    from pcsx.shell.core.context import CommandContext
     from pcsx.status.model import DaemonNode
 
+KEEPALIVED_GUIDE: Final = 'See "Migrate from keepalived" in the manual (docs/migrate/keepalived.md)'
 _ROUTE_NODES_MAX: Final = 3
 """How many nodes are asked for their gateways, which they usually share."""
 
 
-def check_virtual_ips(run: CommandContext, old: Cib, new: Cib) -> list[Finding]:
-    """Return the address conflicts that *new* introduces, and the nodes that it would cut off."""
-    if old.sections and old.sections.get("resources") == new.sections.get("resources"):
-        return []
+def check_configured_addresses(change: PendingChange) -> Iterator[Finding]:
+    """Yield an error for each new conflict with a fence device or a remote node."""
+    if not change.alters_resources or not (vips := virtual_ips(change.new)):
+        return
+    owners = configured_owners(change.new)
+    if conflicts := [vip for vip in vips if vip.address in owners]:
+        known = {v.address for v in virtual_ips(change.base)} & {*configured_owners(change.base)}
+        yield from (
+            address_conflict(v, owners[v.address]) for v in conflicts if v.address not in known
+        )
+
+
+def check_node_addresses(change: PendingChange) -> Iterator[Finding]:
+    """Yield the new conflicts with the nodes' addresses, and the nodes that would be cut off."""
+    if not change.alters_resources:
+        return
+    old, new = change.base, change.new
     before, after = virtual_ips(old), virtual_ips(new)
-    if not (before or after):
-        return []
     known, kept = {vip.address for vip in before}, set(after)
     added = [vip for vip in after if vip.address not in known]
     stopped = [vip for vip in before if _is_stopped_by(vip, old, new, is_kept=vip in kept)]
-    owners, old_owners = configured_owners(new), configured_owners(old)
-    findings = [
-        address_conflict(vip, owners[vip.address])
-        for vip in after
-        if vip.address in owners and not (vip.address in known and vip.address in old_owners)
-    ]
-    if run.is_import:  # the original cluster may have shared an address on purpose
-        findings = [replace(finding, severity=Severity.WARNING, force="") for finding in findings]
-    if run.is_live and (added or stopped):
-        from pcsx.protocol import GetStatus
-
-        nodes = run.source.call(GetStatus())["nodes"]
-        findings += _check_stopped(old, new, stopped, nodes)
-        findings += _check_handovers(old, new, [vip for vip in before if vip not in kept], after)
+    if added or stopped:
+        nodes, owners = change.facts.status()["nodes"], configured_owners(new)
+        yield from _check_stopped(change, stopped, nodes)
+        yield from _check_handovers(old, new, [vip for vip in before if vip not in kept], after)
         if unclaimed := [vip for vip in added if vip.address not in owners]:
-            findings += _check_added(run, old, unclaimed, nodes)
-    return findings
+            yield from _check_added(change, unclaimed, nodes)
 
 
 def _check_handovers(
@@ -87,14 +86,12 @@ def _check_handovers(
 
 
 def _check_added(
-    run: CommandContext, old: Cib, vips: list[VirtualIp], nodes: list[DaemonNode]
+    change: PendingChange, vips: list[VirtualIp], nodes: list[DaemonNode]
 ) -> Iterator[Finding]:
     """Yield a finding for each new VIP whose address already belongs to a node or the witness."""
-    from pcsx.protocol import QuorumInfo
-
-    owners = _link_owners(nodes)
-    if witness := run.source.call(QuorumInfo())["witness"]:
-        owners |= owners_by_address([("the witness", _without_ports(witness["addresses"]))])
+    old, facts = change.base, change.facts
+    witness = _without_ports(facts.witness_addresses())
+    owners = _link_owners(nodes) | owners_by_address([("the witness", witness)])
     yield from (address_conflict(vip, owners[vip.address]) for vip in vips if vip.address in owners)
     # A node is expected to have the address of an imported resource, or of a deleted one that is
     # still stopping.
@@ -104,11 +101,11 @@ def _check_added(
     if not vips:
         return
     online = [node["name"] for node in nodes if node["online"]]
-    if run.is_import:
-        yield from check_keepalived(vips, online, ())
+    if change.is_import:
+        yield from _check_keepalived(facts, vips, online, ())
         return
-    addresses, unanswered = _ask_interfaces(nodes, vips[0])
-    yield from check_keepalived(vips, online, addresses)
+    addresses, unanswered = _ask_interfaces(change.facts, nodes, vips[0])
+    yield from _check_keepalived(facts, vips, online, addresses)
     yield from unanswered
     for vip, (node, assigned) in product(vips, addresses):
         if vip.address == str(assigned.ip) and assigned.is_floating:
@@ -119,43 +116,68 @@ def _check_added(
             yield Finding.warning("address-in-use", vip.resource, text)
         elif vip.address == str(assigned.ip):
             yield address_conflict(vip, f"node {node} ({assigned.interface})")
-    yield from _check_network(vips, addresses)
+    yield from _check_network(facts, vips, addresses)
+
+
+def _check_keepalived(
+    facts: ReviewFacts,
+    vips: list[VirtualIp],
+    nodes: list[str],
+    assigned: Iterable[tuple[str, InterfaceAddress]],
+) -> Iterator[Finding]:
+    """Yield a warning for each of *vips* that a keepalived on one of the *nodes* manages too.
+
+    *assigned* are the addresses that the nodes have now. They reveal a virtual IP that keepalived's
+    configuration does not spell out, because it uses a variable or was edited.
+    """
+    answers = facts.ask_nodes(nodes, lambda node: node.keepalived_addresses())
+    # A node that does not respond is reported by the check of its interfaces.
+    running = {node: answer for node, answer in answers.items() if isinstance(answer, set)}
+    held = {(node, str(address.ip)) for node, address in assigned if address.is_floating}
+    for vip in vips:
+        owners = [
+            node
+            for node, addresses in running.items()
+            if vip.address in addresses or (node, vip.address) in held
+        ]
+        if owners:
+            text = (
+                f"keepalived is running with {vip.address} on {', '.join(owners)}, so two nodes "
+                f"can have that address until keepalived is stopped on all nodes. "
+                f"{KEEPALIVED_GUIDE}"
+            )
+            yield Finding.warning("keepalived-running", vip.resource, text)
 
 
 def _check_network(
-    vips: list[VirtualIp], addresses: list[tuple[str, InterfaceAddress]]
+    facts: ReviewFacts, vips: list[VirtualIp], addresses: list[tuple[str, InterfaceAddress]]
 ) -> Iterator[Finding]:
     """Yield an error for each of *vips* that is a broadcast address, or that of a gateway."""
-    from pcsx.shell.crm.recipes.survey import facts_of
-
     owners = {
         str(network.broadcast_address): f"broadcasts in {network}"
         for _, assigned in addresses
         if assigned.ip.version == 4 and assigned.prefix < 31
         for network in [ip_network((assigned.ip, assigned.prefix), strict=False)]
     }
-    answers, failures = 0, []
-    for node in sorted({name for name, _ in addresses}):
-        try:
-            owners |= dict.fromkeys(facts_of(node).gateways(), f"a gateway of {node}")
-        except Failed as error:
-            failures.append((node, f"cannot check the gateways of {node} ({error})"))
+    asked = sorted({name for name, _ in addresses})[:_ROUTE_NODES_MAX]
+    answers = facts.ask_nodes(asked, lambda node: node.gateways())
+    for node, answer in answers.items():
+        if not isinstance(answer, PcsxError):
+            owners |= dict.fromkeys(answer, f"a gateway of {node}")
             continue
-        if (answers := answers + 1) == _ROUTE_NODES_MAX:
-            break
-    for node, text in failures:
-        # pcsx 0.3 cannot list a node's routes, so an answer from any one node is accepted.
-        if answers:
-            yield Finding.warning("not-checked", node, text)
-        else:
+        text = f"cannot check the gateways of {node} ({answer})"
+        if all(isinstance(other, PcsxError) for other in answers.values()):
             yield Finding.error("not-checked", node, text, force="not-checked")
+        else:
+            yield Finding.warning("not-checked", node, text)
     yield from (address_conflict(vip, owners[vip.address]) for vip in vips if vip.address in owners)
 
 
 def _check_stopped(
-    old: Cib, new: Cib, vips: list[VirtualIp], nodes: list[DaemonNode]
+    change: PendingChange, vips: list[VirtualIp], nodes: list[DaemonNode]
 ) -> Iterator[Finding]:
     """Yield an error for each of *vips* whose stop would remove a node's own address."""
+    old, new = change.base, change.new
     owners = _link_owners(nodes) | remote_owners(old)
     yield from (
         _address_removed_error(vip, owners[vip.address]) for vip in vips if vip.address in owners
@@ -172,7 +194,7 @@ def _check_stopped(
     ]
     if not vips:
         return
-    addresses, unanswered = _ask_interfaces(nodes, vips[0])
+    addresses, unanswered = _ask_interfaces(change.facts, nodes, vips[0])
     yield from (finding for finding in unanswered if finding.severity is Severity.ERROR)
     for vip, (node, assigned) in product(vips, addresses):
         if vip.address == str(assigned.ip) and not assigned.is_floating:
@@ -193,25 +215,16 @@ def _link_owners(nodes: list[DaemonNode]) -> dict[str, str]:
 
 
 def _ask_interfaces(
-    nodes: list[DaemonNode], vip: VirtualIp
+    facts: ReviewFacts, nodes: list[DaemonNode], vip: VirtualIp
 ) -> tuple[list[tuple[str, InterfaceAddress]], list[Finding]]:
     """Return the online nodes' addresses, and a finding for each node that could not be queried."""
-    from concurrent.futures import ThreadPoolExecutor
-
-    from pcsx.shell.crm.recipes.survey import NodeTooOld, facts_of
-
     names = [node["name"] for node in nodes if node["online"]]
-    with ThreadPoolExecutor(16) as threads:
-        answers = {name: threads.submit(facts_of(name).interfaces) for name in names}
     addresses, unanswered = [], []
-    for name, answer in answers.items():
-        try:
-            interfaces = answer.result()
-        except PcsxError as error:
-            text = f"cannot check whether {name} has the address {vip.address} ({error})"
-            # Reading a node's interfaces needs full rights, which changing a resource does not. An
-            # old node never answers, and commands must keep working during an upgrade.
-            if isinstance(error, NotAuthorised | NodeTooOld):
+    for name, interfaces in facts.ask_nodes(names, lambda node: node.interfaces()).items():
+        if isinstance(interfaces, PcsxError):
+            text = f"cannot check whether {name} has the address {vip.address} ({interfaces})"
+            # Reading a node's interfaces needs full rights, which changing a resource does not.
+            if isinstance(interfaces, NotAuthorised):
                 unanswered.append(Finding.warning("not-checked", name, text))
             else:
                 unanswered.append(Finding.error("not-checked", name, text, force="not-checked"))

@@ -3,59 +3,36 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
+from pcsx.change.facts import PendingChange
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.tree import Element
 from pcsx.cib.elements import CONSTRAINTS, RESOURCES
+from pcsx.cib.resource_structure import promotables
 from pcsx.errors import Finding
 from pcsx.values import INFINITY, parse_score
 
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
-    from pcsx.cib.edit.tree import Element
-    from pcsx.shell.core.context import CommandContext
 
-
-def check_regrouping(run: CommandContext, base: Cib, new: Cib) -> Iterator[Finding]:
-    """Yield an error for each group that *new* splits, and a warning for each lost constraint."""
+def check_groups(change: PendingChange) -> Iterator[Finding]:
+    """Yield an error for each group that is split, and a warning for each lost constraint."""
+    base, new = change.base, change.new
     if splits := _splitting_colocations(new):
         for id in sorted(splits.keys() - _splitting_colocations(base).keys()):
-            text = (
-                f"{id} keeps two members of the group {splits[id]} apart, which would split the "
-                "group"
-            )
-            hint = (
-                f"Remove one of them from the group first: pcsx resource ungroup {splits[id]} "
-                "MEMBER"
-            )
-            if run.is_import:
-                yield Finding.warning("group-split", id, text, hint=hint)
-            else:
-                yield Finding.error("group-split", id, text, hint=hint, force="group-split")
+            group = splits[id]
+            text = f"{id} keeps two members of the group {group} apart, which would split the group"
+            hint = f"Remove one of them from the group first: pcsx resource ungroup {group} MEMBER"
+            yield Finding.error("group-split", id, text, hint=hint, force="group-split")
     yield from _dropped_constraints(base, new)
-    before, after = _positions(base), _positions(new)
-    regrouped = {id for id in before.keys() & after.keys() if before[id] != after[id]}
-    if regrouped and run.is_live:
-        yield from _uncloned_databases(base, new, regrouped)
 
 
-def _positions(cib: Cib) -> dict[str, tuple[str, ...]]:
-    """Return for each primitive the kinds of its parents, and the member that precedes it."""
-    positions = {}
-    for primitive in cib.tree.iterfind("configuration/resources//primitive"):
-        parents = [str(parent.tag) for parent in primitive.iterancestors(*RESOURCES)]
-        earlier = primitive.itersiblings("primitive", preceding=True) if parents else ()
-        previous = next((member.get("id", "") for member in earlier), "")
-        positions[primitive.get("id", "")] = (*parents, previous)
-    return positions
+def check_uncloned_databases(change: PendingChange) -> Iterator[Finding]:
+    """Yield an error for each replicated service that would no longer be in a promotable clone."""
+    base, new = change.base, change.new
+    if uncloned := set(promotables(base.tree)) - set(promotables(new.tree)):
+        from pcsx.cib.running_state import records_of
 
-
-def _uncloned_databases(base: Cib, new: Cib, regrouped: set[str]) -> Iterator[Finding]:
-    """Yield an error for each replicated service that *new* takes out of its promotable clone."""
-    from pcsx.cib.attributes import is_promotable
-    from pcsx.cib.running_state import records_of
-
-    for id in sorted(regrouped.intersection(record.owner for record in records_of(base).values())):
-        if is_promotable(base, id) and not is_promotable(new, id):
+        owners = {record.owner for record in records_of(base).values()}
+        for id in sorted(uncloned & owners & _resources(new).keys()):
             text = f"{id} would no longer be promotable, so the service would have no primary"
             yield Finding.error("loses-primary", id, text, force="loses-primary")
 

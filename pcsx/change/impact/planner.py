@@ -1,7 +1,7 @@
 """Work out what a planned operation would do to the services that are running.
 
 An outage is *intended* if it would happen on perfectly healthy nodes too: then the configuration
-asks for it. `shell/change/outage_guard.py` decides what to refuse.
+asks for it. `change/policy.py` decides what to refuse.
 
 The operation is simulated (a `Rehearsal`) with the nodes' known faults, and the result, `after`, is
 compared with up to three other simulations:
@@ -20,6 +20,15 @@ from datetime import datetime
 from itertools import chain
 from typing import Final, NamedTuple
 
+from pcsx.change.impact.rehearsal import (
+    Place,
+    Rehearsal,
+    ServicePart,
+    StartFault,
+    service_parts,
+    serving_nodes,
+)
+from pcsx.change.impact.unmanaged_dependents import BrokenOrder, broken_orders
 from pcsx.cib.checks import FAILS, HOLDS, RESULT_PREFIX
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
@@ -35,16 +44,7 @@ from pcsx.pe.replicas import replica_state
 from pcsx.pe.why import Explainer, health_attributes
 from pcsx.readiness.causes import find_cause
 from pcsx.readiness.forecast import requires_failover
-from pcsx.readiness.rehearsal import (
-    Place,
-    Rehearsal,
-    ServicePart,
-    StartFault,
-    service_parts,
-    serving_nodes,
-)
 from pcsx.readiness.replicas import can_take_over, count_needed, find_uncounted
-from pcsx.readiness.unmanaged_dependents import BrokenOrder, broken_orders
 from pcsx.text.listing import listed
 from pcsx.values import parse_score
 

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.document import Cib
 from pcsx.cib.options import CLUSTER
 from pcsx.cib.property_sets import BOOTSTRAP, Setting, key_of, settings_under
 from pcsx.errors import Finding, did_you_mean
-
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
 
 WATCHDOG_TIMEOUT: Final = "stonith-watchdog-timeout"
 _SETS: Final = ("instance_attributes", "meta_attributes", "utilization", "cluster_property_set")

@@ -1,13 +1,14 @@
-"""Check the deletion or renaming of resources. `outage_guard.py` reports the interruptions."""
+"""Check the deletion or renaming of resources. The guard reports the interruptions."""
 
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Set
-from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
+from pcsx.change.facts import PendingChange, active_instances
 from pcsx.cib.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.document import Cib
 from pcsx.cib.drbd_fences import fences_of, with_fences_of
 from pcsx.cib.edit import read
 from pcsx.cib.left_alone import left_alone
@@ -16,42 +17,31 @@ from pcsx.errors import Finding
 from pcsx.text.listing import listed
 
 if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
     from pcsx.pe.model import WorkingSet
-    from pcsx.shell.core.context import CommandContext
 
 Locations = dict[str, str]
 """The nodes on which each running resource is active, as text."""
 
 
-def check_deletions(run: CommandContext, base: Cib, new: Cib) -> Iterator[Finding]:
-    """Yield the findings on the resources and DRBD's fences that *new* removes from *base*."""
+def check_deletions(change: PendingChange) -> Iterator[Finding]:
+    """Yield the findings on the resources and DRBD's fences that *change* removes."""
+    base, new = change.base, change.new
     yield from _lifted_fences(base, new)
-    if run.is_live:
-        yield from _stranded_services(base, new)
     if not (deleted := set(read.resource_ids(base)).difference(read.resource_ids(new))):
         return
-    from pcsx.cib.removals import removal_of
-    from pcsx.shell.output.running import active_nodes, primitives_of, read_now
-
-    removal = removal_of(base, new)
-    if run.is_live:
+    if change.facts.is_live:
         yield from _lost_records(base, likely_renames(base, new))
     if not base.holds("status"):
         return
-    work = read_now(base)
+    work = change.read_state()
     yield from _unknown_remotes(work, deleted)
     if not cluster_options(new).stop_removed_resources:
         return
-    running = {
-        id: nodes for id in deleted if (nodes := ", ".join(active_nodes(primitives_of(work, id))))
-    }
+    places = {id: {node for node, _ in active_instances(work, id)} for id in deleted}
+    running = {id: ", ".join(sorted(nodes)) for id, nodes in places.items() if nodes}
     yield from _unmanaged_deletions(base, running)
     if gone := running.keys() - likely_renames(base, new).keys():
-        yield from _lost_storage(base, work, gone, deleted)
-    is_ordered = bool(removal.added or removal.orders)
-    if run.is_live and is_ordered and not running.keys().isdisjoint(removal.removed):
-        yield from _older_releases(run)
+        yield from _lost_storage(change, work, gone, deleted)
 
 
 def likely_renames(base: Cib, new: Cib) -> dict[str, str]:
@@ -107,19 +97,18 @@ def _unknown_remotes(work: WorkingSet, deleted: Set[str]) -> Iterator[Finding]:
         yield Finding.error("remote-not-fenced", name, text, hint=hint, force="remote-not-fenced")
 
 
-def _stranded_services(base: Cib, new: Cib) -> Iterator[Finding]:
+def check_stranded_services(change: PendingChange) -> Iterator[Finding]:
     """Yield an error for each removed remote or guest node whose services cannot move.
 
     The node would stay connected for them, but a connection that is no longer configured is not
     recovered after a failure. The cluster would then start these services a second time.
     """
+    base, new = change.base, change.new
     nodes = {name for name, node in implied_nodes(base).items() if node.kind is not NodeKind.BUNDLE}
     if not nodes or not (removed := nodes - implied_nodes(new).keys()):
         return
-    from pcsx.shell.output.running import read_now
-
     remaining = set(read.resource_ids(new))
-    for node in (node for node in read_now(base).nodes if node.name in removed):
+    for node in (node for node in change.read_state().nodes if node.name in removed):
         if stuck := remaining & {rsc.base_id for rsc in node.running if not rsc.managed}:
             text = f"{node.name} is running {listed(sorted(stuck))}, which the cluster cannot move"
             hint = "First end maintenance, manage the resources again, or clean up a failed stop."
@@ -146,7 +135,7 @@ def _unmanaged_deletions(base: Cib, running: Locations) -> Iterator[Finding]:
 
 
 def _lost_storage(
-    base: Cib, work: WorkingSet, gone: Set[str], deleted: Set[str]
+    change: PendingChange, work: WorkingSet, gone: Set[str], deleted: Set[str]
 ) -> Iterator[Finding]:
     """Warn about the running resources that outlive their storage, which is among *gone*.
 
@@ -158,7 +147,7 @@ def _lost_storage(
     resources = (rsc for id in gone for rsc in work.by_base_id.get(id, ()))
     if not any(provides_storage(each) for rsc in resources for each in rsc.primitives()):
         return
-    candidates = Candidates(base, datetime.now(UTC))
+    candidates = Candidates(change.base, change.facts.wall)
     users: dict[str, list[str]] = {}
     for id, rsc in candidates.primitives.items():
         if id not in deleted and any(each.active for each in work.by_base_id.get(id, ())):
@@ -167,15 +156,3 @@ def _lost_storage(
     for id in sorted(gone & users.keys()):
         text = f"{listed(users[id])} might fail without the storage that {id} provides"
         yield Finding.warning("stops-service", users[id][0], text)
-
-
-def _older_releases(run: CommandContext) -> Iterator[Finding]:
-    """Warn if a node that runs an older release could be the DC that carries out the change."""
-    from pcsx.protocol import RingStatus
-
-    if outdated := run.source.call(RingStatus())["feature"]["held_back"]:
-        text = (
-            f"pcsx has not been upgraded on {', '.join(outdated)}. A DC of release 0.4.0 or older "
-            "stops removed resources all at once, and starts new ones at the same time"
-        )
-        yield Finding.warning("unordered-removal", "", text)

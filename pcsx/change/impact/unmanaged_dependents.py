@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
+from pcsx.change.impact.rehearsal import Place, ServicePart, service_parts
 from pcsx.cib.stop_order import StopOrder
 from pcsx.pe.model import Node, Primitive, Role, WorkingSet
-from pcsx.readiness.rehearsal import Place, ServicePart, service_parts
 
 
 class BrokenOrder(NamedTuple):

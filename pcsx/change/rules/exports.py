@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
 
+from pcsx.change.facts import PendingChange
+from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import every_parameter
 from pcsx.errors import Finding, added_findings
 
-if TYPE_CHECKING:
-    from pcsx.cib.document import Cib
+_UUID_DIGITS = 32
 
 
-def check_exports(base: Cib, new: Cib) -> list[Finding]:
-    """Return an error for each fault of the NFS servers that *new* has and *base* has not."""
-    faults = list(_find_faults(new))
-    return list(added_findings(_find_faults(base), faults)) if faults else []
+def check_exports(change: PendingChange) -> list[Finding]:
+    """Return an error for each fault of the NFS servers that *change* introduces."""
+    faults = list(_find_faults(change.new))
+    return list(added_findings(_find_faults(change.base), faults)) if faults else []
 
 
 def _find_faults(cib: Cib) -> Iterator[Finding]:
@@ -33,9 +33,15 @@ def _ambiguous_exports(cib: Cib) -> Iterator[tuple[str, str]]:
             yield id, f"clientspec of {id} takes one network or host; add an export for each"
         # The exports of one group belong to one server, which tells them apart only by their fsid.
         group = next((parent.get("id") for parent in export.iterancestors("group")), None)
-        directory, fsid = params.get("directory", "").rstrip("/"), params.get("fsid", "")
-        if group and fsid:
-            first = directories.setdefault((group, "0" if fsid == "root" else fsid), directory)
+        fsid = params.get("fsid", "").replace("root", "0")
+        if not (group and fsid):
+            continue
+        # The agent numbers several directories consecutively.
+        for index, path in enumerate(params.get("directory", "").split()):
+            directory = path.rstrip("/")
+            if index and fsid.isdecimal() and len(fsid) < _UUID_DIGITS:
+                fsid = str(int(fsid) + 1)
+            first = directories.setdefault((group, fsid), directory)
             if first != directory:
                 both = " and ".join(sorted((first or "/", directory or "/")))
                 text = f"{both} are both exported with fsid={fsid}, so clients would confuse them"

@@ -7,21 +7,31 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import datetime
 
+from pcsx.change.facts import PendingChange
+from pcsx.change.rules.guest_images import changed_definitions, check_images
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding
-from pcsx.tools.guest_images import changed_definitions, check_images
 
 
-def check_changed_guests(base: Cib, new: Cib) -> Iterator[Finding]:
-    """Yield the errors in the definitions that differ between *base* and *new*."""
+def check_guests(change: PendingChange) -> Iterator[Finding]:
+    """Yield the errors in changed definitions, and warn of guests that use up the hosts' memory."""
+    base, new, wall = change.base, change.new, change.facts.wall
     for id, old_xml, new_xml in changed_definitions(base, new):
         yield from check_images(id, old_xml, new_xml)
-        yield from _check_memory(new, id, old_xml, new_xml)
+        yield from _check_memory(new, wall, id, old_xml, new_xml)
+    sizes = "//nvpair[@name='pcsx-memory' or @name='guest-memory']"
+    if change.alters_resources and new.tree.xpath(sizes):
+        from pcsx.readiness.guest_memory import memory_warnings
+
+        for id, text in memory_warnings(base, new, wall):
+            yield Finding.warning("reserve", id, text, hint="pcsx status")
 
 
-def _check_memory(cib: Cib, id: str, old_xml: str, new_xml: str) -> Iterator[Finding]:
+def _check_memory(
+    cib: Cib, wall: datetime, id: str, old_xml: str, new_xml: str
+) -> Iterator[Finding]:
     # The restart that applies the definition would stop a healthy guest and leave it stopped.
     from pcsx.agents.bundled.vm.definition import memory_mib
     from pcsx.agents.bundled.vm.parameters import GuestError
@@ -34,7 +44,7 @@ def _check_memory(cib: Cib, id: str, old_xml: str, new_xml: str) -> Iterator[Fin
     override = "//primitive[@id=$id]/utilization/nvpair[@name=$name]"
     if not size_mib or cib.tree.xpath(override, id=id, name=GUEST_MEMORY):
         return
-    work = working_set(cib, datetime.now(UTC))
+    work = working_set(cib, wall)
     guest = next((rsc for rsc in work.sized_guests if rsc.id == id and rsc.active), None)
     if guest is None or guest.memory is None:  # the command that starts it warns instead
         return

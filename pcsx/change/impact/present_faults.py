@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from pcsx.change.impact.rehearsal import Place, StartFault
 from pcsx.readiness.assessment import Grade
 from pcsx.readiness.model import ReadinessFacts
-from pcsx.readiness.rehearsal import Place, StartFault
 from pcsx.readiness.reports import FAULTS, is_fatal_start, reasons_by_place
 from pcsx.readiness.takeovers import TakeoverTable
 

@@ -4,29 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
-from pcsx.agents.names import parse_agent
-from pcsx.cib.checks import CHECKER_AGENT
-from pcsx.cib.edit import operations
-from pcsx.cib.edit.read import agents_everywhere, every_parameter
-from pcsx.cib.options import OPERATION
-from pcsx.cib.resource_structure import promotables
-from pcsx.errors import Finding, did_you_mean
-from pcsx.shell.agents.lookup import (
+from pcsx.agents.metadata import AgentDescription
+from pcsx.agents.names import AgentName, parse_agent
+from pcsx.change.facts import AgentCatalog
+from pcsx.change.rules.parameters import (
     TARGET_REFUSED,
-    Agents,
     allowed_parameters,
     check_changed_parameters,
     check_new_parameters,
     check_unique_parameters,
     is_systemd_target,
 )
-
-if TYPE_CHECKING:
-    from pcsx.agents.metadata import AgentDescription
-    from pcsx.agents.names import AgentName
-    from pcsx.cib.document import Cib
+from pcsx.cib.checks import CHECKER_AGENT
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import operations
+from pcsx.cib.edit.read import agents_everywhere, every_parameter
+from pcsx.cib.options import OPERATION
+from pcsx.cib.resource_structure import promotables
+from pcsx.errors import Finding, did_you_mean
 
 _ALWAYS_VALID: Final = ("start", "stop", "monitor")
 """Operations that some agents implement without listing them."""
@@ -46,10 +43,8 @@ class _Primitive(NamedTuple):
     is_promoted: bool
 
 
-def check_changed_resources(old: Cib, new: Cib, agents: Agents) -> Iterator[Finding]:
+def check_changed_resources(old: Cib, new: Cib, agents: AgentCatalog) -> Iterator[Finding]:
     """Yield the findings for the primitives that *new* adds or changes."""
-    if old.sections and old.sections.get("resources") == new.sections.get("resources"):
-        return
     before, after = _primitives(old), _primitives(new)
     vanished = [primitive for id, primitive in before.items() if id not in after]
     for id, primitive in after.items():
@@ -100,7 +95,7 @@ def _primitives(cib: Cib) -> dict[str, _Primitive]:
 
 
 def _check_primitive(
-    id: str, previous: _Primitive | None, primitives: Mapping[str, _Primitive], agents: Agents
+    id: str, previous: _Primitive | None, primitives: Mapping[str, _Primitive], agents: AgentCatalog
 ) -> Iterator[Finding]:
     """Yield the findings for the primitive *id*; *previous* is None if it or its agent is new."""
     primitive = primitives[id]

@@ -1,0 +1,80 @@
+"""Refuse fence devices that would power off the wrong node, and warn when fencing is lost."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from pcsx.change.facts import PendingChange
+from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.read import node_names
+from pcsx.cib.fence_reach import static_names
+from pcsx.cib.fencing import Devices, devices_of
+from pcsx.cib.members import members_of
+from pcsx.cib.remote import implied_nodes
+from pcsx.errors import Finding
+from pcsx.readiness.shared_switches import find_shared_switches
+from pcsx.text.listing import listed
+
+
+def check_recovery(change: PendingChange) -> Iterator[Finding]:
+    """Warn if the cluster would no longer be able to recover its services.
+
+    This is no error, because scripts often enable fencing before they create a device.
+    """
+    base, new = change.base, change.new
+    before, after = devices_of(base), devices_of(new)
+    if before == after or not (has_services(base) and has_services(new)):
+        return
+    nodes, text = node_names(new), ""
+    if _lacks_devices(after) and not _lacks_devices(before):
+        text = (
+            "fencing is required, but no fence device is enabled, so the cluster will not recover "
+            "failed services. Create a device with pcsx stonith create"
+        )
+    elif exposed := sorted(_unfenceable(after, nodes) - _unfenceable(before, nodes)):
+        text = f"no device can fence {listed(exposed)}, so services will not fail over from there"
+    elif before.enabled and not after.enabled and len(members_of(new)) == 2:
+        options = cluster_options(new)
+        runs_alone = options.unsafe_two_node and options.no_quorum_policy is QuorumPolicy.IGNORE
+        if not (runs_alone or change.facts.witness_addresses()):
+            text = "without fencing, services will not fail over between the two nodes"
+    if text:
+        yield Finding.warning("fencing-missing", "cluster", text)
+
+
+def has_services(cib: Cib) -> bool:
+    """Return whether *cib* has a resource that is not a fence device."""
+    path = "configuration/resources//*[self::bundle or self::primitive[not(@class='stonith')]]"
+    return bool(cib.tree.xpath(path))
+
+
+def _lacks_devices(fencing: Devices) -> bool:
+    return fencing.enabled and not fencing.devices and not fencing.watchdog_timeout_ms
+
+
+def _unfenceable(fencing: Devices, nodes: list[str]) -> set[str]:
+    # A device without a list of hosts may be able to fence any node.
+    covered = {node for device in fencing.devices for node in static_names(device) or nodes}
+    covered |= {node for node in nodes if fencing.watchdog_ms(node)}
+    return set(nodes) - covered if fencing.enabled else set()
+
+
+def check_switches(change: PendingChange) -> Iterator[Finding]:
+    """Yield an error for the nodes that would begin to share a BMC or an outlet."""
+    return check_shared_switches(change.new, change.base)
+
+
+def check_shared_switches(new: Cib, old: Cib | None = None) -> Iterator[Finding]:
+    """Yield an error for the nodes that share a switch in *new*, unless they did so in *old*."""
+    shared = _shared_switches(new)
+    known = _shared_switches(old) if shared and old is not None else {}
+    for nodes, why in shared.items():
+        if not any(nodes <= before for before in known):
+            text = f"{why}, so the wrong node would be powered off"
+            hint = "Give each node its own address or plug."
+            yield Finding.error("switch-shared", min(nodes), text, hint=hint, force="switch-shared")
+
+
+def _shared_switches(cib: Cib) -> dict[frozenset[str], str]:
+    return find_shared_switches(devices_of(cib), {*node_names(cib), *implied_nodes(cib)})

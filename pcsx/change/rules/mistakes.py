@@ -1,0 +1,103 @@
+"""Warnings about changes that are valid, but are almost always a mistake."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+
+from pcsx.change.facts import PendingChange
+from pcsx.change.rules.hazards import hazards
+from pcsx.cib.checks import configured
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.read import every_parameter, node_names
+from pcsx.cib.elements import RESOURCES
+from pcsx.cib.evaluate import integer_of
+from pcsx.cib.options import META
+from pcsx.cib.virtual_ips import virtual_ips
+from pcsx.errors import Finding, added_findings
+from pcsx.text.listing import listed
+
+_DEFAULT_PORTS = {"http": {"80"}, "https": {"443"}}
+
+
+def check_mistakes(change: PendingChange) -> Iterator[Finding]:
+    """Yield the warnings that *change* introduces."""
+    if mistakes := list(find_mistakes(change.new)):
+        yield from added_findings(find_mistakes(change.base), mistakes)
+
+
+def check_outdated_health_checks(change: PendingChange) -> Iterator[Finding]:
+    """Warn of each health check that still uses a port or an address that its service gives up."""
+    base, new = change.base, change.new
+    if not change.alters_resources or not (checks := configured(new)):
+        return
+    known = set(configured(base))
+    addresses = {vip.address for vip in virtual_ips(base)} - {v.address for v in virtual_ips(new)}
+    for entry in (entry for entry in checks if entry in known and not entry.check.is_of_network):
+        id, check = entry.resource, entry.check
+        before, after = every_parameter(base, id), every_parameter(new, id)
+        if before == after and not addresses:
+            continue
+        used = _endpoints(check.command or [check.target.split("/")[2].rpartition("@")[2]])
+        ports = {word for word in used if word.isdecimal()} or _DEFAULT_PORTS.get(check.kind, set())
+        given_up = addresses | _endpoints(before.values())
+        if after.get("port") and not before.get("port"):  # the service used the agent's default
+            given_up |= ports
+        if outdated := sorted(((used | ports) & given_up) - _endpoints(after.values())):
+            result = f", and {id} will be restarted whenever it fails" if check.can_restart else ""
+            text = (
+                f"the health check {check.label} still uses {listed(outdated)}{result}. To find "
+                f"and replace it, start with: pcsx resource check list {id}"
+            )
+            yield Finding.warning("outdated-check", id, text)
+
+
+def _endpoints(texts: Iterable[str]) -> set[str]:
+    """Return the words in *texts* that look like an IP address or a port."""
+    pattern = r"(?<![\w.])(?:\d+(?:\.\d+){3}|(?:[\da-f]{0,4}:){2,7}[\da-f]{1,4}|\d{2,5})(?![\w.])"
+    return {word for text in texts for word in re.findall(pattern, text.lower())}
+
+
+def find_mistakes(cib: Cib) -> Iterator[Finding]:
+    """Yield all warnings for *cib*."""
+    for pair in cib.tree.iterfind(".//utilization/nvpair"):
+        if integer_of(value := pair.get("value")) is None:
+            name = pair.get("name", "")
+            text = f"the utilization value {name}={value} is not an integer, and is treated as 0"
+            yield Finding.warning("utilization-value", name, text)
+    yield from _misspelt_meta(cib)
+    yield from hazards(cib)
+    resources = {
+        str(element.get("id")): element
+        for section in cib.tree.iterfind("configuration/resources")
+        for element in section.iter(*RESOURCES)
+    }
+    for name in node_names(cib):
+        if name in resources and resources[name].get("type") != "remote":
+            text = (
+                f"the resource {name} has the same name as a node, which will make messages "
+                "ambiguous"
+            )
+            hint = f"pcsx configure rename {name} NEW"
+            yield Finding.warning("named-like-node", name, text, hint=hint)
+    for element in cib.tree.iterfind("configuration/constraints/rsc_colocation"):
+        id, operands = str(element.get("id")), (element.get("rsc", ""), element.get("with-rsc", ""))
+        for inner, outer in (operands, operands[::-1]):
+            parents = resources[inner].iterancestors(*RESOURCES) if inner in resources else ()
+            if any(parent.get("id") == outer for parent in parents):
+                text = f"{id}: {inner} is part of {outer}, so the resource is colocated with itself"
+                yield Finding.warning("colocation-self", id, text)
+
+
+def _misspelt_meta(cib: Cib) -> Iterator[Finding]:
+    names = {
+        str(pair.get("name"))
+        for pairs in cib.tree.iter("meta_attributes")
+        for pair in pairs.iterchildren("nvpair")
+    }
+    for name in sorted(names - set(META)):
+        from difflib import get_close_matches  # slow to load and rarely needed
+
+        if similar := get_close_matches(name, META, 1, 0.85):
+            text = f"the meta attribute {name} has no effect. Did you mean: {similar[0]}?"
+            yield Finding.warning("meta-unknown", name, text)

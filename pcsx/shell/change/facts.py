@@ -1,0 +1,103 @@
+"""Gather for a review (`pcsx.change`) what it needs from the command line, agents and nodes."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Collection
+from datetime import UTC, datetime
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pcsx.change.facts import AgentCatalog, PendingChange, Precheck, T
+from pcsx.change.intent import Origin
+from pcsx.cib.authors import is_agent
+from pcsx.cib.document import Cib
+from pcsx.errors import PcsxError
+from pcsx.shell.agents.secrets import private_in
+from pcsx.shell.core.called import is_called
+from pcsx.shell.core.context import CommandContext
+from pcsx.shell.sources.memory import MemorySource
+
+if TYPE_CHECKING:
+    from pcsx.readiness.machine.facts import MachineFacts
+    from pcsx.status.model import StatusReply
+
+
+def pending_change(
+    run: CommandContext,
+    base: Cib,
+    new: Cib,
+    origin: Origin = Origin.COMMAND,
+    *,
+    guarded: bool = True,
+) -> PendingChange:
+    """Return the change from *base* to *new* as the command *run* requests it."""
+    is_committed = run.source.live and not run.flag("dry-run")
+    return PendingChange(
+        base,
+        new,
+        _RunFacts(run),
+        run.intent,
+        origin,
+        is_forced=run.force,
+        is_import=run.is_import,
+        is_foreign=is_called("pcs", "crm") or is_agent(os.environ),
+        is_stale=bool(run.source.doubt),
+        is_checked_by_leader=is_committed and origin is not Origin.TEXT,
+        # The intermediate states of a working copy never take effect.
+        is_guarded=guarded and not isinstance(run.source, MemorySource),
+        handled_codes=run.accepted,
+    )
+
+
+class _RunFacts:
+    """The `ReviewFacts` of a command. Each imports its code only when a rule asks for it."""
+
+    def __init__(self, run: CommandContext) -> None:
+        self._run, self.wall, self.is_live = run, datetime.now(UTC), run.source.live
+
+    @cached_property
+    def agents(self) -> AgentCatalog:
+        from pcsx.shell.agents.lookup import Agents
+
+        return Agents(self._run)
+
+    def private_parameters(self, cib: Cib, names: Collection[str]) -> frozenset[str]:
+        return private_in(self._run, cib, names)
+
+    def status(self) -> StatusReply:
+        from pcsx.protocol import GetStatus
+
+        return self._run.source.call(GetStatus())
+
+    def witness_addresses(self) -> list[str]:
+        from pcsx.protocol import QuorumInfo
+
+        witness = self._run.source.call(QuorumInfo())["witness"]
+        return list(witness["addresses"]) if witness else []
+
+    def names_written_by_agents(self, cib: Cib) -> Collection[str]:
+        from pcsx.cib.history import ChangeHistory
+
+        return ChangeHistory(self._run.source.changes()).names_written_by_agents(cib)
+
+    def ask_nodes(
+        self, nodes: Collection[str], question: Callable[[MachineFacts], T]
+    ) -> dict[str, T | PcsxError]:
+        from concurrent.futures import ThreadPoolExecutor
+
+        from pcsx.shell.crm.recipes.survey import facts_of
+
+        def ask(node: str) -> T | PcsxError:
+            try:
+                return question(facts_of(node))
+            except PcsxError as error:
+                return error
+
+        with ThreadPoolExecutor(16) as threads:
+            return dict(zip(nodes, threads.map(ask, nodes), strict=True))
+
+    def check_starts(self, cib: Cib, resources: Collection[str]) -> Precheck:
+        from pcsx.shell.change.precheck import check_starts
+
+        return check_starts(cib, resources)
