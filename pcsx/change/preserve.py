@@ -157,7 +157,8 @@ def with_meta_kept(
             blocks = [b for b in resource.iterfind("meta_attributes") if b.find("rule") is None]
             if stated is None:
                 if not blocks:
-                    blocks = [resource.makeelement(block.tag, dict(block.items()))]
+                    blocks = [deepcopy(block)]
+                    del blocks[0][:]
                     resource.insert(owner.index(block), blocks[0])
                 blocks[0].insert(block.index(pair), deepcopy(pair))
                 kept.append((id, name))

@@ -196,8 +196,9 @@ class DatabaseAdoption:
 
     def commit(self, edits: Session) -> None:
         """Commit the recipe's *edits*, or leave the servers as they were."""
-        run, server, base, new = self._run, self._caller.id, edits.base, edits.document()
-        run.judge([*edits.findings, *edits.findings_of(new)])
+        run, server, review = self._run, self._caller.id, edits.review()
+        run.judge([*edits.findings, *review.findings])
+        base, new = review.change.base, review.change.new
         alone = with_handover(new, self._values["id"], server, self._node, has_replicas=False)
         alone, before = self._with_mode(alone, "sync"), self._session.status()
         self._caller.require("adopt-begin", self._node)
@@ -205,7 +206,7 @@ class DatabaseAdoption:
         with interruptible():
             # If the outcome of this is unknown, the cluster undoes it.
             self._change = commit_step(
-                run, lambda present: patch.merge(base, alone, present), UNDO_S, tuple(run.forced)
+                run, lambda present: patch.merge(base, alone, present), UNDO_S, review.forced_codes
             )
             self._renewed_s = time.monotonic()
             try:
