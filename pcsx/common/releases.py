@@ -1,4 +1,4 @@
-"""Which releases can be in one cluster with this one."""
+"""Which releases can be in one cluster with this one, and the levels that the shell asks for."""
 
 from __future__ import annotations
 
@@ -6,3 +6,6 @@ from typing import Final
 
 OLDEST_LEVEL: Final = 5
 """The feature level of the oldest such release. Release 0.N has the level N."""
+
+VIRTUAL_IP_AGENT: Final = 6
+"""From this level on, all nodes have the agent `ocf:pcsx:virtual-ip`."""

@@ -27,9 +27,6 @@ FEATURES: Final[Range] = (OLDEST_LEVEL, 6)
 OWNERSHIP: Final = 6
 """From this level on, the log records the node of each resource that must run only once."""
 
-VIRTUAL_IP_AGENT: Final = 6
-"""From this level on, all nodes have the agent `ocf:pcsx:virtual-ip`."""
-
 FAILURE_TIMEOUTS: Final = 6
 """From this level on, the failure timeout can differ from that of the timing profile."""
 

@@ -31,7 +31,7 @@ def _below(command: click.Command, path: tuple[str, ...]) -> Iterator[tuple[str,
 def options_of(command: click.Command) -> set[str]:
     """Return the options that *command* takes, beside those that all take."""
     return {
-        f"--{name}" if len(name) > 1 else f"-{name}" for name in getattr(command, "accepts", ())
+        f"--{name}" if len(name) > 1 else f"-{name}" for name in getattr(command, "options", ())
     }
 
 

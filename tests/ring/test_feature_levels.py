@@ -81,7 +81,7 @@ def test_only_the_last_release_is_a_peer() -> None:
 
 
 def test_no_feature_waits_for_a_level_that_every_peer_has() -> None:
-    constants = vars(feature_levels).items()
+    constants = (vars(feature_levels) | vars(pcsx.common.releases)).items()
     reached = [name for name, value in constants if type(value) is int and value <= OLDEST_LEVEL]
     assert reached == ["OLDEST_LEVEL"], "delete the constant, and the code for lower levels"
 

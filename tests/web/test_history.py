@@ -4,7 +4,7 @@ import pytest
 
 from pcsx.cib.document import Version
 from pcsx.cib.replica import Change
-from pcsx.errors import Failed, NotAuthorised, from_json
+from pcsx.errors import NotAuthorised
 from pcsx.protocol import Changes, FenceHistory
 from pcsx.web.incidents import incidents_in, incidents_json
 from pcsx.web.journal import SEGMENT_DELTAS_MAX, StateJournal
@@ -180,18 +180,17 @@ def test_records_that_are_missing_are_named_and_fencing_is_still_listed():
         "began_s": BEGAN // 1000,
     }  # fmt: skip
 
-    class OldDaemon:
+    class Daemon:
         def call(self, request):
             if isinstance(request, Changes):
                 raise NotAuthorised("nobody", "read them")
             if isinstance(request, FenceHistory):
                 return {"history": [fencing]}
-            raise from_json(Failed("unknown request 'story'").to_json())
+            return ClusterRecords().facts
 
-    news = news_of(read_records(OldDaemon(), ClusterRecords(), has_changed=True))
+    news = news_of(read_records(Daemon(), ClusterRecords(), has_changed=True))
     assert [item["text"] for item in news["timeline"]] == ["n2 was fenced"]
-    assert "release 0.3.0" in news["lacks"][0]
-    assert "not allowed to read configuration changes" in news["lacks"][1]
+    assert "not allowed to read configuration changes" in news["lacks"][-1]
 
 
 def change_of(epoch, command, wall, client="client"):

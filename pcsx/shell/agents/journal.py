@@ -16,7 +16,7 @@ from pcsx.text.redact import redacted, without_values
 UNIT_STANDARDS: Final = ("systemd", "service", "lsb")
 
 
-class Journal(TypedDict):
+class ServiceJournal(TypedDict):
     """The last *lines* of the unit or syslog tag *source*."""
 
     resource: str
@@ -25,7 +25,7 @@ class Journal(TypedDict):
     lines: list[str]
 
 
-def read_journal(run: Run, primitive: Primitive, node: str, facts: MachineFacts) -> Journal:
+def read_journal(run: Run, primitive: Primitive, node: str, facts: MachineFacts) -> ServiceJournal:
     """Return the journal of *primitive* from the *facts* of *node*, or raise a `PcsxError`."""
     standard, _, agent = primitive.agent
     if standard in UNIT_STANDARDS:

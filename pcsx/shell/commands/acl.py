@@ -11,7 +11,7 @@ from pcsx.cib.edit.acls import KINDS, SCOPES, TARGETS, Permission
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import IGNORED, CommandGroup
+from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
     "acl",
@@ -110,7 +110,10 @@ def parse_permissions(words: Sequence[str]) -> list[Permission]:
     return parsed
 
 
-@role.verb("delete", "remove", usage="ROLE", intent=Intent.DELETES, options={"autodelete": IGNORED})
+_AUTODELETE = {"autodelete": "Also delete users and groups that are left without a role."}
+
+
+@role.verb("delete", "remove", usage="ROLE", intent=Intent.DELETES, options=_AUTODELETE)
 def delete_role(run: Run, words: list[str]) -> None:
     """Delete a role, and unassign it from all users and groups.
 
@@ -138,7 +141,7 @@ def assign(run: Run, words: list[str]) -> None:
     "unassign",
     usage="ROLE [from] [user|group] NAME",
     intent=Intent.DELETES,
-    options={"autodelete": IGNORED},
+    options=_AUTODELETE,
 )
 def unassign(run: Run, words: list[str]) -> None:
     """Unassign a role from a user or a group.

@@ -9,7 +9,7 @@ from pcsx.change.intent import Intent, Origin
 from pcsx.errors import Failed
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import IGNORED, CommandGroup
+from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.history import changes
 
 if TYPE_CHECKING:
@@ -295,7 +295,10 @@ def backup(run: Run, words: list[str]) -> None:
 
 
 @command.verb(
-    "restore", usage="[FILE]", intent=Intent.CONFIG | Intent.REPLACES, options={"local": IGNORED}
+    "restore",
+    usage="[FILE]",
+    intent=Intent.CONFIG | Intent.REPLACES,
+    options={"local": "Not supported."},
 )
 def restore(run: Run, words: list[str]) -> None:
     """Restore the configuration from an archive, as one change that you can undo.

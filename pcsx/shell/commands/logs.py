@@ -11,7 +11,7 @@ from pcsx.shell.history.changes import changes_command
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
     from pcsx.pe.model import Primitive
-    from pcsx.shell.agents.journal import Journal
+    from pcsx.shell.agents.journal import ServiceJournal
     from pcsx.shell.commands.resource.trace import NodeOperation
     from pcsx.shell.core.run import Run
 
@@ -26,7 +26,7 @@ def show_logs(run: Run, words: list[str]) -> None:
     instances = primitives_of(read_now(run.cib()), resource)
     if not instances:
         raise _unknown_resource_error(run.cib(), resource)
-    journals: list[Journal] = []
+    journals: list[ServiceJournal] = []
     primitives = {instance.base_id: instance for instance in instances}
     operations = resource_operations(run, [*primitives], node)
     fault_lines = add_causes(run, operations, [*primitives], node)
@@ -74,7 +74,7 @@ def _nodes_where_it_ran(cib: Cib, id: str, operations: list[NodeOperation]) -> l
     return sorted({*started, *nodes_of(cib, id), *(entry["node"] for entry in operations)})
 
 
-def _read_journal(run: Run, primitive: Primitive, node: str) -> Journal | None:
+def _read_journal(run: Run, primitive: Primitive, node: str) -> ServiceJournal | None:
     """Return the last journal lines of *primitive* on *node*; warn if they cannot be read."""
     from pcsx.shell.agents.journal import read_journal
     from pcsx.shell.crm.recipes.survey import facts_of

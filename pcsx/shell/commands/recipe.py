@@ -208,8 +208,8 @@ def run_recipe(run: Run, words: list[str]) -> None:
 
 def _choose_agents(run: Run, text: str, cib: Cib) -> str:
     """Return *text* with agents for its virtual IPs that all nodes have."""
+    from pcsx.common.releases import VIRTUAL_IP_AGENT
     from pcsx.protocol import RingStatus
-    from pcsx.ring.feature_levels import VIRTUAL_IP_AGENT
     from pcsx.shell.crm.recipes import virtual_ip
 
     is_bundled = True

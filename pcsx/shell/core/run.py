@@ -200,11 +200,6 @@ class Run(CommandContext):
     def note_new_deadline(self, change: str) -> None:
         """Report that the unconfirmed *change* is now undone when `--confirmed` says."""
         self._is_undo_pending = True
-        if (text := self.option("confirmed")).isdecimal() and len(text) <= 2:
-            self.warn(
-                f"The change will be undone after {text} seconds. If you meant minutes or hours, "
-                f"use {text}m or {text}h."
-            )
         self.note(
             f"Change {change} will be undone in {self.confirm_s:g} s. "
             f"To keep it: pcsx config keep {change}"
@@ -242,6 +237,8 @@ class Run(CommandContext):
         has_succeeded = error is None and not self.flag("dry-run")
         if has_succeeded and self.option("confirmed") and not self._is_undo_pending:
             self.warn("Nothing will be undone; --confirmed only undoes configuration changes.")
+        if error is None and (text := self.option("confirmed")).isdecimal() and len(text) <= 2:
+            self.warn(f"{text} means {text} seconds. For minutes or hours, use {text}m or {text}h.")
         if error is None and self.changed is False:
             try:
                 self.require_newest()

@@ -26,7 +26,9 @@ def now(ms: int) -> Now:
 def after(
     *changes: Quorum, fencing: bool = True, first: Quorum = HAS, stop_at_ms: int | None = None
 ) -> tuple[LeaderWait, SimpleNamespace]:
-    config = SimpleNamespace(timers=SimpleNamespace(down_ms=DOWN_MS))
+    config = SimpleNamespace(
+        timers=SimpleNamespace(down_ms=DOWN_MS), longest_down_ms=DOWN_MS, profile="standard"
+    )
     state = SimpleNamespace(quorum=ALONE, fencing=fencing, awaits_leader=False, config=config)
     wait = LeaderWait(StateWriter(state), SimpleNamespace(control=lambda stir, _now: [stir]))
     for quorum in (first, *changes):

@@ -275,7 +275,7 @@ def test_the_keys_of_the_live_screen(tmp_path: Path) -> None:
         opened.send("\x1b[B\x1b[B")
         opened.see_drawn("  web", "reverse")
         opened.send("w")
-        opened.see("web is stopped")
+        opened.see("The state of web is unknown")
         opened.see("Press any key to go back.")
         opened.press(" ", "q quit")
         for key, pane in (("n", "Nodes"), ("r", "Resources"), ("e", "Events")):

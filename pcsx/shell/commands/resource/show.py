@@ -22,7 +22,12 @@ def register(level: CommandGroup) -> None:
             "show-secrets": "Show passwords in clear text.",
         },
     )(config)
-    level.verb("relations", usage="ID", intent=Intent.CONFIG, options={"full": IGNORED})(relations)
+    level.verb(
+        "relations",
+        usage="ID",
+        intent=Intent.CONFIG,
+        options={"full": "Also show constraint IDs and indirect relations."},
+    )(relations)
     level.verb(
         "status",
         usage="[ID] [node=NODE]",
@@ -57,8 +62,6 @@ def status(run: Run, words: list[str]) -> None:
 
 def relations(run: Run, words: list[str]) -> None:
     """Show the relations of a resource: its parents, members and constraints.
-
-    --full also shows constraint ids, and the relations of the related resources.
 
     \b
     Example:
