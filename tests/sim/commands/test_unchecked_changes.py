@@ -1,0 +1,80 @@
+"""What the guard could not check is reported, and verified afterwards."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.readiness.reports import EXCUSED, LATE, empty_report
+from pcsx.shell.change import precheck
+from tests.sim.commands.test_rollback import NOT_CONFIGURED, Site
+from tests.sim.planning import started, texts
+
+NODES = ("n1", "n2", "n3")
+
+
+@pytest.fixture
+def site(typed, monkeypatch) -> Site:
+    site = Site(typed, monkeypatch)
+    silence = dict.fromkeys(NODES, "no answer in 5 s")
+    monkeypatch.setattr(precheck, "collect_reports", lambda *_: ({}, silence))
+    return site
+
+
+@pytest.mark.sample(4)
+@pytest.mark.parametrize(
+    "line",
+    [
+        "resource update web fake=typo",
+        "resource update web fake=typo --wait=60",
+        "resource move-with-constraint web {other}",
+        "cluster stop {home}",
+    ],
+)
+def test_unchecked_change_that_fails_is_rolled_back(site, line):
+    site.fail("start", NOT_CONFIGURED, *site.others)
+    findings = site.require_rollback(line)["findings"]
+    assert "not-checked" in [finding["code"] for finding in findings]
+    assert site.cluster.active("web") == [site.home]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way", ["shell", "apply", "config load"])
+def test_unchecked_file_is_rolled_back(site, tmp_path, way):
+    text = "primitive web ocf:pcsx:dummy params fake=typo\n"
+    if way == "shell":
+        text = "configure\nresource update web fake=typo\ncommit\n"
+    (tmp_path / "file").write_text(text)
+    ran = site.run(f"{way} {tmp_path}/file")
+    assert ran.status == 1 and "has been rolled back" in ran.err, ran.err
+    assert site.cluster.active("web")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("change", ["fake=1", "fake=typo --force"])
+def test_unchecked_change_stays_if_it_works_or_is_forced(site, change):
+    site.must(f"resource update web {change}")
+    assert "fake=" in site.configuration and not site.ledger.trials
+
+
+@pytest.mark.parametrize(
+    ("severities", "unchecked"),
+    [((LATE, ""), ["n1"]), ((EXCUSED, ""), []), ((EXCUSED, EXCUSED), ["n1", "n2"])],
+)
+def test_check_without_a_verdict_counts_as_missing(monkeypatch, severities, unchecked):
+    reports = {node: empty_report() for node in NODES[:2]}
+    for report, severity in zip(reports.values(), severities, strict=True):
+        if severity:
+            report |= {"unchecked": {"web": "no /run/web"}, "severities": {"web": severity}}
+    monkeypatch.setattr(precheck, "collect_reports", lambda *_: (reports, {}))
+    result = precheck.check_starts(None, ["web"])
+    assert sorted(node for _, node in result.unchecked) == unchecked
+    assert bool(result.warnings) == bool(unchecked)
+
+
+def test_fault_and_repair_that_the_guard_finds_reach_the_status(typed):
+    cluster = started()
+    cluster.reserve()
+    cluster.run(3000)
+    for cluster.broken in ("n1 n2 n3", ""):
+        typed(cluster, 1, "resource restart web --dry-run")
+        assert ("bad syntax" in str(texts(cluster.reserve()))) == bool(cluster.broken)
