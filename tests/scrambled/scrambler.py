@@ -33,7 +33,7 @@ NOT_SCRAMBLED = (
 _SYNTAX = re.compile(
     r"""
       [<>]|="               # XML
-    | [\[/]@|/\w+\[|\./     # XPath
+    | [\[/(]@|/\w+\[|\./    # XPath
     | %[A-Za-z(]            # formats of dates and of log records
     | \\[a-zA-Z.]|\(\?      # regular expressions
     | \w\ \|\ \w|^\w+\[     # types
