@@ -70,6 +70,8 @@ def advised() -> Iterator[tuple[str, str]]:
 
 def wrong_with(words: list[str]) -> str:
     """Return why the program would refuse *words*, or nothing."""
+    if words == ["--version"]:
+        return ""
     found = TREE.find((), words)
     command, rest = found.command, list(found.rest)
     if isinstance(command, CommandGroup) and command.default and "".join(rest[:1])[:1] in ("", "-"):
@@ -103,7 +105,7 @@ def test_advised_commands_are_accepted(file: str, text: str):
 def plain(line: str) -> list[str]:
     """Return the words of a line as it is typed, without options before the command."""
     words = shlex.split(line.split(">")[0].rstrip("\\ "), comments=True)
-    while words and words[0].startswith("-"):
+    while len(words) > 1 and words[0].startswith("-"):
         words = words[2 if words[0] in ("-f", "--shadow") else 1 :]
     return words
 
