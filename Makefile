@@ -18,6 +18,9 @@ STORM ?= --nodes 3 --seed 1 --minutes 10
 HANG_LIMIT = $(if $(IN_GATE),-o faulthandler_timeout=400 -o faulthandler_exit_on_timeout=true)
 PYTEST = $(BIN)/python -m tests.twice --durations=10 $(HANG_LIMIT)
 PURE := not live$(if $(filter all,$(LEVEL)),, and not slow and not gate)
+# These folders start whole clusters. `make test` does not even collect them, which takes a while.
+CLUSTERS := tests/loopback tests/sim
+NOT_QUICK := $(if $(filter all,$(LEVEL)),,$(addprefix --ignore=,$(CLUSTERS) tests/live))
 LIVE := live$(if $(filter gate,$(LEVEL)), and gate)
 IN_GATE := $(filter gate,$(LEVEL))
 EMULATOR := busybox-static cpio qemu-system-x86
@@ -32,7 +35,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 help:
 	@echo "make demo       demonstrate a failover in a three-node cluster on loopback"
-	@echo "make test       run the linter, type checker and quick tests (six to nine minutes, no root)"
+	@echo "make test       run the linter, type checker and quick tests (a few minutes, no root)"
 	@echo "make test-longer  run the longer tests with real daemons and the simulator (no root)"
 	@echo "make test-live  test real nodes in network namespaces (needs root; installs dependencies)"
 	@echo "make test-machines  test power and network failures on Debian machines that run the package"
@@ -78,11 +81,12 @@ test: setup
 	$(MAKE) --no-print-directory --jobs=2 lint tests
 
 tests: compiled
-	$(PYTEST) -n $(JOBS) --dist worksteal -m "$(PURE)"
+	$(PYTEST) -n $(JOBS) --dist worksteal -m "$(PURE)" $(NOT_QUICK)
 
 test-longer: compiled
-	$(PYTEST) -n $(JOBS) --dist worksteal -m "gate and not live and not slow" \
-		$$(grep -rl --include='test_*.py' 'mark.gate' tests | sort)
+	$(PYTEST) -n $(JOBS) --dist worksteal -m "(gate or cluster) and not live and not slow" \
+		$(CLUSTERS) $$(grep -rl --include='test_*.py' 'mark.gate' tests \
+		$(addprefix --exclude-dir=,$(notdir $(CLUSTERS)) live machines) | sort)
 
 test-live: compiled
 	./.ci/install-live

@@ -14,6 +14,8 @@ from pcsx.common.lean import guard_frozen
 pytest_plugins = ["tests.figures"]
 
 guard_frozen()
+# Collection creates many objects and frees few, so garbage collections would only slow it down.
+gc.set_threshold(1_000_000)
 
 # A shell has what it starts in the background ignore these, and its children inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -26,9 +28,11 @@ settings.load_profile("patient")
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark the cases of a test with `sample(n)` as slow, except every n-th."""
+    """Mark the tests of whole clusters, and all but every n-th case of a `sample(n)` as slow."""
     cases: Counter[str] = Counter()
     for item in items:
+        if item.nodeid.startswith(("tests/loopback/", "tests/sim/")):
+            item.add_marker(pytest.mark.cluster)
         if sample := item.get_closest_marker("sample"):
             test = item.nodeid.partition("[")[0]
             if cases[test] % sample.args[0]:
