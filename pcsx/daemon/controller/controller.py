@@ -182,7 +182,7 @@ class Controller:
         effects += self._advance_interlock(now)
         effects += self._report_idle()
         effects += self._admissions.entries_to_commit(now, at_rest=self.at_rest)
-        effects += self.runs.leaving.release_recorded()
+        effects += self.runs.leaving.release_recorded(self.runs.may_disconnect)
         if self.runs.fencing.has_waiting and self._can_fence:
             effects += self.runs.apply(self.runs.fencing.resume(now), now)
         effects += self.takeover_waits.take_over(now)

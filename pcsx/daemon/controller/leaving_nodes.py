@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from pcsx.daemon.controller.admissions import Admissions
 from pcsx.daemon.ports.controller import (
@@ -27,10 +27,10 @@ class LeavingNodes:
         self._cluster_state, self._admissions = cluster_state, admissions
         self._leaving: dict[int, tuple[TransitionRun, int, int]] = {}
         """For each node, the run and the action of its shutdown, and its boot."""
-        self._awaiting_record: dict[int, TicketDecided] = {}
-        """The nodes that leave resources running, each with the log entry that records them.
+        self._unreleased: dict[int, TicketDecided | None] = {}
+        """The nodes that may not leave yet, each with the log entry that must be committed first.
 
-        Such a node is released only once that entry is committed.
+        That entry records the resources that the node leaves running; None if there are none.
         """
 
     def begin(self, run: TransitionRun, action: int, node: int, now: Now) -> list[ControllerEffect]:
@@ -38,20 +38,43 @@ class LeavingNodes:
         node_state = self._cluster_state.node_table.nodes[node]
         self._leaving[node] = (run, action, node_state.boot.counter)
         if not node_state.history.left_running:
-            return [ReleaseNode(node)]
+            if not self._is_stopping_with_remotes:
+                return [ReleaseNode(node)]
+            self._unreleased[node] = None
+            return []
         if self._cluster_state.quorum.quorate:
-            self._awaiting_record[node] = fact = self._admissions.left_running(node, now)
+            self._unreleased[node] = fact = self._admissions.left_running(node, now)
             return [CommitFact(fact)]
         # Without quorum nothing can be recorded, so clear the `shutdown` attribute, from which the
         # others would conclude that nothing runs there.
         return [MulticastOrder(AttributesChanged(node, ((SHUTDOWN, ""),))), ReleaseNode(node)]
 
-    def release_recorded(self) -> Iterator[ReleaseNode]:
-        """Release the nodes whose record of resources left running is now committed."""
-        for node, fact in list(self._awaiting_record.items()):
-            if self._cluster_state.ledger.tickets.get(fact.ticket) == dict(fact.put):
-                del self._awaiting_record[node]
+    def release_recorded(self, may_disconnect: Callable[[], bool]) -> Iterator[ReleaseNode]:
+        """Release the nodes whose votes are no longer needed to record what is running.
+
+        *may_disconnect* returns whether the connection to a remote node may be about to stop.
+        """
+        # If quorum ended before the boot of a drained remote node, the restarted cluster would not
+        # know that it is empty, and would start nothing until that node is back or fenced.
+        is_quorum_needed = bool(self._unreleased) and self._is_stopping_with_remotes
+        if is_quorum_needed and (self._admissions.is_unsettled or may_disconnect()):
+            return
+        tickets = self._cluster_state.ledger.tickets
+        for node, fact in list(self._unreleased.items()):
+            if fact is None or tickets.get(fact.ticket) == dict(fact.put):
+                del self._unreleased[node]
                 yield ReleaseNode(node)
+
+    @property
+    def _is_stopping_with_remotes(self) -> bool:
+        """Return whether all members are leaving, and the boot of a remote node has yet to end."""
+        state, nodes = self._cluster_state, self._cluster_state.node_table.nodes
+        if not all(SHUTDOWN in nodes[id].attributes for id in state.members if id in nodes):
+            return False
+        return any(
+            state.is_standalone_remote(remote.name) and not state.is_clean_down(remote.id)
+            for remote in state.remotes
+        )
 
     def confirm_departures(self) -> Iterator[RunStep]:
         """Confirm the shutdown of released nodes that have left the view."""
@@ -65,4 +88,4 @@ class LeavingNodes:
         for node, (owner, action, _) in list(self._leaving.items()):
             if owner is run and (run.over or action not in run.in_flight):
                 del self._leaving[node]
-                self._awaiting_record.pop(node, None)
+                self._unreleased.pop(node, None)

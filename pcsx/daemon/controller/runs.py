@@ -121,6 +121,17 @@ class Runs:
         """Return whether a run is waiting for the result of an order."""
         return self.is_open(id) and id[2] in self._runs[id[1]].in_flight
 
+    def may_disconnect(self) -> bool:
+        """Return whether a run, or the next plan, may still stop a remote node's connection."""
+        if self._plans.is_needed or self._plans.is_planning:
+            return True
+        return any(
+            self._cluster_state.is_standalone_remote(name)
+            for run in self._runs.values()
+            for resource_and_node in run.busy
+            for name in resource_and_node
+        )
+
     def _has_postponed(self) -> bool:
         return any(run.postponed for run in self._runs.values())
 

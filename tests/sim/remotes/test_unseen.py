@@ -116,6 +116,7 @@ def test_nothing_waits_for_a_node_that_was_drained(reason: str) -> None:
     elif reason == "disabled":
         set_role(made, "Stopped")
     else:
+        made.delays_ms[4, "db", "stop"] = 1000  # the other nodes have nothing left to stop by then
         for id in (1, 2, 3):
             made.terminate(id)
     made.run(10_000)
