@@ -1131,7 +1131,11 @@ class Executor:
         return [] if ready else None
 
     def _waits_for_stops(self, name: str, stopping: _Stopping) -> bool:
-        """Return whether another resource here must be stopped before *name*."""
+        """Return whether *name* is being stopped, or another resource here must stop before it."""
+        running = self._resources.get(name, _Resource()).running
+        # A second stop would run beside the stops of the resources that this one depends on.
+        if running is not None and running.order.task == "stop":
+            return True
         base = _primitive_id(name)
         predecessors = {first for first, second in stopping.event.before or () if second == base}
         return any(
