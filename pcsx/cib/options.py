@@ -292,8 +292,12 @@ CLUSTER: Final = _table((
         "fence-remote-without-quorum", "false",
         "Whether a partition without quorum can recover the resources of a lost remote node",
     ),
-    _flag("startup-fencing", "true",
-        "Fence nodes that have not been seen since the cluster started"),
+    # The ownership record reads this without a time, and must not release claims against a rule.
+    replace(
+        _flag("startup-fencing", "true",
+            "Fence nodes that have not been seen since the cluster started"),
+        safer=("false", "true"),
+    ),
     _clockless(_time(
         "priority-fencing-delay", "0",
         "In a fence race, how long to delay fencing the node that is running higher-priority "

@@ -75,11 +75,11 @@ def test_each_field_is_used_and_the_daemon_uses_only_options_without_rules():
         path: each for path, each in used.items() if not path.startswith(("shell/", "tools/mon/"))
     }
     assert names - set().union(*acting.values()) == set()
-    planners = ("pe/", "readiness/")
+    planners = ("pe/", "readiness/", "change/impact/")
     by_daemon = names & set().union(*(v for k, v in acting.items() if not k.startswith(planners)))
     by_daemon.discard("cluster_delay_ms")  # a margin for answers, which any of its values gives
     for name in names_of(CLUSTER):
-        if not CLUSTER[name].clockless and not CLUSTER[name].internal:
+        if not (CLUSTER[name].clockless or CLUSTER[name].safer or CLUSTER[name].internal):
             options = cluster_options(cib_of(own(f"{name}={other_value(CLUSTER[name])}")))
             assert {f for f in by_daemon if getattr(options, f) != getattr(DEFAULTS, f)} == set()
 
@@ -167,6 +167,12 @@ def test_a_stored_window_of_maintenance_is_obeyed_and_never_counts_as_stopped():
         cib = cib_of(block("w", "maintenance-mode=true", rule))
         assert working_set(cib, NOW).options.maintenance_mode is is_now
         assert not stop_rules_of(cib).stops
+
+
+def test_startup_fencing_counts_as_enabled_without_a_time_if_a_rule_can_enable_it():
+    cib = cib_of(block("a", "startup-fencing=false"), block("w", "startup-fencing=true", PAST, 9))
+    assert cluster_options(cib).startup_fencing
+    assert not cluster_options(cib, NOW).startup_fencing and codes(cib) == []
 
 
 def test_an_option_of_the_scheduler_follows_its_rule():

@@ -34,6 +34,8 @@ class Faults:
     """The share of live migrations that fail, each in one of `moves.FAILURES`."""
     migration_failures: tuple[str, ...] = ()
     """The ways in which they fail, if not in all."""
+    early_arrivals: float = 0.5
+    """The share of live migrations in which the service arrives long before the agent ends."""
     fence_ms: tuple[int, int] = (20, 200)
     fence_lingers_ms: int = 0
     """An agent that has switched a machine off ends so much later."""

@@ -33,7 +33,7 @@ def begin(cluster: Cluster, machine: Machine, invocation: Invocation) -> None:
         cluster.migration_failures[_resource(invocation)] = failure
         if failure:
             cluster.observed.add("migration_fails")
-        if chance.random() < 0.5 and failure not in ("refused", "timeout"):
+        if chance.random() < faults.early_arrivals and failure not in ("refused", "timeout"):
             _carry_out(cluster, machine, invocation)
 
 

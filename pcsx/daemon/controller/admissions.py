@@ -99,10 +99,11 @@ class Admissions:
         Only a new connection would replace that status. Until then, the scheduler would see a
         second copy of each service that has failed over, and restart it again and again.
         """
-        node = self._cluster_state.node_table.nodes[id]
-        is_in_use = bool(node.history.active) or SHUTDOWN in node.attributes
         # Missing history of the machine is no proof: the end of a boot releases all its services.
-        return is_in_use and self._has_machine_stopped(id)
+        if not self._has_machine_stopped(id):
+            return False
+        node = self._cluster_state.node_table.nodes[id]
+        return bool(node.history.active) or SHUTDOWN in node.attributes
 
     def _is_emptied(self, id: int, *, at_rest: bool) -> bool:
         """Return whether *id* is a remote node that was drained, and is to stay disconnected.

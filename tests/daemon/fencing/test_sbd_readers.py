@@ -10,6 +10,7 @@ from pcsx.cib.fencing import Device
 from pcsx.common.sbd_report import ATTRIBUTE, ReaderReport
 from pcsx.daemon.state.sbd_readers import SbdReaders
 from tests.daemon.fencing.test_fencer import Rig
+from tests.sim.cluster import configuration
 
 READS = {ATTRIBUTE: str(ReaderReport(120, ("a1", "b2"), "/dev/c: it does not answer"))}
 
@@ -22,7 +23,7 @@ def rig_with(attributes: dict[str, str] | None, *params: tuple[str, str]) -> Rig
     cluster_state = SimpleNamespace(
         id_of=lambda name: 2, is_clean_down=lambda id: False,
         node_table=SimpleNamespace(nodes=nodes),
-        config=SimpleNamespace(timers=SimpleNamespace(down_ms=3000)),
+        config=configuration(2),
     )  # fmt: skip
     rig = Rig(Device("pill", "fence_sbd", params))
     rig.fencer.known.sbd_readers = SbdReaders(cluster_state)

@@ -92,17 +92,17 @@ def test_guest_survives(commands):
     migrate(1, commands)
 
 
-def begin_migration(hosts):
+def begin_migration(hosts, *, arrives_early):
     """Move the guest from n1 to n2, until `migrate_to` has begun."""
-    hosts.faults = Faults(agent_ms=(3000, 3000))
+    hosts.faults = Faults(agent_ms=(3000, 3000), early_arrivals=float(arrives_early))
     locate(hosts, "move", "n2", "100")
     hosts.until(lambda: hosts.count("migrate_to")["vm"] == 1, 2000, 10)
 
 
 def test_target_stops_an_arriving_guest_when_it_loses_quorum_together_with_the_source():
     hosts = Hosts(3, 5, guest("vm"), properties=(("stonith-enabled", "false"),)).start("vm")
-    begin_migration(hosts)
-    assert hosts.active("vm") == ["n2"]  # with this seed, it arrives long before the agent ends
+    begin_migration(hosts, arrives_early=True)
+    assert hosts.active("vm") == ["n2"]
     hosts.partition((1, 2), (3, 4, 5))
     hosts.until(lambda: hosts.count("start")["vm"] == 1, 60_000)
     hosts.run(4000)
@@ -111,7 +111,7 @@ def test_target_stops_an_arriving_guest_when_it_loses_quorum_together_with_the_s
 
 def test_target_that_leaves_during_maintenance_reports_the_arriving_guest():
     hosts = Hosts(1, 3, guest("vm")).start("vm")
-    begin_migration(hosts)
+    begin_migration(hosts, arrives_early=False)
     assert hosts.active("vm") == ["n1"]
     hosts.faults = Faults()  # a probe ends before the guest arrives
     hosts.edit(lambda tree: set_property(tree, "maintenance-mode", "true"))

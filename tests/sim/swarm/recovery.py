@@ -10,12 +10,14 @@ from typing import Final
 
 from lxml import etree
 
-from pcsx.protocol import Cleanup, TicketSet
+from pcsx.daemon.controller.held_actions import held_resources_of
+from pcsx.protocol import Cleanup, ConfirmFence, TicketSet
 from tests.sim import half_alive, roles, trouble
 from tests.sim.administrators import administrators_of
 from tests.sim.cluster import NEW
 from tests.sim.faults import Faults
 from tests.sim.liveness import Liveness
+from tests.sim.machine import Machine
 from tests.sim.swarm.set_up import TICKET
 from tests.sim.swarm.traits import Trait
 from tests.sim.trouble import Scene
@@ -30,6 +32,7 @@ _HOLDS: Final = etree.XPath(
     " or @name='target-role'] | configuration/constraints/*[starts-with(@id, 'cli-')]"
 )
 _TICKET_EVENTS: Final = {"ticket-standby", "ticket-revoke", "expire-ticket"}
+_FENCING_FAULTS: Final = {"break-device", "disable-device", "fence_fails", "fence_hangs"}
 _GRANTED: Final = (("granted", "true"), ("standby", "false"), ("expires", "2100000000"))
 
 
@@ -121,9 +124,21 @@ class Recovery:
             cluster.commit(machine.id, _remove_holds)
         if self._names & _TICKET_EVENTS:
             cluster.ask(machine.id, TicketSet(TICKET, _GRANTED))
+        self._confirm_deleted_nodes(machine)
         if any(trait.needs_cleanup for trait in self._traits):
             roles.stop_deleted_spare_by_hand(cluster)
             cluster.ask(machine.id, Cleanup())
+
+    def _confirm_deleted_nodes(self, member: Machine) -> None:
+        """Do what the status asks for if a remote node was deleted and could not be fenced."""
+        if not self._names & _FENCING_FAULTS:
+            return
+        holds = held_resources_of(member.member.cluster_state)
+        deleted = {hold["node"] for hold in holds if not hold["connection"]}
+        for machine in self._scene.remotes:
+            if machine.name in deleted:
+                self._cluster.switch_off(machine)
+                self._cluster.ask(member.id, ConfirmFence(machine.name))
 
     def _is_over(self) -> bool:
         return not self._shortfall() and self._is_answered()
