@@ -87,6 +87,7 @@ nav:
       - reference/packages.md
       - reference/postgresql.md
       - reference/redis.md
+      - reference/virtual-machines.md
       - reference/restarts.md
       - reference/security.md
       - reference/testing.md
