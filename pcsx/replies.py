@@ -95,7 +95,7 @@ class ChangesReply(TypedDict):
     """Oldest first, each encoded as a `Change` in the log."""
     trials: dict[str, int]
     """The changes that wait for confirmation, with their deadlines (seconds since 1970)."""
-    temporary: NotRequired[dict[str, tuple[int, ...] | None]]
+    temporary: dict[str, tuple[int, ...] | None]
     """The changes that commands revert, with the version at which each ended, or null."""
 
 

@@ -1,7 +1,7 @@
 """The transient attributes that one run of a node's daemon saves for the next one.
 
 They last until the machine reboots, so they are kept in the run directory
-(`system/handover_file.py`). Releases before 0.5 save nothing; the shell does it for them.
+(`system/handover_file.py`).
 """
 
 from __future__ import annotations
@@ -23,8 +23,6 @@ Pairs = tuple[tuple[str, str], ...]
 
 REFRESH_MS: Final = 30_000
 """How often a daemon saves unchanged attributes, so that the next run knows when it ended."""
-BY_SHELL: Final = 0
-"""The `run` of attributes that the shell has saved. It cannot see the number of the run."""
 DAEMON_REPORTS: Final = frozenset(
     (
         "absent-power", "alert-faults", "fence-faults", "left-out", "pcsx-crash",

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 import pcsx
-from pcsx.cib.saved_attributes import BY_SHELL, SavedAttributes, is_carried
-from pcsx.daemon.executor.carryover import SHELL_SAVE_MS, Carryover
+from pcsx.cib.saved_attributes import SavedAttributes, is_carried
+from pcsx.daemon.executor.carryover import Carryover
 from pcsx.system import handover_file
 from pcsx.values import Now
 
@@ -48,8 +48,6 @@ def test_no_private_report_of_the_daemon_is_carried():
         ("c2", 7, 2000, ()),
         ("c1", 6, 2000, ()),
         ("c1", 8, 2000, ()),
-        ("c1", BY_SHELL, 2000, PING),
-        ("c1", BY_SHELL, 2000 + SHELL_SAVE_MS, ()),
     ],
 )
 def test_only_the_previous_run_in_the_same_cluster_is_trusted(cluster, run, at_ms, expected):

@@ -14,7 +14,6 @@ from pcsx.cib.schema.grammar import GRAMMAR, ROOT, Shape
 from pcsx.common.checksums import fast_checksum_of
 from pcsx.errors import Finding
 
-# During an upgrade, a daemon of release 0.3 can load this file, and its modules lack the name.
 if TYPE_CHECKING:
     from pcsx.cib.touched import ChangedElement
 

@@ -14,7 +14,6 @@ from typing import Final
 from pcsx.agents.outcome import DEGRADED_PROMOTED, RUNNING_PROMOTED
 from pcsx.cib.running_state import TransientKind, kind_of
 from pcsx.cib.saved_attributes import (
-    BY_SHELL,
     REFRESH_MS,
     ContainerAttributes,
     SavedAttributes,
@@ -32,8 +31,6 @@ from pcsx.values import Now
 
 FRESH_MS: Final = 120_000
 """After a longer absence, what agents have observed about their data no longer counts."""
-SHELL_SAVE_MS: Final = 3_600_000
-"""How long attributes that the shell saved stay valid. It cannot follow their changes."""
 _SCORE_PREFIX: Final = "master-"
 
 
@@ -64,7 +61,7 @@ class Carryover:
             return ()
         age_ms = now.ms - saved.at_ms
         # A run in between, such as one of an older release, may have changed any attribute.
-        if saved.run != run - 1 and not (saved.run == BY_SHELL and age_ms <= SHELL_SAVE_MS):
+        if saved.run != run - 1:
             return ()
         self.origin, self._is_origin_drained = saved.origin or run - 1, saved.is_drained
         self._stale_scores = dict(saved.stale_scores)

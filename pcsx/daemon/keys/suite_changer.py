@@ -29,7 +29,6 @@ from pcsx.ring.cipher_suites import CipherSuite, SuiteStage
 from pcsx.ring.config import WITNESS, Address, RingConfig
 from pcsx.ring.port import Note, Priority, Proposed
 from pcsx.ring.suite_change import advance_change, begin_change, stage_digest, target_suite
-from pcsx.text.released_texts import PeerError
 from pcsx.values import Now
 
 ROUND_TIMEOUT_MS: Final = 5_000
@@ -37,7 +36,6 @@ ROUND_TIMEOUT_MS: Final = 5_000
 ROUND_PAUSES_MS: Final = (200, 200, 500, 500, 1_000, 2_000)
 """Pauses between the rounds of one stage. The last one repeats."""
 _NOT_RESPONDING: Final = "is not responding"
-_OUTDATED: Final = "is running a pcsx version older than 0.4"
 _STAGE_TEXTS: Final = {
     SuiteStage.OVERLAP: "the cipher suite {0} is active, and {0.other} is still accepted",
     SuiteStage.SETTLED: "only the cipher suite {} is now accepted",
@@ -184,12 +182,8 @@ class SuiteChanger(MemberPart):
         try:
             self._reports[id] = SuiteReport.from_json(answer), suite
         except (KeyError, TypeError, ValueError):
-            # This is how older remote nodes and witnesses reply to an unknown request.
-            if "stale" in answer or answer.get("code") == PeerError.UNKNOWN_QUESTION:
-                self._record_failure(id, _OUTDATED)
-            else:
-                reason = answer.get("error", "invalid answer")
-                self._record_failure(id, f"did not send a report ({reason})")
+            reason = answer.get("error", "invalid answer")
+            self._record_failure(id, f"did not send a report ({reason})")
 
     def _record_failure(self, id: int, reason: str) -> None:
         self._failures[id] = reason
@@ -261,9 +255,8 @@ class SuiteChanger(MemberPart):
         if refusals:
             raise Failed(
                 f"cannot change the cipher suite to {suite}, because {'; '.join(refusals)}",
-                "Every node, remote node and witness must run pcsx 0.4 or later, allow that "
-                f"cipher suite, and accept TCP connections from {self._cluster_state.name}. "
-                "Nothing was changed.",
+                "Every node, remote node and witness must allow that cipher suite, and accept TCP "
+                f"connections from {self._cluster_state.name}. Nothing was changed.",
             )
         keys = {machine.id: self._reports[machine.id][0].keys for machine in machines}
 

@@ -351,8 +351,7 @@ def _deadline_s(after_ms: int, now: Now) -> int:
 def renew(context: RequestContext, request: RenewLease, now: Now) -> list[Effect]:
     """Renew the lease of a command's temporary changes, here and on the leader.
 
-    The reply does not wait for the leader. A new leader starts all leases afresh, and one of an
-    older release rejects the request.
+    The reply does not wait for the leader. A new leader starts all leases afresh.
     """
     member = context.member
     member.timed_undo.renew(request.client, context.user, max(request.extra_ms, 0), now)

@@ -87,7 +87,7 @@ class OpenOrders:
     ) -> None:
         """Replace the orders of *node* by the running operations that its *status* lists.
 
-        A node of release 0.2.0 does not list them, so those that are pending in *history* stay.
+        If the list is missing or invalid, those that are pending in *history* stay.
         """
         running = decoded(dict(status.attributes).get(UNDER_WAY, ""))
         self._open = {

@@ -1,7 +1,7 @@
 """Encodes the operations that are running on a node when it sends its full status.
 
 They travel in a private attribute, because the history does not show them all: probes and
-notifications are never recorded as pending. Release 0.2.0 stores the attribute and ignores it.
+notifications are never recorded as pending.
 """
 
 from __future__ import annotations

@@ -34,7 +34,6 @@ def check_starts(new: Cib, resources: Collection[str]) -> Precheck:
     """Have the online nodes check the primitives *resources* as the uncommitted *new* has them."""
     ids = tuple(sorted(resources))
     reports, unanswered = collect_reports(new, ids, TIMEOUT_S) if ids else ({}, {})
-    # A node of release 0.4 or older reports on all resources.
     faults = {place: why for place, why in find_start_faults(reports).items() if place[0] in ids}
     fatal = [(id, node) for id, node in faults if is_fatal_start(reports, id, node)]
     warnings = [

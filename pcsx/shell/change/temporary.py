@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 STOPPED: Final = "STOPPED"
 STANDBY: Final = "ON"
 MARGIN_S: Final = 60.0
-"""Added to a command's time limit, to get the deadline for a DC that does not support leases."""
+"""Added to a command's time limit, so that the cluster does not revert a change before it does."""
 RETRY_TIMEOUT_S: Final = 60.0
 """The time limit for things that normally take seconds, such as an election or a health check."""
 POLL_INTERVAL_S: Final = 0.5

@@ -11,7 +11,6 @@ from pcsx.cib.editable import unseal
 from pcsx.shell.change.repeated_changes import retime_repeated
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.install.attribute_handover import prepare_for_restart
 from pcsx.shell.nodes.transient import clear_overrides
 from pcsx.values import parse_bool
 
@@ -59,9 +58,6 @@ def turn_on(run: Run, words: list[str]) -> None:
         run.change(lambda base: _apply_edits(base, edits))
     if node := run.option("node"):
         clear_overrides(run, [node], "maintenance", on=True)
-        prepare_for_restart(run, [node])
-    elif not run.option("resource"):
-        prepare_for_restart(run)
 
 
 @command.verb(

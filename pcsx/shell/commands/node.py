@@ -152,10 +152,6 @@ def _make_state_command(name: str, *, on: bool) -> Callable[[Run, list[str]], No
             value = "true" if on else "off"
         run.change(lambda base: nodes.set_on_all(base, names, {name: value}))
         clear_overrides(run, names, name, on=on)
-        if on and name == "maintenance":
-            from pcsx.shell.install.attribute_handover import prepare_for_restart
-
-            prepare_for_restart(run, names)
         if on and name == "standby":
             run.wanted.empty_nodes += names
             if run.is_live:

@@ -201,7 +201,7 @@ run ID`.
 check-too-strict: A virtual machine would fail this health check while it is rebooting. Add the \
 check again with --idempotent --update and a higher value for interval or misses.
 check-untried: The new health check could not be run on a node, for example because that node is \
-running pcsx 0.2.
+not responding.
 no-such-check: The resource does not have this health check. `pcsx resource check list` shows all \
 health checks.
 no-such-operation: The resource does not have this operation.

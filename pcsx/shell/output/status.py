@@ -120,8 +120,6 @@ def summary_line(value: Status) -> str:
         words.append("no quorum")
     elif text := readiness_text(value):
         words.append(text)
-    elif "votes" in cluster:  # a daemon running pcsx 0.2.0
-        words.append(_tolerance_text(cluster["votes"] - cluster["needed_votes"]))
     return f"{name}: {', '.join(words)}"
 
 
@@ -176,11 +174,6 @@ def _wait_lines(value: Status) -> list[str]:
 
 def _pluralize(count: int, what: str) -> str:
     return f"{count} {what}{'' if count == 1 else 's'}"
-
-
-def _tolerance_text(votes: int) -> str:
-    """Return how many node failures the quorum tolerates, as text."""
-    return f"tolerates {_pluralize(votes, 'node failure')}" if votes > 0 else "no redundancy left"
 
 
 def _disabled(resources: Sequence[StatusResource]) -> set[str]:

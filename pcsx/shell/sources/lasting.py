@@ -31,7 +31,7 @@ def without_temporary_changes(run: Run, cib: Cib) -> Cib:
         text = "you may not read the history, so a temporary change in progress would be included"
         run.warn(text, code="not-checked")
         return cib
-    ends = reply.get("temporary", {})  # a daemon of release 0.4 or older does not report them
+    ends = reply["temporary"]
     names = {name for name, end in ends.items() if end is None or cib.version < Version(*end)}
     changes = (Change.from_bytes(text.encode()) for text in reply["changes"] if names)
     # A change that was committed after the configuration was read cannot be rewound in it.

@@ -146,15 +146,9 @@ class LiveSource:
 
         Every later request renews their lease, so a command that hangs also loses it.
         """
-        if is_holder(self._name):
-            return
-        try:
+        if not is_holder(self._name):
             self.call(RenewLease(self._name + HOLDER))
-        except Failed:
-            # The daemon is of an older release and cannot pass on renewals. The DC would end the
-            # changes while this command is still waiting, so they get only a deadline.
-            return
-        self._name += HOLDER
+            self._name += HOLDER
 
     @property
     def client(self) -> Client:

@@ -75,9 +75,7 @@ def shown(value: dict) -> list[str]:
 
 def test_all_is_well_on_twelve_lines():
     lines = shown(cluster())
-    assert lines[0] == (
-        "demo: 5 of 5 nodes online, all 40 resources running, tolerates 2 node failures"
-    )
+    assert lines[0] == ("demo: 5 of 5 nodes online, all 40 resources running")
     assert len(lines) <= 12
     assert max(map(len, lines)) <= 100
     assert lines[2].startswith("n1 ")

@@ -40,7 +40,7 @@ class TwoNodes(Cluster):
         if isinstance(request, QuorumInfo):
             return {"witness": {"addresses": ["192.0.2.9:5451"]}}
         if isinstance(request, Changes):
-            return {"changes": [], "trials": {}}
+            return {"changes": [], "trials": {}, "temporary": {}}
         if not isinstance(request, GetStatus):
             raise Failed(f"{request.do} is not answered here")
         nodes = [

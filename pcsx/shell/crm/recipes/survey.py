@@ -17,7 +17,7 @@ from typing import Any, Final, TypeVar
 
 from pcsx.cib.document import Cib
 from pcsx.client import Client
-from pcsx.errors import Failed, FailureCause, Finding, PcsxError, Refused
+from pcsx.errors import Failed, Finding, PcsxError, Refused
 from pcsx.protocol import RunAgent
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
@@ -34,10 +34,6 @@ _TIMEOUT_S: Final = 30
 _Result = TypeVar("_Result")
 
 
-class NodeTooOld(Failed):
-    """A node runs a release that does not support the query."""
-
-
 def facts_of(node: str, call: Callable[[RunAgent], AgentReply] | None = None) -> MachineFacts:
     """Return the facts of a node of the running cluster. *call* replaces a new connection."""
     return MachineFacts(node, partial(_run_query, call or _call_daemon, node))
@@ -49,20 +45,15 @@ def local_facts() -> MachineFacts:
 
 
 def _call_daemon(request: RunAgent) -> AgentReply:
-    try:
-        with Client(timeout_s=_TIMEOUT_S + 10) as client:
-            return client.call(request)
-    except Failed as error:
-        if error.cause == FailureCause.AGENT_UNAVAILABLE:
-            raise NodeTooOld("it is running a pcsx version older than 0.3") from error
-        raise
+    with Client(timeout_s=_TIMEOUT_S + 10) as client:
+        return client.call(request)
 
 
 def _run_query(call: Callable[[RunAgent], AgentReply], node: str, question: str, about: str) -> Any:
     params = (("question", question), ("about", about), ("compress", "true"))
     result = call(RunAgent(_AGENT, "ask", "facts", params, (), _TIMEOUT_S * 1000, node))
     if result["rc"] == _RC_UNKNOWN_QUERY:
-        raise NodeTooOld("its pcsx version is too old for this check")
+        raise Failed("its pcsx version is too old for this check")
     if result["rc"] or result["status"]:
         raise Failed(result["reason"] or result["stderr"].strip() or "no reason was reported")
     text = result["stdout"]
