@@ -57,6 +57,7 @@ SAFETY: Final = (
     ChangeRule(maintenance.check_end_of_maintenance, needs_cluster=True),
     ChangeRule(maintenance.check_held_dependents, needs_cluster=True),
     ChangeRule(guests.check_guests, needs_cluster=True),
+    ChangeRule(mistakes.check_remote_addresses, needs_cluster=True),
     ChangeRule(mistakes.check_outdated_health_checks),
 )
 """Whether the change does harm. If it does not, the guard (`impact/`) simulates it."""

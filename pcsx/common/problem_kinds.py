@@ -137,6 +137,8 @@ UPDATE_FAILED = _kind("update-failed", "rolling-update", "warning",
 # Fencing
 NO_FENCE_DEVICE = _kind("no-fence-device", "fencing-setup", "warning", NO_DEVICE_HINT,
     "Fencing is required, so no resource starts until a fence device exists.")
+DOWN_WITHOUT_DEVICE = _kind("down-without-device", "fencing-setup", "critical", NO_DEVICE_HINT,
+    "Services are down, because fencing is required and no fence device exists.")
 DEVICES_DISABLED = _kind("devices-disabled", "fencing-setup", "warning",
     "pcsx stonith enable {resources}",
     "All fence devices are disabled, so no lost node can be fenced.")

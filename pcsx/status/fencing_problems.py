@@ -7,6 +7,7 @@ from typing import Final
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.status.expected_resources import stopped_resources
 from pcsx.status.model import Status, StatusNode, leaves
 
 NO_DEVICE: Final = "fencing is required, but no fence device exists"
@@ -27,10 +28,10 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
         text = "Fencing is required, but all fence devices are disabled."
         yield new_problem(kinds.DEVICES_DISABLED, text, resources=disabled)
     elif lacks_device and not armed:
-        yield new_problem(
-            kinds.NO_FENCE_DEVICE,
-            f"{NO_DEVICE[0].upper()}{NO_DEVICE[1:]}: no resource will be started.",
-        )
+        down = stopped_resources(status)
+        kind = kinds.DOWN_WITHOUT_DEVICE if down else kinds.NO_FENCE_DEVICE
+        text = f"{NO_DEVICE[0].upper()}{NO_DEVICE[1:]}: no resource will be started."
+        yield new_problem(kind, text, resources=down)
     elif not fencing["required"]:
         text = "Fencing is off, so a node failure can corrupt data."
         if status["cluster"].get("freezes_alone"):

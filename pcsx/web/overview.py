@@ -71,9 +71,8 @@ def _rank(row: ResourceRow) -> tuple[int, bool]:
 
 
 def _problems(state: Status) -> list[Problem]:
-    """Return the problems in their brief wording, the critical ones first."""
-    problems = (entry | {"text": entry.get("brief", entry["text"])} for entry in state["problems"])
-    return sorted(problems, key=lambda problem: problem["severity"] != "critical")
+    """Return the problems in their brief wording, with causes before their consequences."""
+    return [entry | {"text": entry.get("brief", entry["text"])} for entry in state["problems"]]
 
 
 def _cluster(state: Status) -> ClusterRow:

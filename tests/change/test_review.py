@@ -8,6 +8,9 @@ import pytest
 
 from pcsx.change.intent import Intent
 from pcsx.change.review import review_change
+from pcsx.change.rules.hazards import hazards
+from pcsx.change.rules.parameters import address_findings
+from pcsx.cib.document import Cib
 from pcsx.cib.left_alone import left_alone, nodes_left_alone
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import Changes
@@ -15,6 +18,7 @@ from pcsx.shell.change.facts import pending_change
 from pcsx.shell.core.run import Run
 from tests.change.test_verdicts import BMC, CASES, EXPORT, GROUP, UPDATE, A, vip
 from tests.change.ways import WAYS, Case, RunningCluster, Trial, edited
+from tests.shell.support import EMPTY
 from tests.shell.validation.support import live
 
 __all__ = ["live"]
@@ -152,6 +156,27 @@ def test_change_that_ends_recovery_warns(trial_of, line: str, verdict: str):
     trial = trial_of(Case("fencing-missing", "", line))
     trial.cluster.store(edited(trial.cluster.cib(), FENCED))
     assert trial.verdict("command") == verdict
+
+
+@pytest.mark.parametrize(
+    ("option", "verdict"),
+    [
+        ("no-quorum-policy=freeze", "W"),
+        ("no-quorum-policy=ignore", "W"),
+        ("unfenced-takeover=never", "W"),
+        ("no-quorum-policy=stop", "."),
+    ],
+)
+def test_option_that_ends_failover_without_fencing_warns(trial_of, option: str, verdict: str):
+    trial = trial_of(Case("fencing-missing", A, f"property set {option}"))
+    assert trial.verdict("command") == verdict
+
+
+@pytest.mark.parametrize("agent", ["heartbeat:IPaddr2", "pcsx:virtual-ip"])
+def test_rules_know_each_agent_for_virtual_ips(agent: str):
+    assert list(address_findings(agent.partition(":")[2], {"ip": "192.0.2.9/24"}))
+    text = f"primitive v ocf:{agent}\n{EXPORT('a')}\ngroup g v e"
+    assert [finding.subject for finding in hazards(edited(Cib.from_bytes(EMPTY), text))] == ["e"]
 
 
 @pytest.mark.parametrize(

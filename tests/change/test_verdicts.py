@@ -94,6 +94,10 @@ CASES = {name.replace(" ", "-"): Case("", START, *lines) for name, lines in FAUL
              "resource disable a", f"{A} meta target-role=Stopped", running="a b"),
     )
 }  # fmt: skip
+CASES["remote-address"] = Case(
+    "hazard", REMOTE, "resource update far server=192.0.2.77", f"{REMOTE} params server=192.0.2.77",
+    running="far",
+)  # fmt: skip
 TABLE = Path(__file__).with_name("verdicts.txt").read_text().splitlines()
 VERDICTS = {
     name: dict(zip(WAYS, cells, strict=True))

@@ -90,7 +90,8 @@ def test_what_is_down_comes_first_and_names_each_reason_once():
     overview = overview_of(state(THREE, services, problems))
     assert overview["order"] == ["z", "a", "b"]
     assert overview["rows"]["z"]["note"] == f"not running: {once}"
-    assert overview["problems"][0]["text"] == f"z is not running: {once}."
+    texts = [problem["text"] for problem in overview["problems"]]  # the cause stays first
+    assert texts == ["Node n3 is in standby.", f"z is not running: {once}."]
 
 
 def test_service_that_the_whole_cluster_keeps_stopped_is_down():

@@ -24,7 +24,8 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
     """
     base, new = change.base, change.new
     before, after = devices_of(base), devices_of(new)
-    if before == after or not (has_services(base) and has_services(new)):
+    is_same = before == after and cluster_options(base) == cluster_options(new)
+    if is_same or not (has_services(base) and has_services(new)):
         return
     nodes, text = node_names(new), ""
     if _lacks_devices(after) and not _lacks_devices(before):
@@ -39,6 +40,8 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
         runs_alone = options.unsafe_two_node and options.no_quorum_policy is QuorumPolicy.IGNORE
         if not (runs_alone or change.facts.witness_addresses()):
             text = "without fencing, services will not fail over between the two nodes"
+    elif (option := _option_against_failover(new)) and not _option_against_failover(base):
+        text = f"with {option} and without fencing, a lost node's services may not fail over"
     if text:
         yield Finding.warning("fencing-missing", "cluster", text)
 
@@ -47,6 +50,16 @@ def has_services(cib: Cib) -> bool:
     """Return whether *cib* has a resource that is not a fence device."""
     path = "configuration/resources//*[self::bundle or self::primitive[not(@class='stonith')]]"
     return bool(cib.tree.xpath(path))
+
+
+def _option_against_failover(cib: Cib) -> str:
+    """Return the option that keeps a cluster without fencing from taking over services, or ""."""
+    options = cluster_options(cib)
+    if options.fencing_enabled or options.unsafe_two_node:
+        return ""
+    if options.no_quorum_policy in (QuorumPolicy.FREEZE, QuorumPolicy.IGNORE):
+        return f"no-quorum-policy={options.no_quorum_policy.value}"
+    return "unfenced-takeover=never" if options.unfenced_takeover == "never" else ""
 
 
 def _lacks_devices(fencing: Devices) -> bool:

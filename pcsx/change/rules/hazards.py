@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import node_names
 from pcsx.cib.fencing import Device
@@ -127,7 +128,8 @@ def _system_mounts(cib: Cib) -> Iterator[tuple[str, str]]:
 
 def _late_exports(cib: Cib) -> Iterator[tuple[str, str]]:
     """A client that reaches an NFS server without its export is told that its files are gone."""
-    ip = "primitive[@type='IPaddr2' or @type='IPaddr']"
+    is_virtual_ip = " or ".join(f"@type='{agent}'" for agent in ADDRESS_AGENTS)
+    ip = f"primitive[{is_virtual_ip}]"
     is_late = f"preceding-sibling::{ip} and not(following-sibling::{ip})"
     for export in cib.tree.iterfind("configuration/resources//group/primitive[@type='exportfs']"):
         if export.xpath(is_late):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
-from pcsx.change.facts import PendingChange
+from pcsx.change.facts import PendingChange, active_instances
 from pcsx.change.rules.hazards import hazards
 from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
@@ -13,6 +13,7 @@ from pcsx.cib.edit.read import every_parameter, node_names
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.evaluate import integer_of
 from pcsx.cib.options import META
+from pcsx.cib.remote import implied_nodes
 from pcsx.cib.virtual_ips import virtual_ips
 from pcsx.errors import Finding, added_findings
 from pcsx.text.listing import listed
@@ -24,6 +25,20 @@ def check_mistakes(change: PendingChange) -> Iterator[Finding]:
     """Yield the warnings that *change* introduces."""
     if mistakes := list(find_mistakes(change.new)):
         yield from added_findings(find_mistakes(change.base), mistakes)
+
+
+def check_remote_addresses(change: PendingChange) -> Iterator[Finding]:
+    """Warn of a new address for a connected remote or guest node, which nothing can test first."""
+    before, after = implied_nodes(change.base), implied_nodes(change.new)
+    for name in sorted(before.keys() & after.keys()):
+        old, new = before[name].params, after[name].params
+        is_moved = any(old.get(key) != new.get(key) for key in ("server", "addr", "port"))
+        if is_moved and active_instances(change.read_state(), name):
+            text = (
+                f"if {name} does not answer at its new address and port, it will count as lost "
+                "and may be fenced"
+            )
+            yield Finding.warning("hazard", name, text)
 
 
 def check_outdated_health_checks(change: PendingChange) -> Iterator[Finding]:

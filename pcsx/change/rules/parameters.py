@@ -8,6 +8,7 @@ from typing import Final
 
 from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName
+from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.errors import Finding, did_you_mean
 
 _ADDRESS_PARAMETERS: Final = (
@@ -20,8 +21,6 @@ _ADDRESS_PARAMETERS: Final = (
     "secondary_private_ip",
 )
 """Parameters that hold one IP address or a host name."""
-_VIP_AGENTS: Final = ("IPaddr", "IPaddr2", "IPv6addr")
-"""Virtual IP agents: they take the prefix length in `cidr_netmask`, and no port."""
 _DOTTED: Final = re.compile(r"\d+(?:[.,]+\d*){2,}", re.ASCII)
 
 
@@ -190,10 +189,11 @@ def check_unique_parameters(
 
 def address_findings(agent_type: str, params: Mapping[str, str]) -> Iterator[Finding]:
     """Yield a finding for each parameter that should be an IP address, and is not a valid one."""
+    # These agents take the prefix length in `cidr_netmask`, and no port.
+    is_virtual_ip = agent_type in ADDRESS_AGENTS
     for name in (name for name in _ADDRESS_PARAMETERS if name in params):
         value = params[name]
         address, slash, prefix = value.partition("/")
-        is_virtual_ip = agent_type in _VIP_AGENTS
         if (_DOTTED.fullmatch(address) or (is_virtual_ip and ":" in address)) and not _is_ip(
             address
         ):
@@ -207,10 +207,10 @@ def address_findings(agent_type: str, params: Mapping[str, str]) -> Iterator[Fin
             continue
         yield Finding.error("parameter-value", name, text, hint=hint, force="parameter-value")
     ip = params.get("ip", "")
-    if agent_type in _VIP_AGENTS and _DOTTED.fullmatch(ip) and re.search(r"\b0\d", ip):
+    if is_virtual_ip and _DOTTED.fullmatch(ip) and re.search(r"\b0\d", ip):
         text = f"ip={ip} has a leading zero, which some programs read as octal"
         yield Finding.warning("parameter-value", "ip", text)
-    if agent_type in _VIP_AGENTS and not _is_netmask(params):
+    if is_virtual_ip and not _is_netmask(params):
         text = (
             f"cidr_netmask={params['cidr_netmask']} is not a valid prefix length (for example, 24)"
         )

@@ -15,6 +15,7 @@ from tests.shell.test_change_check import Cluster
 
 MORE_AGENTS = {
     "stonith:fence_ipmilan": AGENTS["stonith:fence_test"],
+    "ocf:pacemaker:remote": {"parameters": {"server": {"type": "string"}}},
     "ocf:pcsx:vm": {"parameters": {"definition": {"type": "string"}}},
     "ocf:heartbeat:IPaddr2": {"parameters": {"ip": {"type": "string"}, "nic": {"type": "string"}}},
     "ocf:heartbeat:IPv6addr": {"parameters": {"ipv6addr": {"type": "string"}}},
