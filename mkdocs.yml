@@ -82,6 +82,7 @@ nav:
       - reference/commands.md
       - reference/options.md
       - reference/messages.md
+      - reference/failover-readiness.md
       - reference/fence-devices.md
       - reference/operations.md
       - reference/packages.md
@@ -94,6 +95,7 @@ nav:
       - reference/benchmarks.md
   - Internals:
       - internals/ring.md
+      - internals/handshakes.md
       - internals/scheduler.md
       - internals/ownership.md
       - internals/style.md
