@@ -108,6 +108,10 @@ def test_readme_has_the_commands_of_the_manual():
     assert len(lines) == 12 and [line for line in lines if line not in manual] == []
 
 
+def test_code_blocks_are_closed():
+    assert [page.name for page in DOCS.rglob("*.md") if page.read_text().count("```") % 2] == []
+
+
 def test_links_are_not_broken():
     project, broken = DOCS.parent, []
     for page in [*DOCS.rglob("*.md"), *project.glob("*.md"), *project.glob("contrib/**/*.md")]:
