@@ -28,6 +28,7 @@ from pcsx.agents.types import (
     StartRecord,
     UnitTask,
 )
+from pcsx.common.applications import APP_AGENT, Application, unit_name
 from pcsx.common.fence_kinds import is_plugin, is_sbd
 from pcsx.common.lean import dataclass
 from pcsx.text.redact import secrets_in
@@ -151,6 +152,8 @@ def invocation_of(
     if call.agent[0] == "ocf":
         secrets = _secrets(call, host)
         env.update(_ocf_environment(call, host))
+        if call.agent == APP_AGENT and not secrets:
+            unit = _application_task(call)
     elif call.agent[0] in ("systemd", "service"):
         env["PCSX_INIT_DIR"] = host.init_dir
         env["PCSX_TIMEOUT_MS"] = str(call.timeout_ms)
@@ -160,6 +163,26 @@ def invocation_of(
     return Invocation(
         argv, _finish_environment(env, host), b"", call.timeout_ms, unit, secrets, hidden
     )
+
+
+def _application_task(call: Call) -> UnitTask | None:
+    """Return the task for the unit of an application; None if the agent itself has to run."""
+    if call.task in ("stop", "monitor"):
+        return UnitTask(unit_name(call.resource), call.task)
+    if call.task != "start":
+        return None
+    try:
+        definition = Application.parse(dict(call.params)).unit_file
+    except ValueError:
+        return None  # the agent reports it
+    return UnitTask(unit_name(call.resource), call.task, definition=definition)
+
+
+def unit_of_resource(agent: tuple[str, str, str], resource: str) -> str:
+    """Return the systemd unit that runs *resource*, or "" if its *agent* uses none."""
+    if agent == APP_AGENT:
+        return unit_name(resource)
+    return unit_of(agent[2]) if agent[0] in ("systemd", "service", "lsb") else ""
 
 
 _UNIT_KINDS: Final = (".service", ".socket", ".mount", ".timer", ".path", ".target")

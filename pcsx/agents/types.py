@@ -11,12 +11,14 @@ from pcsx.common.lean import dataclass
 class UnitTask:
     """An action (`start`, `stop`, `monitor`) on the systemd *unit*.
 
-    If the program *script* exists, it is an init script that is used instead of the unit.
+    If the program *script* exists, it is an init script that is used instead of the unit. A start
+    with a *definition* first creates the unit file with that text.
     """
 
     unit: str
     task: str
     script: str = ""
+    definition: str = ""
 
 
 @dataclass(frozen=True, slots=True)

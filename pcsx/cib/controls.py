@@ -13,6 +13,8 @@ from typing import Final
 from lxml import etree
 
 from pcsx.cib.agent_records import RecordOwners
+from pcsx.cib.elements import RESOURCES
+from pcsx.common.applications import APP_AGENT
 
 OWN_PREFIX: Final = "pcsx-"
 """Prefix of the names and set ids in which pcsx keeps its own state."""
@@ -43,6 +45,9 @@ class Controls(RecordOwners):
 
         Return None if *element* is not a control.
         """
+        # Each parameter of an application decides what runs, and so do the rules that select it.
+        if (application := self._find_application(element)) is not None:
+            return application
         if element.tag != "nvpair" or (name := element.get("name")) is None:
             return None
         pair_set, set_owner, *_ = (*element.iterancestors(), element, element)
@@ -58,3 +63,16 @@ class Controls(RecordOwners):
         if set_owner.tag == "rsc_defaults":
             return self._tree.find("configuration/resources")
         return set_owner
+
+    def _find_application(self, element: etree._Element) -> etree._Element | None:
+        """Return the resource whose parameters include *element*, if they reach an application."""
+        is_set = element.tag == "instance_attributes"
+        pair_set = element if is_set else next(element.iterancestors("instance_attributes"), None)
+        owner = (
+            None if pair_set is None else next(pair_set.iterancestors(*RESOURCES, "template"), None)
+        )
+        if owner is None:
+            return None
+        agents = map(self.definition_of, owner.iter("primitive", "template"))
+        names = ((agent.get("class"), agent.get("provider"), agent.get("type")) for agent in agents)
+        return owner if APP_AGENT in names else None

@@ -193,6 +193,8 @@ def redacted_words(words: Iterable[str], also: Collection[str] = ()) -> Iterator
             yield f"{option[1]}{HIDDEN}"
         elif setting and is_secret(setting[1].rpartition(".")[2], also):
             yield f"{setting[1]}={HIDDEN}"  # the whole word, which may contain blanks
+        elif setting and " " in setting[2]:  # the value may be a command line
+            yield redacted(f"{setting[1]}={masked(setting[1], setting[2], also)}", also)
         else:
             yield redacted(word, also)
         is_name = "=" not in word and ("." in word or previous == "set") and "/" not in word

@@ -51,6 +51,7 @@ def test_providers_and_types_are_those_that_are_programs(installed: InstalledAge
     assert installed.types("ocf") == [
         "Dummy",
         "IPaddr2",
+        "app",
         "controld",
         "dummy",
         "http",
@@ -79,7 +80,8 @@ def test_without_anything_installed_ours_are_all(tmp_path: Path):
     found = [str(name) for name in InstalledAgents(host, ()).agents()]
     assert found == [
         "ocf:pacemaker:controld", "ocf:pacemaker:ping",
-        "ocf:pcsx:dummy", "ocf:pcsx:http", "ocf:pcsx:nfsstate", "ocf:pcsx:postgresql",
+        "ocf:pcsx:app", "ocf:pcsx:dummy", "ocf:pcsx:http", "ocf:pcsx:nfsstate",
+        "ocf:pcsx:postgresql",
         "ocf:pcsx:redis", "ocf:pcsx:stateful", "ocf:pcsx:virtual-ip", "ocf:pcsx:vm",
         "stonith:fence_pcsx_demo",
         "stonith:fence_pcsx_ipmi", "stonith:fence_pcsx_redfish",

@@ -81,6 +81,20 @@ def test_database_settings_need_write_access_to_the_whole_resource(resource):
         assert not any(forbidden_places(base, changed, Subject("bob")))
 
 
+@pytest.mark.parametrize("resource", ["db", "db-server"])
+@pytest.mark.parametrize("name", ["command", "user", "env_file"])
+def test_application_parameters_need_write_access_to_the_whole_resource(resource, name):
+    def prepare(tree):
+        tree.find(".//*[@id='a2']").set("xpath", "//instance_attributes")
+        tree.find(".//*[@id='db-server']").set("type", "app")
+
+    base = CIB.edited(prepare)
+    changed = with_attribute(base, resource, name, "x", "instance_attributes", of="resource")
+    for before, after in ((base, changed), (changed, base)):
+        assert any(forbidden_places(before, after, Subject("alice")))
+        assert not any(forbidden_places(before, after, Subject("bob")))
+
+
 def test_role_for_attributes_still_changes_ordinary_ones():
     for changed in (
         meta("web", "resource-stickiness"), meta("web", "pcsx-reserve"),

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 RESOURCE_AGENTS: Final = {
+    "app": "app/__main__.py",
     "dummy": "dummy.sh",
     "http": "http.py",
     "nfsstate": "nfsstate.sh",

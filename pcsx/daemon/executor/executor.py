@@ -37,7 +37,7 @@ from pcsx.agents import (
     invocation_of,
     outcome_of,
 )
-from pcsx.agents.invoke import recorded_operation, unit_of
+from pcsx.agents.invoke import recorded_operation, unit_of_resource
 from pcsx.agents.outcome import (
     DEGRADED,
     DEGRADED_PROMOTED,
@@ -506,8 +506,7 @@ class Executor:
         """Run the monitors of the resources for the systemd *unit* now, because it has changed."""
         for name, resource in self._resources.items():
             for recurring_key, recurring in resource.recurring.items():
-                standard, _, type_ = recurring.order.agent
-                is_unit = standard in ("systemd", "service") and unit_of(type_) == unit
+                is_unit = unit_of_resource(recurring.order.agent, name) == unit
                 if is_unit and recurring.due_ms is not None:
                     recurring.due_ms = now.ms
                     self._set_timer(now.ms, name, recurring_key)

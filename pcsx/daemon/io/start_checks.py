@@ -35,6 +35,7 @@ from pcsx.agents.invoke import hidden_values
 from pcsx.agents.locales import untranslated
 from pcsx.agents.outcome import INSTALLED
 from pcsx.cib.agents import ADDRESS_AGENTS
+from pcsx.common.applications import APP_AGENT, Application
 from pcsx.common.checksums import fast_checksum_of
 from pcsx.daemon.io.children import with_secrets
 from pcsx.daemon.io.local_facts import facts_of_host
@@ -57,7 +58,7 @@ from pcsx.readiness.machine.excuses import ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.servers import ServerConfig, server_of
-from pcsx.readiness.machine.units import UnitNeeds
+from pcsx.readiness.machine.units import UnitNeeds, input_files
 from pcsx.readiness.model import CheckSeverity, ServiceSetup, UsedPaths
 from pcsx.readiness.reports import EXCUSED, FAILED, FAULTS, LATE, UNCHECKED
 from pcsx.readiness.rounds import run_round
@@ -231,6 +232,8 @@ class _Checker:
         if "files" not in check.skipped:
             for parameter, path, is_content in compared_files(check):
                 yield from self._compare_file(parameter, path, is_content=is_content)
+            if check.agent == APP_AGENT:
+                yield from self._compare_application_files()
             self._describe_setup()
         self._used_disks += find_disks(check, self._node)
         if os.path.lexists(self._custom_check):
@@ -294,6 +297,21 @@ class _Checker:
             yield from self._compare_file("ExecStart", path, is_content=False)
         if all(result.kind != FAULTS for result in results):
             yield from self._test_config(invocation, unit.start_command())
+
+    def _compare_application_files(self) -> Iterator[CheckRemark]:
+        try:
+            application = Application.parse(dict(self._check.params))
+        except ValueError:
+            return  # the agent's validation has reported it
+        program = self._node.program(application.argv[0]) or application.argv[0]
+        if program.startswith("/"):
+            self._files.append(program)
+            self._used_files[program] = True
+        if application.env_file:
+            self._files.append(application.env_file)
+        for path in input_files(application.argv):
+            self._used_files.setdefault(path, False)
+            yield from self._compare_file("command", path, is_content=False)
 
     def _test_config(
         self, invocation: Invocation, command: StartCommand | None

@@ -6,6 +6,8 @@ next monitor. While the cluster controls a unit, a drop-in keeps systemd from re
 from stopping it before this daemon at shutdown. A unit that is found running gets only the
 ordering. An operation outlasts a re-execution of systemd. If systemd cannot be reached at all, or
 an init script takes precedence, the invocation's program runs instead.
+
+The unit file of an `ocf:pcsx:app` resource is created and removed together with its drop-in.
 """
 
 from __future__ import annotations
@@ -20,6 +22,7 @@ from typing import Any, Final
 
 from pcsx.agents.outcome import GENERIC, INSTALLED, NOT_RUNNING, OK, UNIMPLEMENTED
 from pcsx.agents.types import Exit, Invocation, UnitTask
+from pcsx.common.applications import UNIT_PREFIX
 from pcsx.daemon.events import UnitChanged
 from pcsx.daemon.io import started
 from pcsx.daemon.io.dbus import (
@@ -57,6 +60,8 @@ The unit may still be running, if its file was removed, masked or damaged after 
 
 RELOAD_WAIT_S: Final = 0.02
 """Delay in seconds before a reload of the manager, so that one reload serves several callers."""
+RECOVERY_S: Final = 2.0
+"""How long a crashed unit keeps its files, which spares its restart two reloads of the manager."""
 POLL_S: Final = 0.1
 """Interval in seconds between checks of a unit that is changing."""
 SHUTDOWN_POLL_S: Final = 1.0
@@ -174,7 +179,7 @@ class Units:
             try:
                 match unit_task.task:
                     case "start":
-                        return await self._start(bus, unit_task.unit)
+                        return await self._start(bus, unit_task.unit, unit_task.definition)
                     case "stop":
                         return await self._stop(bus, unit_task.unit)
                     case "reload":
@@ -192,13 +197,15 @@ class Units:
                     return GENERIC, str(error)
                 return (GENERIC if unit_task.task == "reload" else INSTALLED), str(error)
 
-    async def _start(self, bus: Bus, unit: str) -> tuple[int, str]:
+    async def _start(self, bus: Bus, unit: str, definition: str) -> tuple[int, str]:
         async with self._changing(unit):
             path = await self._load_unit(bus, unit)
-            load_state = str(await bus.property(path, UNIT, "LoadState"))
-            if load_state in _UNUSABLE:
+            if definition:
+                if _write_file(Path(self._drop_ins, unit), definition):
+                    self._unloaded_drop_ins.add(unit)
+            elif (load_state := await bus.property(path, UNIT, "LoadState")) in _UNUSABLE:
                 return INSTALLED, f"{unit} cannot be started: its unit file is {load_state}"
-            if self._write_drop_in(unit, _controlled_drop_in(unit)):
+            if _write_file(self._drop_in(unit), _controlled_drop_in(unit)):
                 self._unloaded_drop_ins.add(unit)
             if unit in self._unloaded_drop_ins:
                 await self._reload_manager(bus)
@@ -216,6 +223,7 @@ class Units:
 
         Reporting success too early would let another node start the service while it runs here.
         """
+        has_crashed = self._states.get(unit) in ("failed", "inactive") and self._has_drop_in(unit)
         async with self._changing(unit):
             path = await self._load_unit(bus, unit)
             mode = "ignore-dependencies" if await self._is_daemon_stopping(bus) else "replace"
@@ -233,7 +241,7 @@ class Units:
             while state == "failed" and (pids := await self._surviving_pids(bus, path, unit)):
                 self._states[unit] = f"failed, with processes {pids} still running"
                 await asyncio.sleep(POLL_S)
-        self._begin_task(self._remove_drop_in(bus, unit))
+        self._begin_task(self._remove_files(bus, unit, RECOVERY_S if has_crashed else 0))
         return OK, ""
 
     async def _surviving_pids(self, bus: Bus, path: str, unit: str) -> str:
@@ -257,6 +265,10 @@ class Units:
                 self._begin_task(self._add_stop_ordering(bus, unit))
             return OK, ""
         load_state = str(await bus.property(path, UNIT, "LoadState"))
+        if unit.startswith(UNIT_PREFIX) and load_state == "not-found":
+            return NOT_RUNNING, ""
+        if unit.startswith(UNIT_PREFIX) and state == "inactive":
+            return NOT_RUNNING, "the program has exited with status 0, or was stopped"
         if load_state in _UNUSABLE:
             return NOT_RUNNING, f"{unit} is {state}, and its unit file is {load_state}"
         detail = await self._describe_result(bus, path) if state == "failed" else ""
@@ -408,35 +420,27 @@ class Units:
         path = self._drop_in(unit)
         return os.path.exists(path) or os.path.exists(path.with_name(_OLD_DROP_IN))
 
-    def _write_drop_in(self, unit: str, text: str) -> bool:
-        """Write the drop-in for *unit*; return whether the manager must reload its files."""
-        path = self._drop_in(unit)
-        try:
-            if path.exists() and path.read_text() == text:
-                return False
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(text)
-        except OSError as error:
-            raise DbusError("pcsx.DropIn", f"cannot write {path}: {error.strerror}") from error
-        return True
-
     async def _add_stop_ordering(self, bus: Bus, unit: str) -> None:
         """Add only the stop ordering to a unit that was found running: it may be unmanaged."""
         async with self._locks.setdefault(unit, asyncio.Lock()):
             if self._states.get(unit) in RUNNING and not self._has_drop_in(unit):
                 with contextlib.suppress(DbusError, Disconnected):  # the next monitor tries again
-                    self._write_drop_in(unit, ORDER)
+                    _write_file(self._drop_in(unit), ORDER)
                     await self._reload_manager(bus)
 
-    async def _remove_drop_in(self, bus: Bus, unit: str) -> None:
-        """Remove the drop-in of *unit*, unless the unit was started again in the meantime."""
+    async def _remove_files(self, bus: Bus, unit: str, delay_s: float) -> None:
+        """Remove what a start has written for *unit*, unless it is running after *delay_s*."""
+        if delay_s:
+            await asyncio.wait((bus.ended,), timeout=delay_s)
         async with self._locks.setdefault(unit, asyncio.Lock()):
-            if self._states.get(unit) in RUNNING:
+            if self._states.get(unit) in RUNNING | CHANGING:
                 return
             path = self._drop_in(unit)
             if not self._has_drop_in(unit):
                 return
             try:
+                if unit.startswith(UNIT_PREFIX):
+                    path.parent.with_name(unit).unlink(missing_ok=True)
                 path.with_name(_OLD_DROP_IN).unlink(missing_ok=True)
                 path.unlink(missing_ok=True)
                 path.parent.rmdir()
@@ -445,6 +449,8 @@ class Units:
                     return
             with contextlib.suppress(DbusError, Disconnected):
                 await self._reload_manager(bus)
+                if unit.startswith(UNIT_PREFIX):  # or systemd lists it as failed until a reboot
+                    await bus.call(MANAGER_PATH, MANAGER, "ResetFailedUnit", "s", unit)
 
     async def _reload_manager(self, bus: Bus) -> None:
         """Have the manager reload its files, once for all callers at about the same time."""
@@ -480,7 +486,22 @@ async def _wait_for_job(bus: Bus, result: asyncio.Future[str]) -> bool:
     return result.done()
 
 
+def _write_file(path: Path, text: str) -> bool:
+    """Write a unit file or a drop-in; return whether the manager must reload its files."""
+    try:
+        if path.exists() and path.read_bytes() == text.encode():
+            return False
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(text.encode())
+    except OSError as error:
+        raise DbusError("pcsx.DropIn", f"cannot write {path}: {error.strerror}") from error
+    return True
+
+
 def _controlled_drop_in(unit: str) -> str:
     """Return the drop-in of a unit that the cluster starts."""
-    restart = "[Service]\nRestart=no\n" if unit.endswith(".service") else ""
+    # The cluster has its own back-off, so systemd must not refuse one of its restarts.
+    restart = (
+        "StartLimitIntervalSec=0\n[Service]\nRestart=no\n" if unit.endswith(".service") else ""
+    )
     return f"{ORDER}Description=Cluster controlled {unit}\n{restart}"

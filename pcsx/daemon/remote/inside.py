@@ -87,6 +87,9 @@ def call_inside(
     argv = ("/bin/sh", f"{TOOLS}/run", resource, str(call), *program)
     direct = Inside(container, argv, tuple(dict.fromkeys(names)))
     env = {**dict(invocation.env), "PATH": base_environment(host)["PATH"]}
+    # A container may change its own parameters, so the host's systemd must not run their command.
+    if invocation.unit is not None and invocation.unit.definition:
+        invocation = replace(invocation, unit=None)
     can_export = all(_VARIABLE.fullmatch(name) for name in names)
     return replace(
         invocation, argv=_engine_argv(engine, "exec", *_env_options(names), container, *argv),

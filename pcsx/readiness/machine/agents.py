@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from pcsx.cib.agents import ADDRESS_AGENTS, VIRTUAL_DOMAIN, virtual_ip_in
 from pcsx.pe.transition import GUEST_AGENTS
 from pcsx.readiness.machine import (
+    applications,
     drbd,
     galera,
     needs,
@@ -253,6 +254,7 @@ _CHECKS_BY_AGENT: Final[dict[str, _AgentCheck]] = {
     "apache": _check_apache,
     "nginx": _check_nginx,
     "redis": _check_from_parameters(redis.unmet_by_stock_resource),
+    "pcsx:app": _check_from_parameters(applications.unmet_by_resource),
     "pcsx:redis": _check_from_parameters(redis.unmet_by_resource),
     "galera": _check_from_parameters(galera.unmet_by_resource),
     "pgsql": _check_from_parameters(pgsql.unmet_by_resource),

@@ -76,6 +76,20 @@ def path(node: MachineFacts, name: str, kind: str, fix: str = "") -> Iterator[Un
         yield Unmet(f"{name} is not a {kind}")
 
 
+def process(
+    node: MachineFacts, programs: Iterable[str], user: str, directory: str
+) -> Iterator[Unmet]:
+    """Require the *programs* that systemd is to run, and their *user* and *directory*, if any."""
+    for name in programs:
+        if not node.program(name):
+            yield Unmet(f"its program {name} is missing or not executable", lacks=(PATH, name))
+    # getent exits with 2 if it does not find the user.
+    if user and not user.isdigit() and node.query("user", user).status == 2:
+        yield Unmet(f"its user {user} does not exist")
+    if directory.startswith("/"):
+        yield from path(node, directory, "directory")
+
+
 def not_enabled(node: MachineFacts, *units: str) -> Iterator[Unmet]:
     """Require that systemd does not start *units* at boot."""
     return (_unit_conflict(name, "starts at boot") for name in units if node.unit(name).is_enabled)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from posixpath import basename
 from typing import Final
@@ -85,9 +85,7 @@ class UnitNeeds:
         # `ExecStartPre` might create them, and under another root the paths mean other files.
         if self._get("ExecStartPre") or self._has_own_root:
             return []
-        words = (word for _, argv, _ in self._commands("ExecStart") for word in argv[1:])
-        paths = (match[1] for word in words if (match := _INPUT_FILE_ARGUMENT.search(word)))
-        return [path for path in paths if not path.startswith(("/run/", "/var/", "/tmp/"))]
+        return [path for _, argv, _ in self._commands("ExecStart") for path in input_files(argv)]
 
     def unmet(self, *, is_clone: bool) -> Iterator[Unmet]:
         """Yield what would make the start fail, or makes the unit unsuitable for a cluster."""
@@ -120,20 +118,8 @@ class UnitNeeds:
             yield from self._unmet_by_process()
 
     def _unmet_by_process(self) -> Iterator[Unmet]:
-        node, user, directory = self._node, self._get("User"), self._get("WorkingDirectory")
-        for program, _, is_optional in (
-            *self._commands("ExecStartPre"),
-            *self._commands("ExecStart"),
-        ):
-            if not is_optional and not node.program(program):
-                text = f"its program {program} is missing or not executable"
-                yield Unmet(text, lacks=(needs.PATH, program))
-        has_static_user = user and not user.isdigit() and self._get("DynamicUser") != "yes"
-        # getent exits with 2 if it does not find the user.
-        if has_static_user and node.query("user", user).status == 2:
-            yield Unmet(f"its user {user} does not exist")
-        if directory.startswith("/"):
-            yield from needs.path(node, directory, "directory")
+        node, user = self._node, "" if self._get("DynamicUser") == "yes" else self._get("User")
+        yield from needs.process(node, self.programs, user, self._get("WorkingDirectory"))
         for key, path in self._start_conditions():
             if key in _PATH_CONDITIONS and re.fullmatch(r"/[^%]*", path) and not node.kind(path):
                 text = f"{self._name} starts only if {path} exists"
@@ -203,6 +189,12 @@ class UnitNeeds:
                 if match := re.fullmatch(r"(\w+)\s*=\s*(.*)", line):
                     env[match[1]] = " ".join(_split(match[2]))
         return env
+
+
+def input_files(argv: Sequence[str]) -> list[str]:
+    """Return the configuration files and scripts among the arguments of a command."""
+    paths = (match[1] for word in argv[1:] if (match := _INPUT_FILE_ARGUMENT.search(word)))
+    return [path for path in paths if not path.startswith(("/run/", "/var/", "/tmp/"))]
 
 
 def _split(text: str) -> list[str]:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Final, TypedDict
+from typing import TypedDict
 
+from pcsx.agents.invoke import unit_of_resource
 from pcsx.cib.secrets import secrets_of
+from pcsx.common.applications import APP_AGENT
 from pcsx.errors import Failed
 from pcsx.pe.model import Primitive
 from pcsx.readiness.machine.facts import MachineFacts
@@ -12,8 +14,6 @@ from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.core.run import Run
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import redacted, without_values
-
-UNIT_STANDARDS: Final = ("systemd", "service", "lsb")
 
 
 class ServiceJournal(TypedDict):
@@ -27,9 +27,9 @@ class ServiceJournal(TypedDict):
 
 def read_journal(run: Run, primitive: Primitive, node: str, facts: MachineFacts) -> ServiceJournal:
     """Return the journal of *primitive* from the *facts* of *node*, or raise a `PcsxError`."""
-    standard, _, agent = primitive.agent
-    if standard in UNIT_STANDARDS:
-        query, source = "unit-journal", agent
+    agent = primitive.agent[2]
+    if unit := unit_of_resource(primitive.agent, primitive.base_id):
+        query, source = "unit-journal", unit if primitive.agent == APP_AGENT else agent
     else:  # the tag under which OCF agents write to syslog
         query, source = "tag-journal", f"{agent}({primitive.base_id})"
     output = facts.query(query, source)

@@ -11,9 +11,10 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
+from pcsx.agents.invoke import unit_of_resource
 from pcsx.errors import PcsxError
 from pcsx.pe.model import WorkingSet
-from pcsx.shell.agents.journal import UNIT_STANDARDS, read_journal
+from pcsx.shell.agents.journal import read_journal
 from pcsx.shell.core.run import Run
 from pcsx.shell.crm.recipes.survey import facts_of
 
@@ -31,7 +32,7 @@ def last_output_lines(run: Run, work: WorkingSet, ids: Iterable[str]) -> list[st
         failure.rsc.base_id: failure
         for failure in sorted(work.failures, key=lambda failure: failure.operation.changed_s)
         if failure.rsc.base_id in down and not failure.rsc.active and failure.node.online
-        if failure.rsc.agent[0] in UNIT_STANDARDS
+        if unit_of_resource(failure.rsc.agent, failure.rsc.base_id)
     }
     lines = []
     for id, failure in list(newest.items())[:SERVICES_MAX]:

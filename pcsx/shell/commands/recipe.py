@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
+
+import click
 
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
@@ -26,9 +28,21 @@ if TYPE_CHECKING:
     from pcsx.shell.crm.recipes.adoption import ExistingServers
     from pcsx.shell.crm.recipes.survey import NodeSurvey
 
-command = CommandGroup(
+_PLAN: Final = {"plan": "Show what would be done, without changing anything."}
+
+
+class _RecipeGroup(CommandGroup):
+    """Takes `recipe NAME ...` as `recipe run NAME ...`."""
+
+    def invoke(self, ctx: click.Context) -> object:
+        if ctx.args and ctx.args[0] in RECIPES and ctx.args[0] not in self.commands:
+            ctx.args.insert(0, "run")
+        return super().invoke(ctx)
+
+
+command = _RecipeGroup(
     "recipe",
-    """Set up a common service, such as a web server or a database, with one command.
+    """Set up your own program, a web server or a database with one command.
 
     \b
     Example: preview a recipe
@@ -70,7 +84,7 @@ def show(run: Run, words: list[str]) -> None:
         from pcsx.shell.crm.recipes.survey import NodeSurvey, local_facts
 
         survey = NodeSurvey(recipe, [local_facts()])
-        values, _ = survey.defaults(args.pairs(words[1:]))
+        values, _ = survey.defaults(_parse_arguments(words[1:]))
         gathered, findings = survey.gather(values)
         run.judge(findings)
         text = recipe.render(recipe.template_variables({**values, **gathered}))
@@ -96,12 +110,31 @@ def show(run: Run, words: list[str]) -> None:
         run.print(recipe.text.rstrip("\n"))
 
 
-@command.verb(
-    "run",
-    usage="NAME [VALUE=TEXT]...",
-    intent=Intent.CONFIG,
-    options={"plan": "Show what would be done, without changing anything."},
-)
+@command.verb("app", usage="[ID] [VALUE=TEXT]...", intent=Intent.CONFIG, options=_PLAN)
+def run_app(run: Run, words: list[str]) -> None:
+    """Run your own program on one node at a time, with a virtual IP and a health check.
+
+    Install the program on every node first. systemd runs it, and `pcsx logs ID` shows its output.
+    It must stay in the foreground. With --wait, the command fails unless the program comes up.
+
+    \b
+    command='PROGRAM ARGUMENT...'   what to run, without a shell; or else
+    unit=NAME                       an existing systemd unit
+    user=, directory=, env_file=    how to run the command
+    ip=ADDRESS                      a virtual IP that moves with it
+    port=N, url=/PATH               what the health check connects to
+
+    `pcsx recipe show app` lists all values. Running the same command again has no effect. To change
+    the service, repeat the whole command with --update, which removes the values that you omit.
+
+    \b
+    Example: as root
+        pcsx recipe app shop command='/opt/shop/bin/serve' ip=192.0.2.9 port=8080 --wait
+    """
+    run_recipe(run, ["app", *words])
+
+
+@command.verb("run", usage="NAME [ID] [VALUE=TEXT]...", intent=Intent.CONFIG, options=_PLAN)
 def run_recipe(run: Run, words: list[str]) -> None:
     """Create a recipe's resources in a single change. Use --plan to preview the change.
 
@@ -126,7 +159,9 @@ def run_recipe(run: Run, words: list[str]) -> None:
     if run.flag("plan"):
         run.take({"dry-run": True})
     recipe = recipe_named(words[0])
-    arguments = args.pairs(words[1:])
+    arguments = _parse_arguments(words[1:])
+    if recipe.pruned is not None:
+        run.take({"idempotent": True})
     recipe.with_defaults(arguments)  # reports invalid parameters even without a cluster
     session = Session(run)
     # only the nodes that run the service need the agent
@@ -146,13 +181,15 @@ def run_recipe(run: Run, words: list[str]) -> None:
     if existing and not run.flag("idempotent"):
         raise Failed(
             f"already exists: {', '.join(existing)}",
-            "Use another id, or delete the existing resources first.",
+            "Use --idempotent to accept them, and add --update to change them. Or use another id.",
         )
     # An operator or an older release may have omitted the health checks; do not add them back.
-    if existing and not run.flag("update"):
+    if existing and not run.flag("update") and recipe.pruned is None:
         text = re.sub(r'(meta )?pcsx-check-\d+="[^"]*"(?=[\s\\]+op |$)', "", text, flags=re.M)
     settings = [line.split() for line in text.splitlines() if line.startswith("set ")]
     definitions = "\n".join(line for line in text.splitlines() if not line.startswith("set "))
+    if recipe.pruned is not None:
+        session.workspace = Workspace(unseal(recipe.pruned(values, session.base)))
     session.load("update", definitions)
     for _, path, value in settings:
         owner, _, option = path.rpartition(".")
@@ -160,7 +197,7 @@ def run_recipe(run: Run, words: list[str]) -> None:
         run.wanted.names.add(owner)
     if existing:
         session.workspace = Workspace(
-            unseal(_merge_with_existing(run, session.document(), existing))
+            unseal(_merge_with_existing(run, recipe, values, session.document(), existing))
         )
     # A "shape" recipe only arranges existing resources, so it has no prerequisites to check.
     is_live_service = run.is_live and not recipe.is_shape
@@ -204,6 +241,13 @@ def run_recipe(run: Run, words: list[str]) -> None:
         and not (existing or is_adoption or run.flag("dry-run"))
     ):
         run.print(recipe.advice(values))
+
+
+def _parse_arguments(words: list[str]) -> Values:
+    """Return the values in *words*. A first word without a name is the id."""
+    if words and "=" not in words[0]:
+        words = [f"id={words[0]}", *words[1:]]
+    return args.pairs(words)
 
 
 def _choose_agents(run: Run, text: str, cib: Cib) -> str:
@@ -281,7 +325,9 @@ def _restricted_nodes(cib: Cib, id: str) -> set[str]:
     return {expression.get("value", "") for expression in names}
 
 
-def _merge_with_existing(run: Run, desired: Cib, existing: list[str]) -> Cib:
+def _merge_with_existing(
+    run: Run, recipe: Recipe, values: Values, desired: Cib, existing: list[str]
+) -> Cib:
     """Merge the settings that others added to the *existing* elements into *desired*.
 
     Raise `Different` if the recipe would change one of them, unless `--update` is given.
@@ -289,11 +335,14 @@ def _merge_with_existing(run: Run, desired: Cib, existing: list[str]) -> Cib:
     from pcsx.shell.core.idempotence import require_update
 
     present = run.cib()
+    kept = recipe.without_values(values, present) if recipe.without_values else present
     for name in existing:
-        desired = completed(present, desired, name)
+        desired = completed(kept, desired, name)
     for name in existing:
         if is_like(present, desired, name):
             desired = replaced(desired, present, name)
         else:
             require_update(run, name, present, desired)
+    if recipe.pruned is not None:
+        require_update(run, values["id"], present, desired)
     return desired

@@ -33,7 +33,12 @@ def offers(
 
             for recipe in RECIPES.values():
                 yield Suggestion(recipe.name, recipe.summary)
-        case ["recipe", "run" | "show", name, *arguments]:
+        case ["recipe", "run" | "show", name, *arguments] | [
+            "recipe",
+            "app" as name,
+            _,
+            *arguments,
+        ]:
             from pcsx.shell.crm.recipes.catalog import RECIPES
 
             taken = {word.partition("=")[0] for word in arguments}

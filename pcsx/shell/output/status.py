@@ -71,7 +71,8 @@ def failed_units(value: Status) -> list[str]:
     return [
         leaf["id"].partition(":")[0]
         for leaf in _leaves(value["resources"])
-        if leaf.get("why_code") == "failed" and leaf["agent"].startswith(("systemd:", "service:"))
+        if leaf.get("why_code") == "failed"
+        and leaf["agent"].startswith(("systemd:", "service:", "ocf:pcsx:app"))
     ]
 
 

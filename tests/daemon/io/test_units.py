@@ -8,10 +8,13 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.agents.invoke import Call, Host, invocation_of
 from pcsx.agents.types import Exit, Invocation, UnitTask
+from pcsx.common.applications import APP_AGENT
 from pcsx.daemon.events import UnitChanged
 from pcsx.daemon.io.children import boottime_ms
 from pcsx.daemon.io.units import Units
+from pcsx.daemon.remote.inside import call_inside
 from tests.daemon.io.fake_systemd import FakeManager
 from tests.waiting import TimedOut
 
@@ -106,6 +109,25 @@ def test_a_monitor_keeps_the_drop_in_of_a_start(tmp_path: Path):
         assert rig.manager.calls.count(("Reload",)) == 1
 
     with_rig(tmp_path, body, web="inactive")
+
+
+def test_restart_after_a_crash_needs_no_reload(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        await rig.do("web", "start")
+        rig.manager.change("web.service", "failed")
+        assert [(await rig.do("web", task)).code for task in ("monitor", "stop", "start")] == [
+            7,
+            0,
+            0,
+        ]
+        assert rig.manager.calls.count(("Reload",)) == 1
+
+    with_rig(tmp_path, body, web="inactive")
+
+
+def test_application_in_a_container_is_not_started_by_the_hosts_systemd():
+    start = invocation_of(Call(APP_AGENT, "start", "shop", (("command", "/a"),)), Host())
+    assert start.unit and not call_inside(start, "podman", "box", "shop", 1, Host()).unit
 
 
 def test_a_stop_gives_the_unit_back(tmp_path: Path):

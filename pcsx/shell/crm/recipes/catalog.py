@@ -7,6 +7,7 @@ from typing import Final
 from pcsx.errors import Finding, Refused
 from pcsx.shell.crm import shapes
 from pcsx.shell.crm.recipes import (
+    app,
     drbd,
     filesystem,
     galera,
@@ -23,6 +24,7 @@ from pcsx.shell.crm.recipes import (
 from pcsx.shell.crm.recipes.recipe import Recipe, parse_values
 
 _SERVICES: Final = (
+    app.RECIPE,
     virtual_ip.RECIPE,
     web.RECIPE,
     haproxy.RECIPE,

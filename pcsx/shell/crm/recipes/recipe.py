@@ -76,6 +76,12 @@ class Recipe:
 
     It gets all values, and those that the user has given.
     """
+    quoted: tuple[str, ...] = ()
+    """The values that can have any character, because the recipe checks and quotes them."""
+    pruned: Callable[[Values, Cib], Cib] | None = None
+    """Returns the CIB without the elements of an earlier run that the values no longer call for."""
+    without_values: Callable[[Values, Cib], Cib] | None = None
+    """Returns the CIB without an earlier run's values, so that an update drops the omitted ones."""
     is_shape: bool = False
     """Whether it is a redundancy model that only places existing services; no node is checked."""
 
@@ -115,6 +121,8 @@ class Recipe:
 
     def check_characters(self, name: str, text: str) -> Iterator[Finding]:
         """Yield an error if the value *text* has characters that crm or a shell would interpret."""
+        if name in self.quoted:
+            return
         pattern = _EXTENDED_PATTERNS.get(f"{self.name} {name}") or _EXTENDED_PATTERNS.get(name)
         if not re.fullmatch(f"[{_SAFE_CHARACTERS}]*", text) and not (
             pattern and re.fullmatch(pattern, text)

@@ -1,0 +1,1 @@
+"""The agent `ocf:pcsx:app`, which has systemd run a command."""

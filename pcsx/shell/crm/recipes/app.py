@@ -1,0 +1,203 @@
+"""The recipe `app`: a command or a systemd unit, with an optional virtual IP and health check."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from pcsx.cib import checks
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import tree
+from pcsx.cib.edit.delete import delete
+from pcsx.cib.equivalence import without
+from pcsx.common.applications import APP_AGENT, PARAMETERS, STOP_TIMEOUT, Application
+from pcsx.errors import Finding, Refused
+from pcsx.readiness.machine import needs
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.machine.needs import Unmet
+from pcsx.shell.crm.lexer import quote
+from pcsx.shell.crm.recipes.recipe import Gathered, Recipe, Values, filled, service_values
+
+_CHECK: Final = f"{checks.PREFIX}0"
+"""`resource check add` counts from 1, so the recipe never replaces an administrator's check."""
+_KILL_S: Final = 10
+"""The time that a stop has left once systemd sends SIGKILL."""
+_UNIT_TIMEOUT_S: Final = 120
+"""systemd itself waits 90 s for a unit by default."""
+_SHELL_SYNTAX: Final = r"[|&;<]+|[12&]?>.*|(\S+=)?\$\{?\w+\}?"
+
+_VALUES: Final = f"""command=: the program and its arguments; it must stay in the foreground
+    unit=: an existing systemd unit, instead of command
+    user=: the user who runs the command; defaults to root
+    directory=: the working directory of the command
+    env_file=: a file on each node with the command's environment variables
+    stop_timeout=: the time between SIGTERM and SIGKILL; defaults to {STOP_TIMEOUT}
+    ip=: a virtual IP that moves with the program
+    prefix=: the prefix length of the network, such as 24
+    nic=: the interface for the virtual IP
+    port=: the TCP port to check
+    url=: the URL to check, or only its path, such as /health
+    requires=: nothing, if a brief second copy is harmless; it then fails over without fencing"""
+
+_TEXT: Final = """
+?ip primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip \\
+?prefix   cidr_netmask=$prefix \\
+?nic   nic=$nic \\
+?ip   op monitor interval=10s timeout=20s
+primitive ${id}-server $agent \\
+?check   meta $check \\
+  op start timeout=${start_s}s op stop timeout=${stop_s}s op monitor interval=10s timeout=60s
+group $id $members $group_meta
+"""
+
+
+def _invalid(name: str, text: str) -> Refused:
+    return Refused([Finding.error("recipe-value", name, text, hint="pcsx recipe app --help")])
+
+
+def _derive(values: Values) -> Values:
+    if bool(values["command"]) == bool(values["unit"]):
+        raise _invalid("command", "the recipe app needs either command= or unit=")
+    if not values["ip"] and (values["prefix"] or values["nic"]):
+        raise _invalid("ip", "prefix= and nic= need ip=")
+    target = _check_target(values)
+    check = f"{_CHECK}={quote(checks.from_words([target, 'interval=2s']).text)}" if target else ""
+    if values["requires"] not in ("", "nothing"):
+        raise _invalid("requires", "the only value of requires is nothing")
+    group_meta = "meta requires=nothing" if values["requires"] else ""
+    server = _describe_unit(values) if values["unit"] else _describe_command(values)
+    return {"check": check, "group_meta": group_meta, **server}
+
+
+def _describe_unit(values: Values) -> Values:
+    for name in PARAMETERS:
+        if values[name]:
+            raise _invalid(name, f"{name}= needs command=; a unit has this setting in its own file")
+    timeout_s = str(_UNIT_TIMEOUT_S)
+    return {"agent": f"systemd:{values['unit']}", "start_s": timeout_s, "stop_s": timeout_s}
+
+
+def _describe_command(values: Values) -> Values:
+    params = {name: values[name] for name in PARAMETERS if values[name]}
+    # A playbook or a script may spread the command over several lines.
+    params["command"] = re.sub(r"(?<=\s)\\\r?\n", "\n", params["command"])
+    try:
+        application = Application.parse(params)
+    except ValueError as error:
+        raise _invalid("command", str(error)) from None
+    if not all(word.isprintable() for word in application.argv):
+        raise _invalid("command", "an argument has a newline or a control character; use a script")
+    if not params["command"].isprintable():
+        params["command"] = shlex.join(application.argv)
+    pairs = " ".join(f"{name}={quote(value)}" for name, value in params.items())
+    stop_s = application.stop_timeout_ms // 1000 + _KILL_S
+    return {
+        "agent": f"{':'.join(APP_AGENT)} params {pairs}",
+        "start_s": "60",
+        "stop_s": str(stop_s),
+    }
+
+
+def _check_target(values: Values) -> str:
+    """Return the URL of the health check, or "". It takes the clients' path, the virtual IP."""
+    host, port, url = values["host"] or "127.0.0.1", values["port"], values["url"]
+    if port and not (re.fullmatch("[0-9]{1,5}", port) and 0 < int(port) < 65536):
+        raise _invalid("port", "port must be a number from 1 to 65535")
+    if url.startswith("/"):
+        return f"http://{host}:{port or 80}{url}"
+    if url and not url.startswith(("http://", "https://", "tcp://")):
+        raise _invalid("url", "url must begin with /, http:// or https://")
+    return url or (f"tcp://{host}:{port}" if port else "")
+
+
+def _gather(values: Values, cib: Cib | None, _nodes: Sequence[MachineFacts]) -> Gathered:
+    return {"members": " ".join(_list_members(values, cib))}, [*_check_shell_syntax(values)]
+
+
+def _list_members(values: Values, cib: Cib | None) -> list[str]:
+    """Return the group's members, with those that an administrator has added, such as a disk."""
+    id = values["id"]
+    vip, server = f"{id}-ip", f"{id}-server"
+    group = None if cib is None else tree.by_id(cib.tree, id)
+    if group is None:
+        members = [server]
+    else:
+        members = [str(member.get("id")) for member in group.iterfind("primitive")]
+    if server not in members:
+        raise _invalid("id", f"the id {id} is in use, but not by an application; choose another")
+    if not values["ip"]:
+        return [member for member in members if member != vip]
+    return members if vip in members else [vip, *members]
+
+
+def _check_shell_syntax(values: Values) -> Iterator[Finding]:
+    unquoted = re.sub(r"""'[^']*'|"[^"]*\"""", "quoted", values["command"])
+    if any(re.fullmatch(_SHELL_SYNTAX, word) for word in unquoted.split()):
+        text = (
+            "no shell runs the command, so the program receives $, |, > and & as they are. "
+            "To use a shell, write command='sh -c \"exec ...\"'"
+        )
+        yield Finding.warning("recipe-value", "command", text)
+
+
+def _remove_values(values: Values, cib: Cib) -> Cib:
+    id = values["id"]
+    names_by_resource: dict[str, Sequence[str]] = {
+        id: ("requires",),
+        f"{id}-ip": ("cidr_netmask", "nic"),
+        f"{id}-server": (*PARAMETERS, _CHECK),
+    }
+
+    def change(conf: tree.Element) -> None:
+        for resource_id, names in names_by_resource.items():
+            if (resource := tree.resource(conf, resource_id)) is not None:
+                resource.attrib.pop("provider", "")  # a unit has none
+                _remove_pairs(resource, names)
+
+    return tree.edited(cib, change)
+
+
+def _remove_pairs(resource: tree.Element, names: Sequence[str]) -> None:
+    for pairs in list(resource):
+        for pair in pairs.findall("nvpair"):
+            if pair.get("name") in names:
+                pairs.remove(pair)
+                if not len(pairs):
+                    resource.remove(pairs)
+
+
+def _prune(values: Values, cib: Cib) -> Cib:
+    id = values["id"]
+    group = tree.by_id(cib.tree, id)
+    if group is None:
+        return cib
+    if not values["ip"] and any(member.get("id") == f"{id}-ip" for member in group):
+        cib = delete(cib, f"{id}-ip").cib
+    return cib if values["nodes"] else without(cib, [f"{id}-nodes"])
+
+
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    if values["unit"]:
+        yield from needs.left_to_cluster(node, values["unit"])
+
+
+def _advice(values: Values) -> str:
+    id = values["id"]
+    return f"To see where {id} is running, run pcsx status. To read its output, run pcsx logs {id}."
+
+
+RECIPE: Final = Recipe(
+    "app",
+    "Your own program, from a command or a systemd unit",
+    service_values(_VALUES),
+    lines=lambda values: filled(_TEXT, values),
+    gathered=_gather,
+    derived=_derive,
+    needs=_needs,
+    advice=_advice,
+    quoted=("command", "directory", "env_file", "url"),
+    pruned=_prune,
+    without_values=_remove_values,
+)
