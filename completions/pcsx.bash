@@ -110,7 +110,7 @@ _pcsx_words() {
         'quorum witness') printf '%s\n' 'add' 'remove' 'status' ;;
         'ra') printf '%s\n' 'classes' 'info' 'list' 'providers' 'validate' ;;
         'ra validate') printf '%s\n' 'node=' ;;
-        'recipe') printf '%s\n' 'list' 'release' 'run' 'show' ;;
+        'recipe') printf '%s\n' 'app' 'list' 'release' 'run' 'show' ;;
         'resource') printf '%s\n' 'agent' 'agents' 'ban' 'bundle' 'check' 'cleanup' 'clear' 'clone' 'config' 'create' 'debug-demote' 'debug-monitor' 'debug-promote' 'debug-start' 'debug-stop' 'defaults' 'delete' 'demote' 'describe' 'description' 'disable' 'enable' 'failcount' 'group' 'list' 'manage' 'meta' 'move' 'move-with-constraint' 'op' 'promotable' 'promote' 'providers' 'refresh' 'relations' 'relocate' 'restart' 'safe-disable' 'standards' 'status' 'timing' 'trace' 'unclone' 'ungroup' 'unmanage' 'untrace' 'update' 'utilization' 'validate' ;;
         'resource agent') printf '%s\n' 'validate' ;;
         'resource agent validate') printf '%s\n' 'node=' ;;
@@ -288,6 +288,7 @@ _pcsx_options() {
         'quorum device add') printf '%s\n' '--corosync_conf=' ;;
         'quorum device remove') printf '%s\n' '--corosync_conf=' ;;
         'ra info') printf '%s\n' '--full' ;;
+        'recipe app') printf '%s\n' '--plan' ;;
         'recipe run') printf '%s\n' '--plan' ;;
         'report') printf '%s\n' '--from=' '--to=' '--unpacked' '--redact=' ;;
         'resource') printf '%s\n' '--hide-inactive' '--full' ;;
@@ -481,6 +482,7 @@ _pcsx_kinds() {
         'ra providers') printf '%s\n' 'reply' ;;
         'ra validate') printf '%s\n' 'reply' ;;
         'recipe') printf '%s\n' 'reply' ;;
+        'recipe app') printf '%s\n' 'reply' ;;
         'recipe list') printf '%s\n' 'reply' ;;
         'recipe release') printf '%s\n' 'reply' ;;
         'recipe run') printf '%s\n' 'reply' ;;
@@ -900,6 +902,7 @@ _pcsx_is() {
         'ra providers') printf '%s\n' open ;;
         'ra validate') printf '%s\n' open ;;
         'recipe') printf '%s\n' open ;;
+        'recipe app') printf '%s\n' open ;;
         'recipe list') printf '%s\n' open ;;
         'recipe release') printf '%s\n' open ;;
         'recipe run') printf '%s\n' open ;;

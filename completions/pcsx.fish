@@ -220,7 +220,7 @@ function __pcsx_words
         case 'ra validate'
             printf '%s\n' 'node='
         case 'recipe'
-            printf '%s\n' 'list	List the recipes.' 'release	Take a PostgreSQL or Redis database out of the cluster, and leave it running.' 'run	Create a recipe\'s resources in a single change.' 'show	Show a recipe\'s parameters, or the configuration that it would create from your values.'
+            printf '%s\n' 'app	Run your own program on one node at a time, with a virtual IP and a health check.' 'list	List the recipes.' 'release	Take a PostgreSQL or Redis database out of the cluster, and leave it running.' 'run	Create a recipe\'s resources in a single change.' 'show	Show a recipe\'s parameters, or the configuration that it would create from your values.'
         case 'resource'
             printf '%s\n' 'agent	Have an agent validate parameters.' 'agents	List agents, optionally only those of one standard or provider.' 'ban	Ban a resource from the specified node, or from the node where it is running.' 'bundle	Manage bundles, which are containers with resources inside them.' 'check	Manage health checks, which monitor service responses and network connectivity.' 'cleanup	Clear failures, so that the cluster tries to start a resource again.' 'clear	Remove the constraints that move and ban created.' 'clone	Run a resource or group on several nodes at once.' 'config	Show how resources are configured, as text, as commands or as JSON.' 'create	Create a resource from an agent or a systemd unit.' 'debug-demote	Run the agent\'s demote action manually on any node, and show its output.' 'debug-monitor	Run the agent\'s monitor action manually on any node, and show its output.' 'debug-promote	Run the agent\'s promote action manually on any node, and show its output.' 'debug-start	Run the agent\'s start action manually on any node, and show its output.' 'debug-stop	Run the agent\'s stop action manually on any node, and show its output.' 'defaults	Show and set default values for all resources.' 'delete	Delete resources, together with their members and the constraints that refer to them.' 'demote	Demote all instances of a promotable clone.' 'describe	Show an agent\'s description, parameters and recommended operations.' 'description	Show or set the description of an element.' 'disable	Stop resources and keep them stopped.' 'enable	Allow the cluster to start resources.' 'failcount	Show and clear the fail counts of resources.' 'group	List groups, and add or remove their members.' 'list	List agents by their full names, with short descriptions.' 'manage	Let the cluster manage resources again.' 'meta	Set meta attributes of a resource, group or clone; an empty value removes an attribute.' 'move	Move a resource to another node, without leaving a constraint behind.' 'move-with-constraint	Move a resource by adding a constraint, which remains until it expires or you clear it.' 'op	Add and delete resource operations, and set their defaults.' 'promotable	Run a resource or group on several nodes, and promote some of the instances.' 'promote	Allow the instances of a promotable clone to be promoted again after `demote`.' 'providers	List the providers of the installed OCF agents, or of one agent type.' 'refresh	Delete a resource\'s operation history, and probe it again.' 'relations	Show the relations of a resource: its parents, members and constraints.' 'relocate	Move resources to the nodes where they would run without stickiness.' 'restart	Restart a resource.' 'safe-disable	Stop resources and keep them stopped, unless this would affect other resources.' 'standards	List the standards of the locally installed agents.' 'status	Show which resources are running, and on which nodes.' 'timing	Show how long operations take, along with their configured and recommended timeouts.' 'trace	Trace the execution of a resource\'s agent, and show the traces.' 'unclone	Convert a clone back into an ordinary resource or group.' 'ungroup	Remove some or all resources from a group.' 'unmanage	Stop managing resources, and leave them as they are.' 'untrace	Stop tracing all operations of a resource, or only the specified one.' 'update	Update the parameters, operations and meta attributes of a resource.' 'utilization	Show or set how much of a node\'s capacity a resource needs.' 'validate	Have a resource\'s agent validate its parameters, on this node or another one.'
         case 'resource agent'
@@ -570,6 +570,8 @@ function __pcsx_options
             printf '%s\n' '--corosync_conf=	Change this corosync.conf instead of the cluster.'
         case 'ra info'
             printf '%s\n' '--full	Also show advanced parameters.'
+        case 'recipe app'
+            printf '%s\n' '--plan	Show what would be done, without changing anything.'
         case 'recipe run'
             printf '%s\n' '--plan	Show what would be done, without changing anything.'
         case 'report'
@@ -950,6 +952,8 @@ function __pcsx_kinds
         case 'ra validate'
             printf '%s\n' 'reply'
         case 'recipe'
+            printf '%s\n' 'reply'
+        case 'recipe app'
             printf '%s\n' 'reply'
         case 'recipe list'
             printf '%s\n' 'reply'
@@ -1783,6 +1787,8 @@ function __pcsx_is
         case 'ra validate'
             printf '%s\n' open
         case 'recipe'
+            printf '%s\n' open
+        case 'recipe app'
             printf '%s\n' open
         case 'recipe list'
             printf '%s\n' open
