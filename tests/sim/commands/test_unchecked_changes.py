@@ -20,7 +20,7 @@ def site(typed, monkeypatch) -> Site:
     return site
 
 
-@pytest.mark.sample(4)
+@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     "line",
     [
@@ -28,6 +28,8 @@ def site(typed, monkeypatch) -> Site:
         "resource update web fake=typo --wait=60",
         "resource move-with-constraint web {other}",
         "cluster stop {home}",
+        "resource update web fake=typo --confirmed=10m",
+        "constraint location web avoids {home}",
     ],
 )
 def test_unchecked_change_that_fails_is_rolled_back(site, line):
@@ -47,6 +49,32 @@ def test_unchecked_file_is_rolled_back(site, tmp_path, way):
     ran = site.run(f"{way} {tmp_path}/file")
     assert ran.status == 1 and "has been rolled back" in ran.err, ran.err
     assert site.cluster.active("web")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("line", ["undo", "configure set web.fake typo", "cluster cib-push {}"])
+def test_unchecked_return_to_a_bad_value_is_rolled_back(site, tmp_path, line):
+    site.must("resource update web fake=typo --force")
+    (tmp_path / "cib").write_text(site.run("cluster cib --config").out)
+    site.must("resource update web fake=1 --force")
+    site.must("resource cleanup --wait")
+    site.require_rollback(line.format(f"{tmp_path}/cib --config"))
+    assert site.cluster.active("web")
+
+
+@pytest.mark.slow
+def test_unchecked_change_is_not_rolled_back_for_another_service(site):
+    site.add_failing_service()
+    site.must("resource update web fake=1")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("line", ["resource create bad ocf:pcsx:dummy", "resource enable web"])
+def test_start_of_a_service_that_was_not_running_is_not_rolled_back(site, line):
+    site.must("resource disable web --wait")
+    site.must("resource update web fake=typo")
+    site.must(line)
+    assert not site.ledger.trials
 
 
 @pytest.mark.slow
