@@ -18,6 +18,7 @@ from pcsx.daemon.state.ownership import (
     Holder,
     OwnershipRecord,
     Role,
+    ends_unpromoted,
     is_released,
     role_of,
     shows_active,
@@ -72,6 +73,10 @@ class ClaimEvidence:
         if self.record.find(claim) == claim:
             self._starts.pop((claim.resource, claim.node), None)
             self.add(Claim(*claim.key, term=0, transition=-1))  # even a stop without a DC counts
+            # A probe that confirms the history leaves no record of its own.
+            last = self._last_record(claim.resource, claim.node)
+            if claim.promoted and last is not None and ends_unpromoted(last):
+                self.record.release(claim)
             self.review(claim.role)
 
     # --- new claims -------------------------------------------------------------------------------

@@ -28,7 +28,7 @@ from pcsx.daemon.ports.controller import (
     ReplanNeeded,
 )
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.ownership import Claim, ClaimKey, OwnershipRecord
+from pcsx.daemon.state.ownership import Claim, ClaimKey, OwnershipRecord, role_of
 from pcsx.daemon.state.records import OrderId
 from pcsx.pe import ActionKind, GraphAction
 from pcsx.values import Now, earlier
@@ -131,6 +131,9 @@ class Interlock:
     def check(self, action: GraphAction, transition: int, now: Now) -> Clearance:
         """Return whether *action* may be ordered now. If so, its claims take effect."""
         evidence, claims = self._evidence, self._claims_for(action, transition)
+        if action.task == "start" and action.resource:
+            # The start's record replaces the stop or probe that shows the end of a promotion.
+            evidence.review(role_of(action.resource, promoted=True))
         if not claims:
             return Clearance.GRANTED
         own = claims[0]

@@ -168,6 +168,15 @@ def shows_inactive(record: OpRecord, *, promoted: bool) -> bool:
     return record.task == "monitor" and not record.interval_ms and record.rc in _FOUND_STOPPED
 
 
+def ends_unpromoted(record: OpRecord) -> bool:
+    """Return whether a probe that confirms *record* has found its resource running unpromoted.
+
+    The record alone does not prove that, because the start of a promoted instance succeeds too.
+    """
+    is_success = record.status == OperationStatus.DONE and plain(record.rc) == OK
+    return is_success and record.task in ("start", "migrate_from")
+
+
 def is_released(claim: Claim, holder: Holder, last: OpRecord | None, *, has_moved: bool) -> bool:
     """Return whether there is evidence that ends *claim*.
 

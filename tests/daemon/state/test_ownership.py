@@ -13,6 +13,7 @@ from pcsx.daemon.state.ownership import (
     ClaimsChanged,
     Holder,
     OwnershipRecord,
+    ends_unpromoted,
     is_released,
     shows_active,
     shows_inactive,
@@ -70,6 +71,8 @@ def test_log_entry_has_exactly_what_differs(stored, wanted, change):
     ("task", "rc", "status", "running", "promoted"),
     [
         ("start", 0, Status.DONE, True, None),
+        ("start", 0, Status.PENDING, True, None),
+        ("start", 0, Status.TIMEOUT, True, None),
         ("start", 7, Status.DONE, True, None),
         ("start", 193, Status.PENDING, True, None),
         ("migrate_to", 0, Status.DONE, True, None),
@@ -96,6 +99,7 @@ def test_result_shows_a_role_as_active_inactive_or_unknown(task, rc, status, run
     for is_promoted, expected in ((False, running), (True, promoted)):
         assert shows_active(record, promoted=is_promoted) is (expected is True)
         assert shows_inactive(record, promoted=is_promoted) is (expected is False)
+    assert ends_unpromoted(record) is ((task, rc, status) == ("start", 0, Status.DONE))
 
 
 def test_failed_recurring_monitor_is_no_evidence():

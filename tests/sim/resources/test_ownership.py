@@ -10,7 +10,7 @@ from pcsx.daemon.controller import controller
 from pcsx.daemon.controller.interlock import COMMIT_WAIT_MS
 from pcsx.daemon.state.ledger import Ledger, decode
 from pcsx.daemon.state.node_states import NodeHistory
-from pcsx.daemon.state.ownership import ClaimsChanged
+from pcsx.daemon.state.ownership import Claim, ClaimsChanged
 from pcsx.ring.port import EntryKind
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import NEW, RELEASE_0_5, Cluster
@@ -127,6 +127,16 @@ def test_forgotten_service_stays_held_after_all_daemons_restart(monkeypatch):
     made.until(made.at_rest, 20_000)
     made.run(1000)
     assert made.active("db") == [home.name] and holds(made)
+
+
+def test_probe_releases_an_outdated_promotion_claim_of_a_standby(monkeypatch):
+    monkeypatch.setattr(NodeHistory, "newest", NodeHistory.last_action)  # as without monitors
+    made = started(RoleCluster)
+    standby, target = (m for m in made.members() if m not in made.promoted())
+    dc = made.machine_of(standby.member.cluster_state.dc).member
+    dc.controller.runs.interlock._evidence.add(Claim("store", True, standby.id, 1, 1))
+    move(made, "stores", target.name, "Promoted")
+    made.until(lambda: made.promoted() == [target], 2000)
 
 
 def test_move_of_a_group_commits_once_and_before_its_stops_end():
