@@ -133,7 +133,12 @@ class LifeCycle:
         machine is considered a clone of the real node.
         """
         self.host, self._random, self._discovery = host, random, discovery
-        self.own = Credentials(me, entropy, lambda: self.last_config)
+        self.own = Credentials(
+            me,
+            entropy,
+            lambda: self.last_config,
+            lambda: self.member.keys.rekeying.former if self.member is not None else b"",
+        )
         self.owners = Owners()
         self.announced = AnnouncedPeers()
         self.now = Now(0, datetime.min.replace(tzinfo=UTC))

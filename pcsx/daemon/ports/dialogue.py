@@ -66,6 +66,8 @@ class Credentials:
     entropy: Callable[[int], bytes]
     config: Callable[[], RingConfig | None] = lambda: None
     """Returns the configuration of this node's cluster; None if it has no cluster."""
+    former_identity: Callable[[], bytes] = lambda: b""
+    """Returns this node's private key from before its last rotation; empty if there is none."""
 
     @property
     def suites(self) -> CipherSuites:

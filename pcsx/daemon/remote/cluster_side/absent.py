@@ -7,6 +7,9 @@ cluster (*release*). A *call* is one connection attempt. Each poll calls a lost 
 through a relaying member, and the first answer wins. `remote/wire_format.py` lists the requests.
 
 A DC without quorum cannot start connections, so it tells all remote nodes what to stop.
+
+A node that was absent when the DC joined or rotated its key refuses the DC. The other members
+therefore send it the ring's configuration, and a refused member tries its former key next.
 """
 
 from __future__ import annotations
@@ -19,13 +22,14 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import CloseStream, Effect
 from pcsx.daemon.events import StreamOpened
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
-from pcsx.daemon.remote.cluster_side.connections import address_of
+from pcsx.daemon.remote.cluster_side.connections import address_of, config_fields
 from pcsx.daemon.remote.cluster_side.relay import Relays
 from pcsx.daemon.remote.port import ConnectionEffect, DeadlineSource, Numbers, Report
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import RemoteBack
 from pcsx.daemon.state.remote_registry import RemoteEntry
 from pcsx.ring.config import Address
+from pcsx.ring.ring import Ring
 from pcsx.values import Now, earlier
 
 POLL_INTERVAL_MS: Final = 5_000
@@ -54,12 +58,15 @@ class AbsentRemotes:
     def __init__(
         self,
         cluster_state: ClusterState,
+        ring: Ring,
         own: Credentials,
         numbers: Numbers,
         relays: Relays,
         deadlines: DeadlineSource,
     ) -> None:
-        self._deadlines = deadlines
+        self._ring, self._deadlines = ring, deadlines
+        self._refusing: set[int] = set()
+        """The remote nodes that have refused this node's key since the last poll."""
         self._cluster_state, self._credentials, self._relays = cluster_state, own, relays
         self._numbers = numbers(self._on_stream_event)
         self._calls: dict[int, tuple[RemoteEntry, Dialogue]] = {}
@@ -75,14 +82,14 @@ class AbsentRemotes:
             if any(not pending.stream for pending in self._releases)
             else None
         )
-        if not self._cluster_state.ledger.remotes or not self._cluster_state.in_charge:
+        if not self._cluster_state.ledger.remotes:
             return retry_ms
         return earlier(self._due_ms, retry_ms)
 
     @property
     def _absent(self) -> list[RemoteEntry]:
         cluster_state = self._cluster_state
-        if not cluster_state.ledger.remotes or not cluster_state.in_charge:
+        if not (cluster_state.in_charge or cluster_state.quorum.quorate):
             return []
         if not cluster_state.quorum.quorate:
             remotes = cluster_state.ledger.remotes.entries
@@ -107,12 +114,21 @@ class AbsentRemotes:
             effects += self._calls.pop(stream)[1].close()
         self._round += 1
         # A path is a source of stream ids: an id determines whether its stream is relayed.
-        paths = [self._numbers, *self._relays.paths(self._round, 1, self._on_stream_event)]
+        paths = [self._numbers]
+        if self._cluster_state.in_charge:
+            paths += self._relays.paths(self._round, 1, self._on_stream_event)
+        former_identity = self._credentials.former_identity()
         for remote in absent:
             address = address_of(remote.name, self._cluster_state.implied[remote.name].params)
             if question := self._question_for(remote, now):
+                question = {**question, **config_fields(self._ring)}
                 for numbers in paths:
                     effects += self._call(remote, address, question, numbers)[1]
+                    if former_identity and remote.id in self._refusing:
+                        effects += self._call(remote, address, question, numbers, former_identity)[
+                            1
+                        ]
+        self._refusing.clear()
         return effects
 
     def _question_for(self, remote: RemoteEntry, now: Now) -> Mapping[str, object] | None:
@@ -164,11 +180,12 @@ class AbsentRemotes:
         address: Address,
         question: Mapping[str, object],
         numbers: Iterator[int],
+        identity: bytes = b"",
     ) -> tuple[int, list[Effect]]:
         """Return the stream of a new call to *remote*, and the effects that begin it."""
+        channel = self._credentials.by_node_key(self._cluster_state.config.cluster, identity)
         call = Dialogue(
-            numbers, [address], self._credentials.by_node_key(self._cluster_state.config.cluster),
-            accepts_key=remote.keys.__contains__,
+            numbers, [address], channel, accepts_key=remote.keys.__contains__,
             question=dict(question),
         )  # fmt: skip
         effects = call.connect()
@@ -186,7 +203,10 @@ class AbsentRemotes:
             self._calls[call.stream] = self._calls.pop(event.stream)
             for pending in self._releases:
                 pending.stream = call.stream if pending.stream == event.stream else pending.stream
-        if result.message is not None and "present" in result.message:
+        answer = result.message or {}
+        if "error" in answer:
+            self._refusing.add(remote.id)
+        if "present" in answer and self._cluster_state.in_charge:
             effects.append(Report(RemoteBack(remote.id)))
             for stream, (called, other) in list(self._calls.items()):
                 if called == remote and other is not call:

@@ -130,6 +130,8 @@ class _Connection:
     """When a stream in the old cipher suite may next be replaced."""
     index: int = -1
     """Log index of the ring configuration that was sent on this stream; -1: none."""
+    uses_former_key: bool = False
+    """Whether to call with this member's former key, because the present one was refused."""
 
 
 class Connections:
@@ -244,7 +246,7 @@ class Connections:
         if not remote.key and (host := self._cluster_state.remote_hosts().get(remote.name)):
             connection.inside = order
             machine, params = host, self._cluster_state.implied[host.name].params
-        call = partial(self._new_dialogue, address_of(machine.name, params), machine)
+        call = partial(self._new_dialogue, connection, address_of(machine.name, params), machine)
         connection.dialer = Dialer(
             call, self._numbers, self._relays, partial(self._on_stream_event, connection)
         )
@@ -434,9 +436,14 @@ class Connections:
         return [*effects, ConnectionFailed(remote.name)]
 
     def _new_dialogue(
-        self, address: Address, machine: RemoteEntry, numbers: Iterator[int]
+        self,
+        connection: _Connection,
+        address: Address,
+        machine: RemoteEntry,
+        numbers: Iterator[int],
     ) -> Dialogue:
-        channel = self._credentials.by_node_key(self._cluster_state.config.cluster)
+        identity = self._credentials.former_identity() if connection.uses_former_key else b""
+        channel = self._credentials.by_node_key(self._cluster_state.config.cluster, identity)
         has_key = partial(self._cluster_state.ledger.remotes.has_key, machine)
         return Dialogue(numbers, [address], channel, accepts_key=has_key)
 
@@ -471,11 +478,10 @@ class Connections:
             return updates
         if (rules := self._current_rules) != connection.rules:
             connection.rules, updates["rules"] = rules, rules.to_json()
-        log = self._ring.log
-        index = log.entries.voters_index
-        if connection.index != index and index <= log.commit_index:
+        index = self._ring.log.entries.voters_index
+        if connection.index != index and (fields := config_fields(self._ring)):
             connection.index = index
-            updates |= {"index": index, "config": log.committed_config.to_bytes().decode()}
+            updates |= fields
         return updates
 
     @property
@@ -579,6 +585,10 @@ class Connections:
         if "ended" in message:
             connection.dialer.fault = "its container has exited"
             return self._declare_lost(connection, now)
+        if "error" in message:
+            # A node that has missed a key rotation knows only the former key. It learns the new
+            # one from `attend`, and from then on refuses the former.
+            connection.uses_former_key = not connection.uses_former_key
         if "over" in message or "error" in message:
             fault = str(message.get("error", "it was fenced, and is restarting"))
             return self._reconnect(connection, fault, now)
@@ -734,6 +744,14 @@ class Connections:
             )  # fmt: skip
             effects.append(Report(self._wrap_reports(connection, [status])))
         return effects
+
+
+def config_fields(ring: Ring) -> dict[str, object]:
+    """Return the fields of a request that carry the ring's configuration, once it is committed."""
+    index = ring.log.entries.voters_index
+    if index > ring.log.commit_index:
+        return {}
+    return {"index": index, "config": ring.log.committed_config.to_bytes().decode()}
 
 
 def is_connection(order: ActionOrder) -> bool:

@@ -72,7 +72,9 @@ class MemberRemotes(MemberPart):
             cluster_state, ring, takeover, own, self._numbers_for, self.relays, deadlines,
             frozenset(name for name, _ in local.executor.host.started),
         )  # fmt: skip
-        self.absent = AbsentRemotes(cluster_state, own, self._numbers_for, self.relays, deadlines)
+        self.absent = AbsentRemotes(
+            cluster_state, ring, own, self._numbers_for, self.relays, deadlines
+        )
         facts = ContainerFacts(
             lambda name: cluster_state.ledger.remotes.named(name),
             cluster_state.last_known,
