@@ -4,28 +4,43 @@ Needs root, and Debian's postgresql, nftables, patroni, etcd-server and python3-
 Three nodes in namespaces run one and then the other; a client on one of them writes with a new
 connection each time. Patroni has etcd, `synchronous_mode`, and its shortest timers, or with
 `default` its own. The fence device of pcsx answers at once.
+
+With `--beside 0.5.0`, that release of pcsx takes Patroni's place, and the table also has the CPU
+time that the daemons and their agents use during the switchover's downtime.
 """
 
 from __future__ import annotations
 
 import argparse
+import compileall
 import contextlib
+import os
 import subprocess
+import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.bench.figures import compared
 from tests.live.cluster import PCSX, SERVICE, Cluster
 from tests.live.lab import Lab, Machine, until
 from tests.machines.postgresql import PSQL
+from tests.released.tree import COMMITS, unpack_released
 
 TIMERS = {
     "tuned": "ttl: 20, loop_wait: 2, retry_timeout: 3",
     "default": "ttl: 30, loop_wait: 10, retry_timeout: 10",
 }
-GOALS = {"no write: power cut": 0.2, "no write: switchover": 0.6, "blank to two replicas": 1.0}
+POWER_CUT, SWITCHOVER, SETUP = (
+    "no write: power cut",
+    "no write: switchover",
+    "blank to two replicas",
+)
+SWITCHOVER_CPU = "CPU time while no write: switchover"
+GOALS = {POWER_CUT: 0.2, SWITCHOVER: 0.6, SETUP: 1.0}
+RELEASE_GOALS = {POWER_CUT: 0, SWITCHOVER: 0, SWITCHOVER_CPU: 0.5, SETUP: 0.7}
 BINDIR = Path(PSQL).parent
 PLACE = "/var/log/pg"
 REST_S = 12
@@ -36,6 +51,30 @@ STREAMING = (
 GIGABYTE_SCALE = 69
 """The scale factor at which pgbench's tables take 1 GB."""
 LOAD = "--client=4 --rate=200"
+
+
+class Downtime(NamedTuple):
+    """The time between two successful writes, and the CPU time of the cluster manager in it."""
+
+    wall_s: float
+    cpu_s: float
+
+
+def children_of(pid: int) -> list[int]:
+    with contextlib.suppress(OSError):
+        files = Path(f"/proc/{pid}/task").glob("*/children")
+        return [int(child) for file in files for child in file.read_text().split()]
+    return []
+
+
+def read_cpu_s(pid: int) -> float:
+    """Return the CPU time of *pid* and its descendants, without running PostgreSQL servers."""
+    with contextlib.suppress(OSError):
+        name, _, fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")
+        if not name.endswith("(postgres"):
+            own_s = sum(map(int, fields.split()[11:15])) / os.sysconf("SC_CLK_TCK")
+            return own_s + sum(map(read_cpu_s, children_of(pid)))
+    return 0.0
 
 
 class Servers:
@@ -72,17 +111,25 @@ class Servers:
         assert name, "there is no primary"
         return self.lab[name]
 
-    def gap_s(self, at: Machine, act: Callable[[], object]) -> float:
+    def _read_cpu_times(self) -> dict[int, float]:
+        """Return the CPU time of each service. The client is no child of a machine's init."""
+        services = (pid for machine in self.lab.machines for pid in children_of(machine.init))
+        return {pid: read_cpu_s(pid) for pid in services}
+
+    def measure_downtime(self, at: Machine, act: Callable[[], object]) -> Downtime:
         """Return the longest time between two writes that succeeded, around *act*."""
         write = "INSERT INTO t VALUES (1) RETURNING pg_postmaster_start_time()"
         self.ask(at, "CREATE TABLE IF NOT EXISTS t (n int)")
         old_server = self.ask(at, write)
         assert old_server, "the primary accepts no write"
-        last, longest, new_writes = time.monotonic(), 0.0, 0
+        last, longest, new_writes = time.monotonic(), Downtime(0, 0), 0
+        cpu = self._read_cpu_times()
         act()
         while new_writes < 30:
             if server := self.ask(at, write):
-                longest, last = max(longest, time.monotonic() - last), time.monotonic()
+                now, before, cpu = time.monotonic(), cpu, self._read_cpu_times()
+                cpu_s = sum(cpu[pid] - before.get(pid, 0) for pid in cpu)
+                longest, last = max(longest, Downtime(now - last, cpu_s)), now
                 new_writes += server != old_server
             time.sleep(0.02)  # a client in a tight loop would take a core from the servers
             assert time.monotonic() - last < 120
@@ -117,8 +164,8 @@ class Servers:
     def survivor(self) -> Machine:
         return next(machine for machine in self.lab.machines if machine.is_on)
 
-    def measure(self, *, is_loaded: bool) -> tuple[float, float, float]:
-        """Return the seconds of a power cut, of a switchover, and from blank to two replicas."""
+    def measure(self, *, is_loaded: bool) -> dict[str, float]:
+        """Return the seconds of each row of the table."""
         began = time.monotonic()
         self.begin()
         self.wait_for_replicas()
@@ -127,12 +174,17 @@ class Servers:
             time.sleep(REST_S)
             old = self.primary()
             other = next(machine for machine in self.lab.machines if machine is not old)
-            switchover_s = self.gap_s(other, lambda: self.switch(old, other))
+            switchover = self.measure_downtime(other, lambda: self.switch(old, other))
             self.wait_for_replicas()
             time.sleep(REST_S)
             lost = self.primary()
             other = next(machine for machine in self.lab.machines if machine is not lost)
-            return self.gap_s(other, lost.power_off), switchover_s, set_up_s
+            return {
+                POWER_CUT: self.measure_downtime(other, lost.power_off).wall_s,
+                SWITCHOVER: switchover.wall_s,
+                SWITCHOVER_CPU: switchover.cpu_s,
+                SETUP: set_up_s,
+            }
 
 
 class Ours(Servers):
@@ -152,6 +204,14 @@ class Ours(Servers):
 
     def switch(self, old: Machine, new: Machine) -> None:
         old.spawn(f"{PCSX} resource move db {new.name} --promoted", "switch.log")
+
+
+class Released(Ours):
+    """The recipe of the release whose sources are in *tree*."""
+
+    def __init__(self, lab: Lab, tree: str) -> None:
+        super().__init__(lab)
+        lab.environment["PYTHONPATH"] = tree
 
 
 class Patroni(Servers):
@@ -210,17 +270,28 @@ def main() -> None:
     add("timers", nargs="?", choices=TIMERS, default="tuned", help="those of Patroni")
     add("--runs", type=int, default=3, help="the table has the medians")
     add("--load", action="store_true", help=f"with 1 GB of data, and pgbench {LOAD}")
+    add("--beside", choices=["Patroni", *COMMITS], default="Patroni", help="or a release of pcsx")
     given = parser.parse_args()
-    ours, theirs = [], []
-    for _ in range(given.runs):
-        with Lab(3) as lab:
-            ours.append(Ours(lab).measure(is_loaded=given.load))
-        print("pcsx", ours[-1], flush=True)
-        with Lab(3) as lab:
-            theirs.append(Patroni(lab, TIMERS[given.timers]).measure(is_loaded=given.load))
-        print("Patroni", theirs[-1], flush=True)
-    rows = zip(GOALS.items(), zip(*ours, strict=True), zip(*theirs, strict=True), strict=True)
-    print(compared([(name, mine, "Patroni", its, goal) for (name, goal), mine, its in rows]))
+    ours, theirs, is_release = [], [], given.beside in COMMITS
+    with tempfile.TemporaryDirectory() as tree:
+        if is_release:
+            unpack_released(Path(tree), given.beside)
+            os.chmod(tree, 0o755)
+            compileall.compile_dir(f"{tree}/pcsx", quiet=1)
+        compileall.compile_dir(Path(__file__).parents[2] / "pcsx", quiet=1)
+        for _ in range(given.runs):
+            with Lab(3) as lab:
+                ours.append(Ours(lab).measure(is_loaded=given.load))
+            print("pcsx", ours[-1], flush=True)
+            with Lab(3) as lab:
+                peer = Released(lab, tree) if is_release else Patroni(lab, TIMERS[given.timers])
+                theirs.append(peer.measure(is_loaded=given.load))
+            print(given.beside, theirs[-1], flush=True)
+    rows = [
+        (name, [run[name] for run in ours], given.beside, [run[name] for run in theirs], goal)
+        for name, goal in (RELEASE_GOALS if is_release else GOALS).items()
+    ]
+    print(compared(rows))
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.bench.postgresql import PLACE, Ours
+from tests.bench.postgresql import PLACE, Ours, children_of
 from tests.live.lab import Lab, Machine
 
 POLL_S = 0.003
@@ -33,13 +33,6 @@ class Step(NamedTuple):
     what: str
 
 
-def children_of(pid: int) -> list[int]:
-    with contextlib.suppress(OSError):
-        files = Path(f"/proc/{pid}/task").glob("*/children")
-        return [int(child) for file in files for child in file.read_text().split()]
-    return []
-
-
 def daemons_of(pid: int) -> list[int]:
     """Return the daemon's processes below *pid*."""
     daemons = []
@@ -53,6 +46,8 @@ def daemons_of(pid: int) -> list[int]:
 def describe_agent(pid: int) -> str:
     """Return the resource and the action of an agent's process; empty for any other."""
     with contextlib.suppress(OSError):
+        if " " in (name := Path(f"/proc/{pid}/comm").read_text().strip()):
+            return name  # a child of the fork server
         pairs = Path(f"/proc/{pid}/environ").read_text().split("\0")
         variables = dict(pair.partition("=")[::2] for pair in pairs)
         meta = (f"OCF_RESKEY_CRM_meta_{key}" for key in ("name", "notify_type", "notify_operation"))
@@ -106,7 +101,7 @@ class Traced(Ours):
         watcher = threading.Thread(target=watch_agents, args=(self.lab.machines, is_over, steps))
         watcher.start()
         try:
-            gap_s = self.gap_s(new, lambda: self.switch(old, new))
+            gap_s, cpu_s = self.measure_downtime(new, lambda: self.switch(old, new))
         finally:
             is_over.set()
             watcher.join()
@@ -120,7 +115,8 @@ class Traced(Ours):
                 took_s = step.ended - step.began
                 print(f"{offset_s * 1000:7.0f} {took_s * 1000:7.0f}  {step.node}  {step.what}")
         least_s = sum(step.ended - step.began for step in (shutdown, promotion))
-        print(f"no write for {gap_s:.3f} s, of which PostgreSQL needs {least_s:.3f} s\n")
+        print(f"no write for {gap_s:.3f} s, of which PostgreSQL needs {least_s:.3f} s")
+        print(f"pcsx and its agents have used {cpu_s:.2f} s of CPU time meanwhile\n")
 
 
 def main() -> None:
