@@ -5,7 +5,8 @@ each output are kept. A service that the child starts may hold the pipes open fo
 child's exit is detected with a pidfd instead of end of file.
 
 A fence agent can be preloaded to save its startup time: `load` starts it with an open, empty stdin,
-and `spawn` later sends its options (see `held_input.py`).
+and `spawn` later sends its options (see `held_input.py`). Some bundled resource agents run in forks
+of a preloaded process instead, which reports their exit (see `agent_forks.py`).
 
 To keep children from outliving the daemon, a process group can be recorded before its program runs.
 A placeholder process (`true`) is started first and left unreaped to reserve the group id; the
@@ -20,6 +21,7 @@ import errno
 import hashlib
 import os
 import signal
+import socket
 import time
 from collections.abc import Callable
 from dataclasses import field, replace
@@ -31,6 +33,7 @@ from pcsx.agents.invoke import SECRET
 from pcsx.agents.types import Exit, Invocation, RecordedOperation, Secret
 from pcsx.common.lean import dataclass
 from pcsx.daemon.io import started
+from pcsx.daemon.io.agent_forks import AgentForks
 from pcsx.daemon.io.evidence import evidence_of
 from pcsx.daemon.io.held_input import WITH_PARENT, HeldInput, is_bundled
 from pcsx.system.memory_file import memory_file
@@ -127,6 +130,8 @@ class _Child:
     input: HeldInput | None = None
     logs_out: bool = False
     """Whether the program reacts to SIGTERM only by closing its session with the device."""
+    control: socket.socket | None = None
+    """Set for a child of the fork server. *pid* is then that of the group's placeholder."""
 
 
 class Children:
@@ -161,6 +166,7 @@ class Children:
         self._cancelled: dict[int, _Child] = {}
         """Cancelled preloaded agents that may still be logging out, by process id."""
         self._null = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
+        self._forks = AgentForks(self._start_fork_server, self._reap_later)
         _make_descriptors_uninheritable()
 
     def __len__(self) -> int:
@@ -216,7 +222,9 @@ class Children:
         for pipe in child.outputs:
             self._loop.add_reader(pipe.fd, self._on_readable, child, pipe)
             child.watched_fds.add(pipe.fd)
-        if child.pidfd >= 0:
+        if child.control is not None:
+            self._loop.add_reader(child.control, self._on_fork_exit, child, child.control)
+        elif child.pidfd >= 0:
             self._loop.add_reader(child.pidfd, self._on_exit, child)
         else:
             self._loop.call_later(POLL_S, self._poll, child)
@@ -293,6 +301,7 @@ class Children:
         for child in [*self._children.values(), *loaded, *self._cancelled.values()]:
             self._signal(child, signal.SIGKILL)
             self._release(child)
+        self._forks.retire()
         if self._null >= 0:
             os.close(self._null)
             self._null = -1
@@ -330,8 +339,9 @@ class Children:
                 ],
                 group=group,
             )
+            control = self._forks.call(invocation, group, (out_write, err_write))
             try:
-                pid = run(invocation.argv)
+                pid = group if control else run(invocation.argv)
             except OSError as error:
                 if error.errno != errno.ENOEXEC or not _is_text(invocation.argv[0]):
                     raise
@@ -346,14 +356,19 @@ class Children:
         for fd in opened:
             if fd not in (out_read, err_read):
                 os.close(fd)
-        pidfd = _open_pidfd(pid)
+        pidfd = -1 if control else _open_pidfd(pid)
         outputs = (OutputPipe(out_read), OutputPipe(err_read))
         child = _Child(number, pid, group or pid, pidfd, began_ms, outputs, invocation.hidden)
-        child.logs_out = is_bundled(invocation.argv)
+        child.logs_out, child.control = is_bundled(invocation.argv), control
         if held is not None:
             held.close_reader()
             child.input = held
         return child
+
+    def _start_fork_server(self, argv: tuple[str, ...], env: dict[str, str], stdin: int) -> int:
+        streams = enumerate((stdin, self._null, self._null))
+        actions = [(os.POSIX_SPAWN_DUP2, descriptor, stream) for stream, descriptor in streams]
+        return _posix_spawn(argv, env=env, file_actions=actions, group=0)
 
     def _new_group(self) -> int:
         """Return the id of a recorded, empty group, or 0 if groups are not recorded."""
@@ -402,8 +417,11 @@ class Children:
     def _on_stuck(self, child: _Child) -> None:
         """Report a child that survived SIGKILL (uninterruptible sleep) as timed out."""
         child.timed_out = True
+        if child.control is None:
+            self._reap_later(child.pid)
+        else:
+            self._forks.retire()  # it may be the server that hangs, and the stop must not
         self._finish(child, None)
-        self._reap_later(child.pid)
 
     def _restart_timer(self, child: _Child, ms: int, callback: Callable[[_Child], None]) -> None:
         if child.timer is not None:
@@ -411,6 +429,8 @@ class Children:
         child.timer = self._loop.call_later(ms / 1000, callback, child)
 
     def _signal(self, child: _Child, number: signal.Signals) -> None:
+        if child.control is not None:  # a fork that has not joined the group yet checks for this
+            child.control.shutdown(socket.SHUT_WR)
         # A recorded group's id cannot be reused: its placeholder is not reaped before `_release`.
         try:
             os.killpg(child.group, number)
@@ -436,6 +456,15 @@ class Children:
             self._signal(child, signal.SIGKILL)
         _, status = os.waitpid(child.pid, os.WNOHANG)
         self._finish(child, status)
+
+    def _on_fork_exit(self, child: _Child, control: socket.socket) -> None:
+        status = control.recv(16)
+        if not status:
+            self._forks.retire()
+        # Without a status, the server has died. Its fork must not run on beside the next operation.
+        if child.timed_out or not status:
+            self._signal(child, signal.SIGKILL)
+        self._finish(child, int(status or signal.SIGKILL))
 
     def _reap_later(self, pid: int) -> None:
         if not os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG):
@@ -474,6 +503,9 @@ class Children:
             os.close(pipe.fd)
         if child.input is not None:
             child.input.close()
+        if child.control is not None:
+            self._loop.remove_reader(child.control)
+            child.control.close()
         if child.pidfd >= 0:
             self._loop.remove_reader(child.pidfd)
             os.close(child.pidfd)

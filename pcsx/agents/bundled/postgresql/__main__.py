@@ -49,6 +49,10 @@ def keep_quiet_period(action: str) -> None:
 
 if __name__ == "__main__":
     action = sys.argv[1] if len(sys.argv) > 1 else ""
+    if action == "meta-data":
+        with open(f"{os.path.dirname(__file__)}/metadata.xml") as metadata:
+            print(metadata.read(), end="")
+        sys.exit(0)
     is_notification = action == "notify"
     if is_notification:
         action = f"{_notify_meta('type')}-{_notify_meta('operation')}"

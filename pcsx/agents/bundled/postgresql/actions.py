@@ -37,7 +37,6 @@ from .parameters import (
     Parameters,
     as_caller,
     get_parameter,
-    read,
 )
 from .peers import PeerServers
 from .policy import check_policy, read_policy
@@ -434,9 +433,6 @@ def _hand_over(agent: Agent, marker: HandoverMarker, action: str, phase: Handove
 
 def main(action: str) -> int:
     """Run an action, or the notification `TYPE-OPERATION`; return the exit code."""
-    if action == "meta-data":
-        print(read(f"{os.path.dirname(__file__)}/metadata.xml"), end="")
-        return OK
     try:
         if action not in (*_ACTIONS, *HANDOVER_ACTIONS):
             raise ActionFailed(f"no such action: '{action}'", UNKNOWN_ACTION)

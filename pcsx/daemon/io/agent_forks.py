@@ -1,0 +1,103 @@
+"""Hands calls of bundled agents to a fork server, which saves the start of Python for each.
+
+The server (`agents/bundled/fork_server.py`) is started at the first such call. Any call that it
+cannot take is left to the caller, who starts the same agent as an ordinary program.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from pcsx.agents import bundled
+from pcsx.agents.types import Invocation
+from pcsx.system.memory_file import memory_file
+
+_DIRECTORY: Final = Path(bundled.__file__).parent
+_SERVER: Final = str(_DIRECTORY / "fork_server.py")
+MODULES: Final = {
+    f"{_DIRECTORY}/facts.py": f"{bundled.__name__}.facts",
+    f"{_DIRECTORY}/postgresql/__main__.py": f"{bundled.__name__}.postgresql.actions",
+    f"{_DIRECTORY}/redis/__main__.py": f"{bundled.__name__}.redis.actions",
+    f"{_DIRECTORY}/vip/__main__.py": f"{bundled.__name__}.vip.actions",
+}
+"""The module to import in advance for each script. Its import must not read an `OCF_` variable."""
+
+ServerStarter = Callable[[tuple[str, ...], dict[str, str], int], int]
+"""Starts a program with these arguments, environment and stdin, and returns its PID."""
+
+
+def _identify_file(path: str) -> tuple[int, int] | None:
+    with suppress(OSError):
+        stat = os.stat(path)
+        return stat.st_ino, stat.st_mtime_ns
+    return None
+
+
+class AgentForks:
+    """The daemon's side of the fork server. *reap* gets the PID of a server that will exit."""
+
+    def __init__(self, start: ServerStarter, reap: Callable[[int], None]) -> None:
+        self._start, self._reap = start, reap
+        self._installed = _identify_file(_SERVER)
+        self._link: socket.socket | None = None
+        self._pid = 0
+        self._started_with: object = None
+
+    def call(
+        self, invocation: Invocation, group: int, outputs: tuple[int, int]
+    ) -> socket.socket | None:
+        """Run *invocation* in the process *group*; return its control socket, or None if it cannot.
+
+        The socket receives the wait status. Shut it down for writing before signalling the group.
+        """
+        python, argv = invocation.argv[:3], invocation.argv[3:]
+        if len(argv) != 2 or argv[0] not in MODULES or argv[1] == "meta-data":
+            return None  # metadata is read in another locale, which would replace the server
+        if not group or invocation.stdin:
+            return None
+        # After an upgrade of the package, the server would mix the modules of two releases.
+        if _identify_file(_SERVER) != self._installed:
+            self.retire()
+            return None
+        own = {name: value for name, value in invocation.env if name.startswith("OCF_")}
+        shared = {name: value for name, value in invocation.env if name not in own}
+        nice = os.getpriority(os.PRIO_PROCESS, 0) if invocation.is_urgent else None
+        control, far_end = socket.socketpair()
+        try:
+            with far_end, open(memory_file("agent-call"), "wb") as file:
+                file.write(json.dumps([group, nice, argv, own]).encode())
+                file.seek(0)
+                message = json.dumps([argv[0], MODULES[argv[0]]]).encode()
+                descriptors = [far_end.fileno(), file.fileno(), *outputs]
+                socket.send_fds(self._connect(python, shared), [message], descriptors)
+        except OSError:  # the server has exited, or has stopped reading
+            control.close()
+            self.retire()
+            return None
+        return control
+
+    def _connect(self, python: tuple[str, ...], environment: dict[str, str]) -> socket.socket:
+        started_with = python, _identify_file(python[0]), environment
+        if started_with != self._started_with:
+            self.retire()
+        if self._link is None:
+            self._link, far_end = socket.socketpair(type=socket.SOCK_SEQPACKET)
+            self._link.setblocking(False)
+            with far_end:
+                self._pid = self._start((*python, _SERVER), environment, far_end.fileno())
+            self._started_with = started_with
+        return self._link
+
+    def retire(self) -> None:
+        """Let the server exit once its calls have finished. The next call starts another."""
+        if self._link is not None:
+            self._link.close()
+        if self._pid:
+            self._reap(self._pid)
+        self._link, self._pid = None, 0
