@@ -42,6 +42,8 @@ DELAY_MS: Final = 500
 """Delay from the last configuration change to the checks of the affected services."""
 SETTLE_MS: Final = 1000
 """Delay from the last start or stop on this node to the next round."""
+ROLE_CHANGE_DELAY_MAX_MS: Final = 3000
+"""How long a round leaves the processors to a switchover, during which clients are waiting."""
 RETRY_MS: Final = 60_000
 """Interval at which failed checks are repeated."""
 QUICK_CHECK_INTERVAL_MS: Final = 600_000
@@ -68,6 +70,7 @@ class ReadinessChecks(MemberPart):
         self._cluster_state, self._local, self._own_report = cluster_state, local, own_report
         self._jobs = job_ids(self._finish_round)
         self._due_ms: int | None = None
+        self._roles_settled_ms = 0
         self._full_round_ms = 0
         """When the next full round is due; 0 until the first round has begun."""
         self._has_config_changed = False
@@ -90,7 +93,11 @@ class ReadinessChecks(MemberPart):
     @property
     def deadline_ms(self) -> int | None:
         """Return when the next round begins."""
-        return self._due_ms if self._running_checksum is None else None
+        if self._due_ms is None or self._running_checksum is not None:
+            return None
+        if self._next_round_clients or self._roles_settled_ms <= self._due_ms:
+            return self._due_ms
+        return min(self._roles_settled_ms, self._due_ms + ROLE_CHANGE_DELAY_MAX_MS)
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
         """Return the handlers of a new configuration, and of this node's first view."""
@@ -101,6 +108,8 @@ class ReadinessChecks(MemberPart):
         return {OperationFinished: self._on_operation, AttributesChanged: self._on_attributes}
 
     def _on_operation(self, sender: int, finished: OperationFinished, now: Now) -> list[Effect]:
+        if finished.record.task in ("demote", "promote"):
+            self._roles_settled_ms = now.ms + SETTLE_MS
         is_mine = sender == self._cluster_state.me
         if is_mine and (id := self.runs.record_operation(finished.record, now.wall_s)):
             self._changed_resources.add(id)
