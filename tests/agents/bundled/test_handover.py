@@ -10,6 +10,7 @@ import pytest
 
 from pcsx.agents.bundled import handover
 from pcsx.agents.bundled.postgresql.parameters import ActionFailed
+from pcsx.agents.bundled.postgresql.rules import slot_of
 from tests.agents.bundled.postgresql_node import HOST, node
 from tests.agents.bundled.redis_nodes import PASSWORD, bring_up, nodes
 
@@ -75,6 +76,18 @@ def test_postgresql_inspection_lists_changes_and_leftovers_without_secrets(node)
 
 
 @slow
+def test_postgresql_inspection_lists_the_edits_that_its_restart_would_apply(node):
+    node.create_database("max_files_per_process = 500")
+    node.pg_ctl("start")
+    assert not inspect(node)["leftovers"]
+    node.append("postgresql.conf", "max_files_per_process = 600")
+    report = inspect(node, ip=HOST)
+    assert "max_files_per_process: 500 -> 600" in " ".join(report["changes"])
+    assert "edited after the last reload" in report["leftovers"][0]
+    assert report["settings"] == {"listen_addresses": "*"}
+
+
+@slow
 def test_postgresql_that_refuses_the_agent_is_not_stopped(node):
     node.create_database()
     rules = node.data / "pg_hba.conf"
@@ -109,10 +122,20 @@ def test_postgresql_runs_as_before_after_an_unfinished_adoption(node, actions: s
 
 
 @slow
+def test_standby_without_a_primary_is_not_released(node):
+    node.create_database()
+    node.must("start")
+    assert "not following" in node.call("release-check").stderr
+
+
+@slow
 def test_released_postgresql_is_writable_and_keeps_its_settings(node):
     node.create_database("synchronous_standby_names = 'absent'")
     node.parameters["settings"] = "work_mem=9MB"
     node.bring_up()
+    node.parameters["replicas"] = "follower"
+    for slot in (slot_of("follower"), slot_of("lost"), "backup"):
+        node.sql(f"SELECT pg_create_physical_replication_slot('{slot}')")
     original = (node.data / "postgresql.conf").read_text()
     node.append("postgresql.conf", "work_men = 1")
     assert "would not start" in node.call("release-check").stderr
@@ -124,6 +147,8 @@ def test_released_postgresql_is_writable_and_keeps_its_settings(node):
         node.pg_ctl("start")
         assert node.sql("SHOW synchronous_standby_names", "SHOW work_mem") == "9MB"
         node.sql("CREATE TABLE t ()")
+        slots = {path.name for path in (node.data / "pg_replslot").iterdir()}
+        assert slots == {"backup", slot_of("follower")}
     finally:
         configure_cluster(node.place, MANAGED)
 

@@ -10,6 +10,7 @@ from pcsx.cib.edit.properties import set_properties
 from pcsx.errors import Severity
 from pcsx.shell.crm.recipes.adoption import ExistingServers
 from pcsx.shell.crm.recipes.handover import AgentCaller, with_handover, without_database
+from pcsx.shell.crm.recipes.release import find_tied_resources
 from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]
@@ -61,6 +62,13 @@ def test_removal_leaves_nothing_of_a_database_but_keeps_others(shell: Shell, has
     assert b'"db-server-handover"' in cib.to_bytes()
     rest = without_database(cib, "db-server", "db-ip").to_bytes()
     assert b'"db' not in rest and b'"mydb-server-record"' in rest
+
+
+def test_release_finds_the_resources_that_follow_the_database(shell: Shell):
+    shell.must("recipe run postgresql id=db ip=192.0.2.9 --force")
+    shell.must("resource create pooler ocf:pcsx:dummy --force")
+    shell.must("constraint colocation add pooler with db-ip")
+    assert find_tied_resources(read_cib(shell), {"db", "db-ip"}) == ["pooler"]
 
 
 def test_redis_recipe_keeps_the_order_of_an_earlier_release_until_it_is_deleted(shell: Shell):

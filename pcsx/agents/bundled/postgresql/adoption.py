@@ -68,9 +68,15 @@ def manager_error(server: LocalServer) -> str:
     for file in glob.glob("/proc/[0-9]*/cmdline"):
         with contextlib.suppress(OSError):  # the process has exited
             program = re.match(r"(?:[^\0]*python[\d.]*\0(?:-\w+\0)*)?([^\0: ]*)", read(file))
-            if program and (name := os.path.basename(program[1])) in _MANAGERS:
+            name = os.path.basename(program[1]) if program else ""
+            if name in _MANAGERS and not _is_in_container(os.path.dirname(file)):
                 return f"{name} is still running. {_MANAGERS[name]}"
     return _unit_error(server)
+
+
+def _is_in_container(process: str) -> bool:
+    """Return whether the process is in a nested PID namespace, and so manages another server."""
+    return bool(re.search(r"^NSpid:\t\d+\t", read(f"{process}/status"), re.M))
 
 
 def _unit_error(server: LocalServer) -> str:

@@ -20,6 +20,11 @@ _RUNNING_VALUES: Final = (
 _SLOTS: Final = """
 SELECT slot_name, slot_type FROM pg_replication_slots
 WHERE NOT temporary AND slot_name NOT LIKE 'pcsx\\_%' ORDER BY 1"""
+_PENDING: Final = """
+SELECT DISTINCT lower(file.name) FROM pg_file_settings AS file
+JOIN pg_settings AS running ON lower(running.name) = lower(file.name)
+WHERE error IS NOT NULL AND context = 'postmaster' AND source <> 'command line' ORDER BY 1"""
+"""Unlike `pending_restart`, this also finds what was edited after the last reload."""
 _REPLICATION: Final = ("primary_conninfo", "primary_slot_name", "synchronous_standby_names")
 """Their values are not shown, because the first may contain a password."""
 _TOOL_VARIABLES: Final = r"(?:^|\0)((?:AWS_|AZURE_|GOOGLE_|WAL[EG]_|PGBACKREST_|LD_|KRB5)\w*)="
@@ -76,6 +81,10 @@ def _ask_running_server(
         if source == "command line" and name not in RESERVED and not is_in_file:
             report["settings"][name] = value
             report["changes"].append(f"{name}: from the command line into the cluster's settings")
+    for (name,) in server.sql(_PENDING):
+        if name in files and name not in (*RESERVED, "listen_addresses"):
+            values = f"{running.get(name) or 'none'} -> {files[name] or 'none'}"
+            report["changes"].append(f"{name}: {values}, which was waiting for a restart")
     report["leftovers"] += _list_leftovers(server, running)
     return running
 
@@ -91,10 +100,9 @@ def _check_programs(server: LocalServer) -> None:
 
 
 def _covers_virtual_ip(listen_addresses: str) -> bool:
-    ip = get_parameter("ip")
-    return not {"*", ip, "::" if ":" in ip else "0.0.0.0"}.isdisjoint(
-        re.findall(r'[^\s,"]+', listen_addresses)
-    )
+    # The virtual IP itself is not enough, because a server starts before its node has the address.
+    wildcards = {"*", "::" if ":" in get_parameter("ip") else "0.0.0.0"}
+    return not wildcards.isdisjoint(re.findall(r'[^\s,"]+', listen_addresses))
 
 
 def _list_changes(
@@ -123,6 +131,11 @@ def _list_leftovers(server: LocalServer, running: Mapping[str, str]) -> Iterator
             f"the {kind} slot {name} stays. Once nothing uses it, run SELECT "
             f"pg_drop_replication_slot('{name}')"
         )
+    loaded_s = float(server.sql("SELECT extract(epoch FROM pg_conf_load_time())")[0][0])
+    files = {line.file for line in server.configuration.current_lines()}
+    for file in sorted(filter(os.path.exists, files)):
+        if os.path.getmtime(file) > loaded_s:
+            yield f"{file} was edited after the last reload, and the restart applies that too"
     if names := re.findall(_TOOL_VARIABLES, read(f"/proc/{server.postmaster()}/environ")):
         yield f"the server will lose the environment variables {', '.join(sorted(names))}"
     for library in re.findall("repmgr|pgautofailover", running["shared_preload_libraries"]):

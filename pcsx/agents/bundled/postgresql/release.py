@@ -18,8 +18,9 @@ from .archive import ARCHIVE_SLOT
 from .config_files import read_exactly, replace_durably
 from .configuration import ALTER_SYSTEM, CLUSTER
 from .evidence import STATE_FILE, DataEvidence
-from .parameters import ROLE, ActionFailed, read, remove, sync
+from .parameters import ROLE, ActionFailed, get_parameter, read, remove, sync
 from .role import UNLOGGED_SESSION
+from .rules import slot_of
 from .server import FALLBACK, NO_SOURCE, OPEN_S, LocalServer, literal, wait
 from .settings import TIMELINE_FILTER, format_file, parse_file
 from .switchover import shut_down_for_switchover
@@ -145,6 +146,9 @@ class ServerRelease:
             return
         if not server.is_open():
             raise ActionFailed("the server does not accept connections")
+        source = parse_file(read(server.settings)).get("primary_conninfo")
+        if server.is_replica() and source == NO_SOURCE:
+            raise ActionFailed("the standby is not following the primary")
         server.refresh_configuration()
         errors = (
             *configuration.errors,
@@ -161,15 +165,22 @@ class ServerRelease:
         if self._is_ordinary():
             return
         if server.is_open():
-            # Nothing would advance these slots any more.
-            copies = read(f"{server.state_dir}/mirrored-slots").split()
-            self._drop_slots([ARCHIVE_SLOT, *(copies if server.is_replica() else ())])
+            self._drop_slots(self._find_abandoned_slots())
         self._shut_down()
         # Not earlier, or a reload would end synchronous replication behind the cluster's back.
         text = read_exactly(self._auto_file).replace(TIMELINE_FILTER, "").rstrip("\n")
         replace_durably(self._auto_file, f"{text}\n{format_file(self._missing_settings())}")
         self._start([self._parameters.program("postgres")], server.plain_environment)
         self._forget_state()
+
+    def _find_abandoned_slots(self) -> list[str]:
+        """Return the slots that nothing would advance. They retain WAL, and hold back vacuum."""
+        if self._server.is_replica():
+            return [ARCHIVE_SLOT, *read(f"{self._server.state_dir}/mirrored-slots").split()]
+        used = {*map(slot_of, get_parameter("replicas").split())}
+        return [
+            name for name in self._list_slots() if name.startswith("pcsx_") and name not in used
+        ]
 
     def _missing_settings(self) -> dict[str, str]:
         """Return the values in effect that the server's own files do not have."""

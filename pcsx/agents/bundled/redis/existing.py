@@ -35,6 +35,8 @@ def describe_existing(server: ServerProcess, client: LocalClient) -> ExistingSer
     if value_of(server.settings, "cluster-enabled").lower() == "yes":
         report["errors"].append("cluster-enabled is set, but Redis Cluster is not supported")
         return report
+    if value_of(server.settings, "tls-replication").lower() == "yes":
+        report["errors"].append("tls-replication is set, but the cluster replicates without TLS")
     configured: Mapping[str, str] = {}
     try:
         with _scratch_server(server) as scratch:

@@ -5,6 +5,7 @@ Each step can be repeated, so running the command again finishes an interrupted 
 
 from __future__ import annotations
 
+from collections.abc import Set
 from typing import Final
 
 from pcsx.agents.bundled.postgresql.parameters import UNKNOWN_ACTION
@@ -37,6 +38,17 @@ def find_databases(cib: Cib) -> dict[str, str]:
     return {outermost(cib, server): server for server in servers}
 
 
+def find_tied_resources(cib: Cib, ids: Set[str]) -> list[str]:
+    """Return the other resources that share a constraint with one of *ids*."""
+    tied: set[str] = set()
+    for constraint in cib.tree.iterfind("configuration/constraints/*"):
+        names = {constraint.get(key, "") for key in ("rsc", "with-rsc", "first", "then")}
+        names |= {reference.get("id", "") for reference in constraint.iter("resource_ref")}
+        if not names.isdisjoint(ids):
+            tied |= names
+    return sorted(tied.difference(ids, [""]))
+
+
 def _caller_for(cib: Cib, id: str, node: str, **more: str) -> AgentCaller:
     work = read_now(cib)
     primitive = primitives_of(work, id)[0]
@@ -63,7 +75,8 @@ class DatabaseRelease:
         self._check()
 
     def _caller(self, node: str) -> AgentCaller:
-        return _caller_for(self._cib, self._server, node, primary=self._primary)
+        roles = {"primary": self._primary, "replicas": " ".join(self._replicas)}
+        return _caller_for(self._cib, self._server, node, **roles)
 
     def _check(self) -> None:
         if self._run.confirm_s:
@@ -83,6 +96,11 @@ class DatabaseRelease:
     def carry_out(self) -> None:
         """Release the servers, delete the resources, and report what is left."""
         run = self._run
+        for id in find_tied_resources(self._cib, {self._id, self._server, *self._addresses}):
+            hint = f"To pin it: pcsx constraint location {id} prefers {self._primary}"
+            run.warn(
+                f"{id} loses its constraints with {self._id}, so it can move", subject=id, hint=hint
+            )
         if run.acts(f"release {self._id}, with this result"):
             with outliving_terminal():
                 self._release_servers()
