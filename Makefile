@@ -91,6 +91,7 @@ test-longer: compiled
 test-live: compiled
 	./.ci/install-live
 	$(if $(IN_GATE),,./.ci/install $(EMULATOR) rpm rpmlint)
+	$(if $(IN_GATE),,./.ci/install etcd-server mariadb-backup mariadb-server patroni python3-etcd)
 	$(PYTEST) -n $(LABS) --dist loadfile -m "$(LIVE)" \
 		$$(grep -rl --include='test_*.py' --exclude-dir=machines 'mark.live' tests | sort)
 

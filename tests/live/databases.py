@@ -35,6 +35,8 @@ class LabDatabase:
     recipe = program = write = read = block = ""
     refuse = accept = ""
     """The statements after which the primary no longer completes writes, and does so again."""
+    config = unsupported = ""
+    """The configuration file, and a line in it with which the database could not replicate."""
 
     def __init__(self, lab: Lab, *, is_hardened: bool = False) -> None:
         if not shutil.which(self.program, path=lab.environment["PATH"]):
@@ -155,6 +157,7 @@ class LabPostgresql(LabDatabase):
     refuse = "ALTER SYSTEM SET default_transaction_read_only = on"
     accept = "ALTER SYSTEM RESET default_transaction_read_only"
     account, sockets = "postgres", "/run/postgresql"
+    unsupported = "wal_level = minimal"
 
     def client(self, host: str, statement: str) -> list[str]:
         login = f"host={host} port={self.port} user=app password={PASSWORD} dbname=postgres"
@@ -162,7 +165,8 @@ class LabPostgresql(LabDatabase):
 
     def run_program(self, machine: Machine, words: str) -> str:
         account = f"--reuid={self.account} --regid={self.account} --clear-groups"
-        return machine.run(f"cd /; setpriv {account} env -i {BINDIR}/{words}").out.strip()
+        command = f"cd /; setpriv {account} env -i {BINDIR}/{words}"
+        return machine.run(command, timeout_s=3 * PATIENCE_S).out.strip()
 
     def install(self) -> str:
         if not self.is_hardened:
@@ -171,12 +175,13 @@ class LabPostgresql(LabDatabase):
                 machine.run("install -d -o postgres /run/postgresql")
             return ""
         self.account, self.port, self.sockets = "daemon", 6543, "/srv/data"
+        self.config = "/srv/data/postgresql.conf"
         for machine in self.lab.machines:
             self.empty(machine, "/srv", owner=self.account)
         first = self.lab.machines[0]
         self.run_program(first, "initdb --no-sync --auth=reject /srv/data")
         append(
-            first, "/srv/data/postgresql.conf", f"listen_addresses = '{first.address}'",
+            first, self.config, f"listen_addresses = '{first.address}'",
             f"port = {self.port}", "unix_socket_directories = '.'",
             "unix_socket_permissions = 0700", "statement_timeout = '2h'", "log_connections = on",
         )  # fmt: skip
@@ -196,7 +201,7 @@ class LabRedis(LabDatabase):
     recipe, program, port = "redis", PROGRAM, 6379
     write, read, block = "SADD t {}", "SMEMBERS t", "BLPOP jobs 0"
     refuse, accept = "CLIENT PAUSE 600000 WRITE", "CLIENT UNPAUSE"
-    config = "/etc/redis/redis.conf"
+    config, unsupported = "/etc/redis/redis.conf", "tls-replication yes"
 
     def client(self, host: str, statement: str) -> list[str]:
         return f"redis-cli -e -h {host} -p {self.port} -a {PASSWORD} {statement}".split()
@@ -222,6 +227,7 @@ class LabGalera(LabDatabase):
     # A schema change stalls the commits on all servers. This one hashes for a while in each row.
     refuse = "ALTER TABLE slow ADD digest text AS (sha2(repeat(n, 2000000), 512)) STORED"
     accept = "DO 1"
+    config, unsupported = "/etc/mysql/mariadb.conf.d/61-galera.cnf", "binlog_format = statement"
 
     def client(self, host: str, statement: str) -> list[str]:
         options = f"--no-defaults --skip-ssl --skip-reconnect -h {host} -uapp -p{PASSWORD} app -Nse"
@@ -236,7 +242,7 @@ class LabGalera(LabDatabase):
                 machine, "/srv", "/var/lib/mysql", "/etc/mysql/mariadb.conf.d", owner="mysql"
             )
             append(
-                machine, "/etc/mysql/mariadb.conf.d/61-galera.cnf", "[client-server]",
+                machine, self.config, "[client-server]",
                 f"socket={socket}", "[mysqld]", f"datadir={data}", "innodb_log_file_size=8M",
                 f"local_infile={int(not self.is_hardened)}", "[galera]", "wsrep_on=ON",
                 "wsrep_provider=/usr/lib/galera/libgalera_smm.so", "wsrep_sst_method=mariabackup",

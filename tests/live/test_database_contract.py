@@ -5,10 +5,19 @@ from __future__ import annotations
 import pytest
 
 from tests.live.cluster import SERVICE
-from tests.live.databases import PATIENCE_S, LabDatabase, LabGalera, LabPostgresql, LabRedis
+from tests.live.databases import PATIENCE_S, LabDatabase, LabGalera, LabPostgresql, LabRedis, append
 from tests.live.lab import Lab, until
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
+
+
+def check_unsupported_setting_is_refused(database: LabDatabase, recipe: str) -> None:
+    machine = database.lab.machines[0]
+    append(machine, database.config, database.unsupported)
+    ran = database.pcsx(recipe, check=False)
+    assert ran.status and database.unsupported.split()[0] in ran.err.partition("Error")[2], ran.err
+    assert "db-server" not in database.pcsx("configure show").out
+    machine.run(f"sed -i '$d' {database.config}")
 
 
 def check_closed_port_is_critical(database: LabDatabase) -> None:
@@ -54,6 +63,8 @@ def test_recipe_keeps_the_contract(kind: type[LabDatabase], is_hardened: bool):
     with Lab(3) as lab:
         database = kind(lab, is_hardened=is_hardened)
         recipe = database.recipe_words(database.install())
+        if database.config:  # a new PostgreSQL database has no file yet
+            check_unsupported_setting_is_refused(database, recipe)
         database.pcsx(f"{recipe} --wait={2 * PATIENCE_S}")
         database.create_table()
         database.await_status("OK")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import shutil
+from contextlib import nullcontext
 
 import pytest
 
@@ -57,7 +58,9 @@ def adopt(database: LabDatabase, recipe: str, primary: Machine) -> None:
 
 def fail_over_and_release(database: LabDatabase) -> None:
     database.await_status("OK")
-    database.fail_over()
+    # Only PostgreSQL's replication is synchronous, so only it keeps the last writes of a client.
+    with database.writing("failover") if database.recipe == "postgresql" else nullcontext():
+        database.fail_over()
     database.await_copies()
     assert "pcsx recipe release db" in database.pcsx("cluster destroy lab --all --dry-run").err
     with database.writing("release"):
@@ -116,6 +119,9 @@ def test_patroni_cluster_is_adopted_without_a_copy_and_released():
         database.await_copies()
         assert [machine.run(inodes).out for machine in lab.machines] == before
         fail_over_and_release(database)
+        for machine, inode in zip(lab.machines, before, strict=True):
+            assert not machine.is_on or machine.run(inodes).out == inode
+        assert database.ask("SELECT slot_name FROM pg_replication_slots WHERE NOT active") == ""
         return_to_patroni(database)
 
 
