@@ -71,6 +71,7 @@ nav:
       - operate/disaster-recovery.md
       - operate/uninstall.md
   - Migrate:
+      - migrate/beside-pacemaker.md
       - migrate/pacemaker.md
       - migrate/compatibility.md
       - migrate/keepalived.md

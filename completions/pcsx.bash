@@ -201,7 +201,7 @@ _pcsx_words() {
 
 _pcsx_options() {
     case "$1" in
-        '') printf '%s\n' '--force' '--json' '--dry-run' '--exit-code' '--idempotent' '--update' '--confirmed=' '--rollback' '--shadow=' '--wait' '--request-timeout=' '--debug' '--no-color' '--help' '--version' ;;
+        '') printf '%s\n' '--pacemaker' '--force' '--json' '--dry-run' '--exit-code' '--idempotent' '--update' '--confirmed=' '--rollback' '--shadow=' '--wait' '--request-timeout=' '--debug' '--no-color' '--help' '--version' ;;
         'acl role delete') printf '%s\n' '--autodelete' ;;
         'acl role unassign') printf '%s\n' '--autodelete' ;;
         'agent describe') printf '%s\n' '--full' ;;
@@ -216,7 +216,7 @@ _pcsx_options() {
         'booth setup') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
         'booth ticket add') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
         'booth ticket delete') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
-        'cluster check') printf '%s\n' '--fix' ;;
+        'cluster check') printf '%s\n' '--fix' '--corosync_conf=' ;;
         'cluster cib') printf '%s\n' '--config' ;;
         'cluster cib-push') printf '%s\n' '--config' ;;
         'cluster config') printf '%s\n' '--corosync_conf=' '--output-format=' ;;

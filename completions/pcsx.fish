@@ -397,7 +397,7 @@ end
 function __pcsx_options
     switch "$argv"
         case ''
-            printf '%s\n' '--force	Override errors where this is allowed.' '--json	Print the result as one JSON object, even on failure.' '--dry-run	Show what would change, without changing anything.' '--exit-code	With --dry-run, exit with status 2 if there are changes.' '--idempotent	Succeed if the object already exists or has already been deleted.' '--update	With --idempotent, update an existing object if its settings differ.' '--confirmed=	Undo the change after TIME unless it is confirmed.' '--rollback	Undo the change unless its services are healthy within TIME (default: 5m).' '--shadow=	Work on this shadow configuration (see pcsx cib).' '--wait	Wait up to n seconds for the expected state, and fail if it is not reached.' '--request-timeout=	Set the request timeout to n seconds (default: 60).' '--debug	Show details, and the traceback of an internal error.' '--no-color	Disable coloured output.' '--help	Show this help.' '--version	Show the version.'
+            printf '%s\n' '--pacemaker	Read the Pacemaker cluster on this node, without changing it.' '--force	Override errors where this is allowed.' '--json	Print the result as one JSON object, even on failure.' '--dry-run	Show what would change, without changing anything.' '--exit-code	With --dry-run, exit with status 2 if there are changes.' '--idempotent	Succeed if the object already exists or has already been deleted.' '--update	With --idempotent, update an existing object if its settings differ.' '--confirmed=	Undo the change after TIME unless it is confirmed.' '--rollback	Undo the change unless its services are healthy within TIME (default: 5m).' '--shadow=	Work on this shadow configuration (see pcsx cib).' '--wait	Wait up to n seconds for the expected state, and fail if it is not reached.' '--request-timeout=	Set the request timeout to n seconds (default: 60).' '--debug	Show details, and the traceback of an internal error.' '--no-color	Disable coloured output.' '--help	Show this help.' '--version	Show the version.'
         case 'acl role delete'
             printf '%s\n' '--autodelete	Also delete users and groups that are left without a role.'
         case 'acl role unassign'
@@ -427,7 +427,7 @@ function __pcsx_options
         case 'booth ticket delete'
             printf '%s\n' '--booth-conf=	The path to the booth configuration file.' '--booth-key=	The path to the booth key file.' '--name=	Name of the booth configuration.'
         case 'cluster check'
-            printf '%s\n' '--fix	Fix the problems that can be fixed automatically.'
+            printf '%s\n' '--fix	Fix the problems that can be fixed automatically.' '--corosync_conf=	With -f, read the quorum settings from this corosync.conf.'
         case 'cluster cib'
             printf '%s\n' '--config	Operate only on the configuration section of the CIB.'
         case 'cluster cib-push'

@@ -16,7 +16,7 @@ ProblemCode = Literal[
     "node-joining", "node-offline", "node-standby", "left-running", "locks-blocked", "migration",
     "orphan", "blocked", "multiple-active", "not-running", "unpromoted", "health",
     "failed-operation", "check-failing", "check-never-passed", "checks-not-running",
-    "alert-failing", "readiness", "ticket-lost", "held",
+    "alert-failing", "readiness", "ticket-lost", "held", "no-status",
 ]  # fmt: skip
 
 NO_DEVICE_HINT: Final = (
@@ -60,6 +60,8 @@ def _kind(
 # The cluster and its network
 OTHER_MANAGER = _kind("other-manager", "other-manager", "critical", ADVICE,
     "Pacemaker is running on a node too, so pcsx does not act. Keep only one of them.")
+NO_STATUS = _kind("no-status", "no-status", "warning", "cibadmin -Q > FILE",
+    "The file has only a configuration, like the cib.xml that Pacemaker stores.")
 MISSING_ADDRESS = _kind("missing-address", "missing-address", "warning", "{commands}",
     "One of this node's cluster addresses is not assigned to any interface.")
 ISOLATED_BY_ADDRESS = _kind("isolated-by-address", "missing-address", "critical", "{commands}",

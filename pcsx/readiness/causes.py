@@ -51,10 +51,11 @@ def find_cause(explainer: Explainer, stopped: Primitive) -> Cause:
             else f"{id} has failed on {listed(names)}"
             for (id, location), names in nodes_by_exclusion.items()
         ]
-        id = failed_id or next(iter(nodes_by_exclusion))[0]
-        return Cause(
-            id, listed(texts), f"pcsx resource cleanup {id}" if failed_id else f"pcsx why {id}"
-        )
+        if failed_id:
+            return Cause(failed_id, listed(texts), f"pcsx resource cleanup {failed_id}")
+        id, location = next(iter(nodes_by_exclusion))
+        verb = "resource clear" if location.startswith(f"cli-ban-{id}-on-") else "why"
+        return Cause(id, listed(texts), f"pcsx {verb} {id}")
     for suspect in suspects:
         if suspect.assigned is None and any(
             reason.why is Why.NO_MEMORY for reason in explainer.applicable_reasons(suspect)

@@ -72,16 +72,36 @@ class _Part(NamedTuple):
     is_promoted: bool
 
 
+class PlannedMove(NamedTuple):
+    """A *service* that would be started or promoted on a *node* where it is not so now."""
+
+    service: str
+    node: str
+    is_promotion: bool
+
+
+class DetailedForecast(NamedTuple):
+    """A *forecast*, the *moves* after each node's loss, and the scheduled present state."""
+
+    forecast: LossForecast
+    moves: Mapping[str, list[PlannedMove]]
+    work: WorkingSet
+
+
 def forecast(cib: Cib, wall: datetime, unfit: Unfit = ()) -> LossForecast:
     """Return what happens after the loss of each online node, if the starts in *unfit* fail."""
-    planner = _LossPlanner(cib, wall, unfit)
-    work = planner.work
+    return plan_losses(cib, _schedule(cib, wall), unfit).forecast
+
+
+def plan_losses(cib: Cib, work: WorkingSet, unfit: Unfit = ()) -> DetailedForecast:
+    """Return the `forecast` with its details. *work* is *cib* after scheduling."""
+    planner = _LossPlanner(cib, work, unfit)
     hosts = [node for node in work.nodes if node.online and not node.is_guest]
     failed = {failure.rsc.base_id for failure in work.failures if failure.rsc.is_fence_device}
     down = {node.name: planner.plan_loss(node) for node in hosts}
     takeovers, members = planner.list_takeovers()
     idle = reasons_of_idle(work, IDLE_MAX)
-    return {
+    result: LossForecast = {
         "down": down,
         "failing_starts": planner.failing_starts,
         "successors": planner.successors,
@@ -102,6 +122,7 @@ def forecast(cib: Cib, wall: datetime, unfit: Unfit = ()) -> LossForecast:
             if not any(instance.assigned for instance in work.by_base_id.get(id, ()))
         ),
     }
+    return DetailedForecast(result, planner.moves, work)
 
 
 def _hosts_with_unknown_memory(work: WorkingSet) -> list[str]:
@@ -129,9 +150,8 @@ class _LossPlanner:
     every node before `list_takeovers`, which in turn fills `barred`.
     """
 
-    def __init__(self, cib: Cib, wall: datetime, unfit: Unfit) -> None:
-        self._cib, self._wall = cib, wall
-        self.work = work = _schedule(cib, wall)
+    def __init__(self, cib: Cib, work: WorkingSet, unfit: Unfit) -> None:
+        self._cib, self._wall, self.work = cib, work.wall, work
         self._unfit = {pair for pair in unfit if not _is_active(work, *pair)}
         self._dead_links = _find_dead_links(cib, work)
         self._depends_on_choice = bool(self._unfit) or has_competing_services(cib)
@@ -158,6 +178,7 @@ class _LossPlanner:
         self._has_displaced = bool(displaced)
         self.failing_starts: dict[str, list[FailingStart]] = {}
         self.successors: dict[str, dict[str, str]] = {}
+        self.moves: dict[str, list[PlannedMove]] = {}
         self.barred: list[BarredStandby] = []
         self._too_small: set[tuple[str, str]] = set()
         """(service, node) for each node that would have no room for a service that moves."""
@@ -219,7 +240,15 @@ class _LossPlanner:
                 node = _planned_node(part, instance) if part.is_promoted else ""
                 if node and lost.name in self._running.get(part, ()):
                     self.successors.setdefault(part.service, {})[lost.name] = node
+        # The plan before the fencing comes last, because it is the one that usually runs.
+        self.moves[lost.name] = [*dict.fromkeys(self._list_moves(after))]
         return causes
+
+    def _list_moves(self, after: WorkingSet) -> Iterator[PlannedMove]:
+        for part, instance in _list_parts(after):
+            node = _planned_node(part, instance)
+            if node and part in self._running and node not in self._running[part]:
+                yield PlannedMove(part.service, node, part.is_promoted)
 
     def _plan_failed_starts(
         self, cib_after_loss: Cib, after: WorkingSet, lost: Node

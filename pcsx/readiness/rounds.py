@@ -156,7 +156,7 @@ class _Round:
         remarks += checker.describe_paths(examination, paths)
         if self._is_run_directory_full:
             remarks.append(_full_run_directory(is_server=bool(examination.listeners)))
-        _add_remarks(self._report, id, remarks)
+        add_remarks(self._report, id, remarks)
         if id in self._activity.active and (interface := checker.find_dead_interface()):
             self._report.setdefault("disconnected", {})[id] = interface
         return paths
@@ -202,7 +202,7 @@ class _Round:
         return RoundResult(report, cache)
 
 
-def _add_remarks(report: StartReport, id: str, remarks: list[CheckRemark]) -> None:
+def add_remarks(report: StartReport, id: str, remarks: list[CheckRemark]) -> None:
     """Add the worst of the *remarks* of each kind for the resource *id* to *report*."""
     for remark in sorted(remarks, key=lambda remark: _SEVERITIES.index(remark.severity)):
         report["severities"].setdefault(id, remark.severity)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from datetime import UTC, datetime
-from typing import Final, Literal, TypeVar
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeVar
 
 from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
@@ -69,8 +69,18 @@ from pcsx.status.problems import problems
 from pcsx.status.promotion_waits import promotion_wait
 from pcsx.status.ticket_status import ticket_objects
 
+if TYPE_CHECKING:
+    from pcsx.readiness.pacemaker.facts import PacemakerForecast
+
 SCHEMA: Final = "pcsx-status/1"
 _T = TypeVar("_T")
+
+
+class PacemakerFacts(NamedTuple):
+    """Whether a Pacemaker cluster *is_running* here, and its *forecast* if it has a status."""
+
+    is_running: bool
+    forecast: PacemakerForecast | None
 
 
 def state_of(
@@ -98,7 +108,9 @@ def resource_lines(work: WorkingSet, chosen: Sequence[Resource], *, depth: int =
     return status.lines
 
 
-def status_object(cib: Cib, live: DaemonFacts | None, wall: datetime) -> tuple[Status, WorkingSet]:
+def status_object(
+    cib: Cib, live: DaemonFacts | None, wall: datetime, pacemaker: PacemakerFacts | None = None
+) -> tuple[Status, WorkingSet]:
     """Return the status at the time *wall* (UTC) as JSON, and the working set.
 
     *live* is the daemon's data about the `cluster` and the `nodes`; None for a CIB from a file.
@@ -106,6 +118,9 @@ def status_object(cib: Cib, live: DaemonFacts | None, wall: datetime) -> tuple[S
     known_fault = "" if live is None else live["cluster"].get("scheduler_fault", "")
     work, stop_reasons, fault = read_for_status(cib, wall, known_fault)
     facts = decode_facts(live.get("reserve_facts")) if live else None
+    forecast = pacemaker.forecast if pacemaker else None
+    if forecast:
+        facts = forecast.facts
     if not stop_reasons and facts and facts["forecast"] and not is_small(work):
         texts, details = facts["forecast"]["idle"], facts["forecast"]["idle_details"]
         stop_reasons = {
@@ -154,7 +169,7 @@ def status_object(cib: Cib, live: DaemonFacts | None, wall: datetime) -> tuple[S
         if (stop_reasons or unpromoted) and not fault
         else [],
         "held_by_moves": held_resources(cib, wall),
-        "reserve": assess_readiness(facts),
+        "reserve": forecast.readiness if forecast else assess_readiness(facts),
         "drilling": is_drilling(cib),
         "last_drill": last_drill(cib),
         "failed_drill": failed_drill(cib),
@@ -162,6 +177,8 @@ def status_object(cib: Cib, live: DaemonFacts | None, wall: datetime) -> tuple[S
         "waits": _waits(live["cluster"]) if live else [],
         "problems": [],
     }
+    if pacemaker:
+        _apply_pacemaker(status, work, pacemaker)
     add_replica_health(leaves(status["resources"]), work)
     unmonitored = {
         node["name"]
@@ -172,6 +189,17 @@ def status_object(cib: Cib, live: DaemonFacts | None, wall: datetime) -> tuple[S
     add_health(leaves(status["resources"]), live["nodes"] if live else (), unmonitored, paused)
     status["problems"] = problems(status)
     return status, work
+
+
+def _apply_pacemaker(status: Status, work: WorkingSet, pacemaker: PacemakerFacts) -> None:
+    status["manager"], status["source"] = "pacemaker", "cluster" if pacemaker.is_running else "file"
+    status["fence_limits"]["unusable"] = []  # only pcsx cannot use these devices
+    status["cluster"]["fencing"]["has_sbd"] = work.options.have_watchdog
+    # Between the two steps of a live migration, Pacemaker records a resource on both nodes.
+    for leaf in leaves(status["resources"]):
+        rsc = work.by_id.get(leaf["id"])
+        if isinstance(rsc, Primitive) and rsc.partial_source and not rsc.failed:
+            leaf["nodes"] = [name for name in leaf["nodes"] if name != rsc.partial_source.name]
 
 
 def _is_stopped(work: WorkingSet, id: str) -> bool:
@@ -207,6 +235,8 @@ def _cluster_object(work: WorkingSet, live: DaemonFacts | None, fault: str) -> S
         cluster = {**cluster, **reported, "dc": reported.get("dc") or cluster["dc"]}
     if fault:
         cluster["scheduler_fault"] = fault
+    if live is None and options.no_quorum_policy == "ignore":
+        cluster["ignores_quorum"] = True
     if not options.stop_removed_resources:
         cluster["keeps_removed"] = True
     return cluster

@@ -77,6 +77,8 @@ class FencingSummary(TypedDict):
     devices: int
     watchdog_timeout_ms: NotRequired[int]
     """The wait for a lost node's watchdog. 0: watchdogs are not used. Negative: it is computed."""
+    has_sbd: NotRequired[bool]
+    """Whether Pacemaker has found sbd running, with which it needs no fence device."""
     last_done_s: NotRequired[int]
     device_faults: NotRequired[list[DeviceFault]]
     open: NotRequired[list[FencingCase]]
@@ -175,6 +177,8 @@ class StatusCluster(ClusterSummary):
     """The cluster as a whole."""
 
     maintenance: bool
+    ignores_quorum: NotRequired[bool]
+    """Present if Pacemaker or a file has `no-quorum-policy=ignore`."""
     keeps_removed: NotRequired[bool]
     """Present if `stop-orphan-resources` is false."""
 
@@ -457,6 +461,8 @@ class Status(TypedDict):
 
     schema: Literal["pcsx-status/1"]
     source: Literal["cluster", "file"]
+    manager: NotRequired[Literal["pacemaker"]]
+    """Present if Pacemaker manages the cluster."""
     observed: bool
     """False for a configuration without any node state."""
     at: str

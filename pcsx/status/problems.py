@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from pcsx.cib.of_pacemaker import NO_STATUS
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.beside_pacemaker import describe_conflict
 from pcsx.common.problems import Problem, new_problem, order_by_cause
@@ -14,6 +15,7 @@ from pcsx.status.address_problems import address_problems
 from pcsx.status.agent_health import health_problems
 from pcsx.status.check_status import check_problems
 from pcsx.status.dc_waits import wait_problems
+from pcsx.status.expected_resources import stopped_resources
 from pcsx.status.extra_copies import extra_copy_problems
 from pcsx.status.fencing_limits import limit_problems
 from pcsx.status.fencing_problems import (
@@ -35,6 +37,7 @@ from pcsx.status.resource_problems import (
 )
 from pcsx.status.rolling_updates import turn_problems
 from pcsx.status.ticket_status import ticket_problems
+from pcsx.text.listing import listed
 
 
 def problems(status: Status) -> list[Problem]:
@@ -51,9 +54,21 @@ def _find_problems(status: Status) -> Iterator[Problem]:
         yield new_problem(kinds.OTHER_MANAGER, text, nodes=nodes)
         return
     yield from address_problems(status)
-    if status["source"] == "cluster" and not cluster["quorate"]:
+    may_start = cluster["quorate"] or cluster.get("ignores_quorum")
+    # A file that was written by hand has no DC, and says nothing about quorum.
+    is_real = (
+        status["source"] == "cluster"
+        or "manager" in status
+        or (status["observed"] and cluster["dc"])
+    )
+    if "manager" in status and not status["observed"]:
+        yield new_problem(kinds.NO_STATUS, f"T{NO_STATUS[1:]}.")
+    elif not may_start and is_real:
         reason = cluster.get("quorum_reason") or "too few nodes are online"
-        yield new_problem(kinds.NO_QUORUM, f"No quorum: {reason}.")
+        text = f"No quorum: {reason}."
+        if "manager" in status and (stopped := stopped_resources(status)):
+            text += f" This partition is not running {listed(stopped)}."
+        yield new_problem(kinds.NO_QUORUM, text)
         if left_out := cluster.get("left_out"):
             text = f"This node is excluded from the cluster: {left_out}."
             yield new_problem(kinds.EXCLUDED, text)
@@ -62,7 +77,8 @@ def _find_problems(status: Status) -> Iterator[Problem]:
         yield new_problem(kinds.SCHEDULER_FAULT, f"{fault}.")
     yield from extra_copy_problems(status)
     yield from hold_problems(status)
-    yield from fencing_setup_problems(status)
+    if not (cluster["fencing"]["required"] and cluster["fencing"].get("has_sbd")):
+        yield from fencing_setup_problems(status)
     yield from limit_problems(status)
     if cluster["maintenance"]:
         text = (
@@ -84,7 +100,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     yield from map(migration_problem, status["migrations"])
     yield from ticket_problems(status)
     yield from active_resource_problems(status)
-    if cluster["quorate"]:  # without quorum nothing starts, which is reported once, above
+    if may_start:  # without quorum nothing starts, which is reported once, above
         yield from stopped_resource_problems(status)
         yield from unpromoted_problems(status)
     yield from health_problems(leaves(status["resources"]))

@@ -126,7 +126,7 @@ def failure_problems(status: Status) -> Iterator[Problem]:
         instances = _instances(status, id)
         healthy = [rsc for rsc in instances if not rsc["failed"] and rsc["pending"] != "start"]
         healthy_nodes = sorted({node for instance in healthy for node in instance["nodes"]})
-        description = _describe_failure(id, failed)
+        description = _describe_failure(id, failed, today=status["at"][:10])
         conjunction = " and" if _was_found_stopped(_newest(failed)) else "; it"
         nodes = dict.fromkeys(failure["node"] for failure in failed)
         kind = kinds.FAILED_OPERATION
@@ -160,7 +160,7 @@ def _was_found_stopped(failure: StatusFailure) -> bool:
     return failure["task"] in ("monitor", "demote") and failure["exit_code"] == _NOT_RUNNING
 
 
-def _describe_failure(id: str, failed: Sequence[StatusFailure]) -> str:
+def _describe_failure(id: str, failed: Sequence[StatusFailure], today: str) -> str:
     """Return what failed, where and when, and the reason from the agent."""
     last = _newest(failed)
     alike = (f for f in failed if (f["task"], f["at"]) == (last["task"], last["at"]))
@@ -168,6 +168,8 @@ def _describe_failure(id: str, failed: Sequence[StatusFailure]) -> str:
     other_nodes = dict.fromkeys(f["node"] for f in failed if f["node"] not in same_nodes)
     nodes = ", ".join(same_nodes)
     at = f" at {last['at'][11:19]}" if last["at"] else ""
+    if last["at"] and not last["at"].startswith(today):
+        at += f" on {last['at'][:10]}"
     reason = f" ({with_safe_advice(last['reason'])})" if last["reason"] else ""
     reason += f", after a failure on {', '.join(other_nodes)}" if other_nodes else ""
     if _was_found_stopped(last):

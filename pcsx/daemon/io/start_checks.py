@@ -38,7 +38,6 @@ from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.common.applications import APP_AGENT, Application
 from pcsx.common.checksums import fast_checksum_of
 from pcsx.daemon.io.children import with_secrets
-from pcsx.daemon.io.local_facts import facts_of_host
 from pcsx.daemon.io.service_setup import check_key_pair, ctime_s, has_expired, is_run_directory_full
 from pcsx.daemon.io.used_paths import describe_disk, describe_file
 from pcsx.errors import PcsxError, Refused, TimedOut
@@ -74,6 +73,7 @@ from pcsx.readiness.start_checks import (
 )
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import without_values
+from pcsx.tools.local.local_facts import facts_of_host
 from pcsx.tools.local.run_here import run_here
 
 _TEXT_MAX: Final = 240

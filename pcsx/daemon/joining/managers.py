@@ -44,7 +44,12 @@ def refusal(node: str, managers: tuple[str, ...]) -> Finding:
     names = " and ".join(managers)
     verb = "are running" if len(managers) > 1 else "is running"
     text = f"{names} {verb} on {node}, and would start, stop and fence the same services as pcsx"
-    hint = f"On {node}, run: systemctl disable --now pacemaker corosync"
+    hint = (
+        "To check that cluster without touching it, run: pcsx --pacemaker cluster check\n"
+        "To replace it while its services keep running, start with: pcsx cluster takeover "
+        f"--dry-run\nOnly if it manages no services, run on {node}: systemctl disable --now "
+        "pacemaker corosync"
+    )
     if MANAGER_UNKNOWN.matches(names):
         text = f"cannot check whether Pacemaker or Corosync is running on {node}"
         hint = "The process check failed or timed out. Run the command again."

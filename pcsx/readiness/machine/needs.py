@@ -232,7 +232,7 @@ def tagged_device(node: MachineFacts, tag: str, fstype: str) -> Iterator[Unmet]:
     """Require the device with *tag*, such as `LABEL=data`."""
     output = node.query("tagged-device", tag)
     if output.status == 127:
-        yield Unmet(f"{tag} was not looked up, because findfs is not installed", is_unknown=True)
+        yield Unmet(f"{tag} was not looked up, because findfs is not available", is_unknown=True)
     elif output.status:
         tag_parts = tag.partition("=")
         link = f"/dev/disk/by-{tag_parts[0].lower()}/{tag_parts[2]}"

@@ -147,7 +147,7 @@ class Agents:
         if (cached := load_cached(name, fingerprint)) is not None:
             with contextlib.suppress(Refused):
                 return parse_metadata(cached)
-        return self._run_for_metadata(name, fingerprint)
+        return None if self._run.is_read_only else self._run_for_metadata(name, fingerprint)
 
     def _run_for_metadata(
         self, name: AgentName, fingerprint: Fingerprint | None
@@ -203,6 +203,9 @@ class Agents:
 
     def unknown(self, name: AgentName) -> Finding:
         """Return the finding for an agent without readable metadata."""
+        if self._run.is_read_only and (self._run.file or self.installed.has(name)):
+            text = f"the parameters of {name} were not checked, because no agent is run"
+            return Finding.warning("not-checked", str(name), text)
         load_errors = self.load_errors.get(str(name), "it is not installed on this node")
         hint = self._package_hint(name) or self.near(str(name))
         if is_systemd_target(name):

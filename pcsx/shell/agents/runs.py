@@ -21,6 +21,8 @@ def validate(
     """Run the agent's `validate-all` with *values*; return the result in the daemon's format."""
     from pcsx.protocol import RunAgent
 
+    if run.is_read_only:
+        raise Failed("no agent is run with --pacemaker, or on a report")
     params = (*sorted(values.items()), ("OCF_CHECK_LEVEL", "10"))
     request = RunAgent(str(name), "validate-all", "validation", params, node=node)
     return run.source.call(request) if run.is_live else run_without_daemon(request)

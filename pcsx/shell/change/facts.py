@@ -41,7 +41,7 @@ def pending_change(
         origin,
         is_forced=run.force,
         is_import=run.is_import,
-        is_foreign=is_called("pcs", "crm") or is_agent(os.environ),
+        is_foreign=is_called("pcs", "crm") or run.is_read_only or is_agent(os.environ),
         is_stale=bool(run.source.doubt),
         is_checked_by_leader=is_committed and origin is not Origin.TEXT,
         # The intermediate states of a working copy never take effect.

@@ -31,6 +31,8 @@ def guard_operation(
     from pcsx.cib.patch import merge
     from pcsx.shell.change.facts import pending_change
 
+    if not run.is_live:  # a dry run on a file lists the actions instead
+        return
     base, rules = run.cib(), FindingRules(target, evacuates, frozenset(restarts))
 
     def guard(present: Cib, planned: PlannedOperation) -> None:

@@ -39,7 +39,10 @@ def monitor(run: Run, words: list[str]) -> None:
 
     root = click.get_current_context().find_root().command
     assert isinstance(root, click.Group)
-    Monitor(root, ["-f", run.file] if run.file else [], read_status, _recent_events(run)).run()
+    options = ["-f", run.file] if run.file else []
+    if run.flag("pacemaker"):
+        options.append("--pacemaker")
+    Monitor(root, options, read_status, _recent_events(run)).run()
 
 
 def _recent_events(run: Run) -> list[str]:

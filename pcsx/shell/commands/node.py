@@ -218,7 +218,7 @@ def drain(run: Run, words: list[str]) -> None:
     from pcsx.shell.procedures.lock import one_disruption_at_a_time
     from pcsx.shell.procedures.rollback import verified
 
-    run.live_only("it waits for the cluster")
+    run.live_only("it waits for the cluster", previews=True)
     names, run.changed = list(dict.fromkeys(words)), False
 
     def set_standby(base: Cib) -> Cib:

@@ -18,10 +18,12 @@ import click
 from pcsx.change.intent import Intent
 from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.evaluate import integer_of, moment_of
+from pcsx.cib.of_pacemaker import for_predictions, pacemaker_version
 from pcsx.errors import Usage
 from pcsx.pe.emit import graph_xml
 from pcsx.pe.injections import InjectedEvents
 from pcsx.pe.transcript import ReplayPlan, ReplayResult, play
+from pcsx.shell.core.compression import is_directory_or_packed
 from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.core.run import Run
 from pcsx.shell.output.actions import action_json
@@ -153,7 +155,15 @@ def command(**options: Any) -> None:
     invocation = run if isinstance(run, Run) else Run([])
     if options["as_json"]:
         invocation.given["json"] = True
+    if options["in_place"] and (
+        invocation.is_read_only or is_directory_or_packed(options["xml_file"] or "")
+    ):
+        raise Usage("--in-place needs an uncompressed CIB file; use --save-output FILE instead")
     cib = _read_cib(invocation, options)
+    # A saved CIB keeps its secrets, and what is only printed does not.
+    is_saved = options["save_input"] or options["save_output"] or options["in_place"]
+    if (invocation.is_read_only or pacemaker_version(cib)) and not is_saved:
+        cib = for_predictions(cib)
     is_file = options["xml_pipe"] or options["xml_file"] is not None or invocation.file is not None
     plan = plan_of(cib, options, is_file=is_file)
     result = play(cib, plan)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
-from pcsx.errors import NoCluster, did_you_mean
+from pcsx.errors import NoCluster, PcsxError, did_you_mean
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.called import is_called
@@ -50,6 +50,8 @@ OPTIONS = {
 }
 POLL_S: Final = 0.5
 """The interval in seconds at which --watch reads the state."""
+PACEMAKER_POLL_S: Final = 5.0
+"""The same for Pacemaker, whose forecast is computed each time."""
 
 
 def read_state(run: Run) -> tuple[Status, WorkingSet]:
@@ -57,6 +59,10 @@ def read_state(run: Run) -> tuple[Status, WorkingSet]:
     from pcsx.status.build import status_object
 
     if not run.is_live:
+        from pcsx.shell.pacemaker.cluster import find_pacemaker
+
+        if cluster := find_pacemaker(run):
+            return cluster.read_status()
         return status_object(run.cib(), None, datetime.now(UTC))
     from pcsx.protocol import GetStatus
 
@@ -80,11 +86,11 @@ def status(run: Run, words: list[str]) -> None:
         return
     try:
         value, work = read_state(run)
-    except NoCluster as error:
-        if run.flag("check"):
-            if not run.flag("quiet"):
-                run.print(f"UNKNOWN: {error}")
-            run.exit_status = UNKNOWN
+    except PcsxError as error:
+        if run.flag("check") and (run.is_read_only or isinstance(error, NoCluster)):
+            from pcsx.shell.foreign.not_running import pacemaker_hint
+
+            _report_unknown(run, str(error), pacemaker_hint() if run.is_live else "")
             return
         raise
     run.give(value)
@@ -150,14 +156,25 @@ def _watch(run: Run) -> None:
             clear = "\033[H\033[2J" if sys.stdout.isatty() else ""
             print(f"{clear}{text}\n", flush=True)
             shown = text
-        time.sleep(POLL_S)
+        time.sleep(POLL_S if run.pacemaker is None else PACEMAKER_POLL_S)
         run.reread()
+
+
+def _report_unknown(run: Run, reason: str, hint: str) -> None:
+    run.exit_status = UNKNOWN
+    if not run.flag("quiet"):
+        run.print(f"UNKNOWN: {reason}" + (f". {hint}" if hint else ""))
 
 
 def _report_check(run: Run, value: Status) -> None:
     from pcsx.shell.output.status import labelled_readiness, readiness_text, severity_of
     from pcsx.status.expected_resources import stopped_resources
 
+    if run.pacemaker is not None and not value["observed"]:
+        from pcsx.cib.of_pacemaker import NO_STATUS, NO_STATUS_HINT
+
+        _report_unknown(run, NO_STATUS, NO_STATUS_HINT)
+        return
     run.exit_status = severity_of(value)
     texts = [problem["text"] for problem in value["problems"]]
     # A resource that is waiting for its start is no problem yet, but clients are without it.
@@ -171,7 +188,8 @@ def _report_check(run: Run, value: Status) -> None:
     readiness = readiness_text(value)
     if readiness and texts:
         texts.append(f"{labelled_readiness(value)}.")
-    run.print(f"{level}: {' '.join(texts) or ', '.join(filter(None, (nodes_online, readiness)))}")
+    summary = " ".join(texts) or ", ".join(filter(None, (nodes_online, readiness)))
+    run.print(f"{level}: {'' if run.pacemaker is None else '[Pacemaker] '}{summary}")
 
 
 @command.verb(

@@ -15,6 +15,7 @@ import click
 from pcsx.change.intent import Intent
 from pcsx.cib import Cib
 from pcsx.cib.edit.properties import set_properties
+from pcsx.cib.of_pacemaker import require_status
 from pcsx.errors import Usage
 from pcsx.shell.core.run import Run
 from pcsx.shell.preview.explain import CibExplanation
@@ -68,6 +69,9 @@ def command(
     current problems. Each suggested fix is first verified in a simulation. --transition N explains
     a past decision (see pcsx transition list), and -f explains the state recorded in a file.
 
+    With --pacemaker, or with -f and a report, Pacemaker's scheduler inputs are searched. --at then
+    selects the last event before that time, and N is the number of a pe-input file.
+
     \b
     Example: why is web not running?
         pcsx why web
@@ -91,6 +95,21 @@ def command(
     if resource and not transition and _is_node(run, resource):
         _show_problems(run, resource)
         return
+    if not run.is_live:
+        from pcsx.shell.pacemaker.cluster import find_pacemaker
+        from pcsx.shell.pacemaker.why import PacemakerQuestion
+
+        if cluster := find_pacemaker(run, is_assumed=failed is not None):
+            question = PacemakerQuestion(run, cluster, at, transition)
+            if failed is not None:
+                question.explain_failures("" if failed == ALL_RESOURCES else failed, on)
+            elif fenced:
+                question.explain_fencing(fenced)
+            elif moved:
+                question.explain_move(moved, on)
+            else:
+                question.explain_resource(resource or "", on)
+            return
     if failed is not None:
         from pcsx.shell.commands.resource import trace
 
@@ -220,6 +239,8 @@ def _show_problems(run: Run, node: str) -> None:
     from pcsx.shell.commands.status import read_state
 
     value, _ = read_state(run)
+    if run.pacemaker is not None:
+        require_status(run.cib())
     problems = [
         problem
         for problem in value["problems"]

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from pcsx.cib.replica import Change
     from pcsx.protocol import ReplyT, Request
     from pcsx.replies import ProgressMessage
+    from pcsx.shell.core.envelope_model import PacemakerOrigin
     from pcsx.shell.core.progress import WaitingLine
 
 WAIT_S: Final = 3600.0
@@ -119,6 +120,12 @@ class CommandContext:
         """Names of parameters that agents declare private. Their values are redacted in output."""
         self.described: set[str] = set()
         """The agents whose metadata has already been merged into `private`."""
+        self.is_read_only = False
+        """The source is Pacemaker or its report, so nothing may be changed, and no agent run."""
+        self.pacemaker: PacemakerOrigin | None = None
+        """Set once the command has read a cluster that Pacemaker manages."""
+        self.reword: Callable[[str], str] = str
+        """Adapts the commands that the output recommends to the manager of the cluster."""
         self._text: list[str] = []
         self._last_progress = ("", "")
         self._line: WaitingLine | None = None
@@ -159,6 +166,8 @@ class CommandContext:
         """Return the file to work on (`-f` or the active shadow), or None for the live cluster."""
         if self.option("f"):
             return self.option("f")
+        if self.flag("pacemaker"):
+            return None
         from pcsx.shell.sources import shadows
 
         return shadows.file_in_use(self.option("shadow"), ignores_copies=self.ignores_copies)
@@ -227,6 +236,8 @@ class CommandContext:
     def source(self) -> Source:
         """Return the source of the configuration; it is opened when it is first used."""
         if self._source is None:
+            if self.flag("pacemaker"):  # `admit_source` has not been asked
+                raise Failed("this command does not support --pacemaker")
             if self.file is not None:
                 from pcsx.shell.sources.file_access import open_file
 
@@ -246,8 +257,8 @@ class CommandContext:
 
     @property
     def is_live(self) -> bool:
-        """Return whether this command works on the running cluster."""
-        return self.file is None
+        """Return whether this command works on the running pcsx cluster."""
+        return self.file is None and not self.flag("pacemaker")
 
     def cib(self) -> Cib:
         """Return the configuration; it is read once and then cached."""
@@ -255,13 +266,16 @@ class CommandContext:
             self._cib = self.source.cib()
         return self._cib
 
-    def live_only(self, what: str) -> None:
+    def live_only(self, what: str, *, previews: bool = False) -> None:
         """Raise `Failed` if working on a file, because *what* needs the running cluster.
 
-        The message for `-f` matches that of pcs.
+        With *previews*, its dry run does not. The message for `-f` matches that of pcs.
         """
-        if self.is_live:
+        if self.is_live or (previews and self.flag("dry-run")):
             return
+        if self.flag("pacemaker"):
+            hint = "To preview a node's stop or loss, run: pcsx --pacemaker simulate -R -d NODE"
+            raise Failed("this command needs a cluster that pcsx manages", hint)
         if self.option("f"):
             raise Failed(f"Specified option '-f' is not supported in this command: {what}")
         raise Failed(
@@ -290,6 +304,7 @@ class CommandContext:
 
     def print(self, text: str) -> None:
         """Print *text* as a result."""
+        text = self.reword(text)
         self.end_progress()
         if self.as_json:
             self._text.append(text)
@@ -330,9 +345,8 @@ class CommandContext:
         self.end_progress()
         if not self.as_json:
             prefix = "Warning: " if finding.severity is Severity.WARNING else ""
-            print(
-                prefix + printable(clipped(redacted(finding.text, self.private))), file=sys.stderr
-            )
+            text = redacted(self.reword(finding.text), self.private)
+            print(prefix + printable(clipped(text)), file=sys.stderr)
 
     def progress(self, line: ProgressMessage) -> None:
         """Print one line of progress while the command waits."""

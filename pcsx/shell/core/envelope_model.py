@@ -7,6 +7,13 @@ from typing import Literal, NotRequired, TypedDict
 from pcsx.errors import ErrorJson, FindingJson
 
 
+class PacemakerOrigin(TypedDict):
+    """The `version` of a Pacemaker, and the node or file that it was read from (`origin`)."""
+
+    version: str
+    origin: str
+
+
 class Envelope(TypedDict):
     """The result of a command. Later releases may add keys."""
 
@@ -23,6 +30,9 @@ class Envelope(TypedDict):
     error: NotRequired[ErrorJson]
     """Why the command failed. Some errors with the code failed also have a cause, such as
     no-such-node or no-fence-device."""
+    pacemaker: NotRequired[PacemakerOrigin]
+    """The version of Pacemaker and the node or file that was read, if Pacemaker manages the
+    cluster."""
     data: NotRequired[object]
     """The result of the command, which may have its own schema."""
     text: NotRequired[str]

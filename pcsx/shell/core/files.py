@@ -14,12 +14,11 @@ from functools import lru_cache
 from typing import Final, TextIO
 
 from pcsx.errors import Failed
+from pcsx.shell.core.compression import decompressed, is_packed
 from pcsx.shell.foreign.keepalived import refuse_keepalived_conf
 from pcsx.text.saved_text import encoding_of, text_of
 
 _DECLARATION: Final = re.compile(r"^\s*<\?xml[^>]*\?>")
-_ARCHIVE: Final = re.compile(rb"BZh\d1AY&SY|\x1f\x8b|\xfd7zXZ|.{257}ustar(?:\0|  \0)", re.DOTALL)
-"""The first bytes of bzip2, gzip, xz and tar."""
 
 
 def read_text(path: str, size_max: int = -1) -> str:
@@ -37,7 +36,7 @@ def _refuse_foreign(data: bytes, path: str) -> None:
     """Raise `Failed` if *data* is a keepalived.conf, or an archive such as a backup."""
     name = "standard input" if path == "-" else path
     refuse_keepalived_conf(data, name)
-    if _ARCHIVE.match(data):
+    if is_packed(data):
         hint = f"To restore a backup: pcsx config restore {path}"
         raise Failed(f"{name} is an archive, not a text file", hint)
 
@@ -82,7 +81,10 @@ def write_bytes(path: str, data: bytes, *, mode: int = 0o600) -> None:
 
 
 def xml_of(data: bytes, name: str) -> bytes:
-    """Return XML recoded to UTF-8, if its byte-order mark shows another encoding."""
+    """Return XML decompressed, and recoded to UTF-8 if its byte-order mark shows another code."""
+    from pcsx.cib.document import MAX_BYTES
+
+    data = decompressed(data, name, MAX_BYTES + 1)
     _refuse_foreign(data, name)
     if encoding_of(data) == "utf-8":
         return data

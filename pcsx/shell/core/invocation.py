@@ -18,7 +18,8 @@ import click
 from pcsx.change.intent import Intent
 from pcsx.errors import PcsxError, Refused, Usage
 from pcsx.shell.core.args import wrong_words
-from pcsx.shell.core.context import ROLLBACK_S, Admit
+from pcsx.shell.core.compression import is_directory_or_packed
+from pcsx.shell.core.context import ROLLBACK_S, Admit, CommandContext
 from pcsx.shell.core.run import Run, Verifier
 from pcsx.shell.core.words import split_leading
 
@@ -35,7 +36,13 @@ BUG: Final = 70
 def run_words(root: click.Group, argv: Sequence[str], admit: Admit | None = None) -> int:
     """Run the command that *argv* names in the tree *root*, and return its exit status."""
     run = Run(argv)
-    run.admit = admit or run.admit
+
+    def admit_all(invocation: CommandContext) -> None:
+        admit_source(invocation)
+        if admit is not None:
+            admit(invocation)
+
+    run.admit = admit_all
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper) and stream.encoding.lower() != "utf-8":
             if stream.isatty():
@@ -58,6 +65,14 @@ def run_words(root: click.Group, argv: Sequence[str], admit: Admit | None = None
             invocation.exit_status = result
 
     return run_guarded(run, work)
+
+
+def admit_source(run: CommandContext) -> None:
+    """Restrict *run* to reading if it is about a running Pacemaker, or about its report."""
+    if run.flag("pacemaker") or (run.option("f") and is_directory_or_packed(run.option("f"))):
+        from pcsx.shell.pacemaker.access import open_read_only
+
+        open_read_only(run)
 
 
 def _translate_foreign_command(run: Run, refused: Refused | click.UsageError) -> list[str]:

@@ -134,7 +134,14 @@ class Run(CommandContext):
         self.wanted.before = self.wanted.before or base
         if self.flag("dry-run"):
             self._cib = new
+            self._warn_of_missing_status(base)
         return new != base
+
+    def _warn_of_missing_status(self, cib: Cib) -> None:
+        from pcsx.cib.of_pacemaker import NO_STATUS, has_status, pacemaker_version
+
+        if pacemaker_version(cib) and not has_status(cib):
+            self.warn(f"{NO_STATUS}, and no actions can be shown", code="not-checked")
 
     def _conclude(
         self, review: Review, shown: list[Finding], *, exact: bool, undo_s: float | None
@@ -280,8 +287,10 @@ class Run(CommandContext):
         self.end_progress()
         status = self.exit_status if error is None else error.exit_status
         if isinstance(error, NoCluster):
-            from pcsx.shell.foreign.not_running import STATUS, not_running
+            from pcsx.shell.foreign.not_running import STATUS, not_running, pacemaker_hint
 
+            if self.is_live and (hint := pacemaker_hint()):
+                error.advice = hint
             if text := not_running(self.argv):
                 status = STATUS
                 print(f"Error: {text}", file=sys.stderr)
@@ -296,7 +305,7 @@ class Run(CommandContext):
         elif error is not None:
             sys.stdout.flush()
             for line in error_lines(error, self.private):
-                print(line, file=sys.stderr)
+                print(self.reword(line), file=sys.stderr)
             if sys.stderr.isatty() and (codes := _specific_codes(error)):
                 print(f"For details, run: pcsx explain {' '.join(codes)}", file=sys.stderr)
         sys.stdout.flush()
@@ -344,7 +353,18 @@ class Run(CommandContext):
                 for finding in self.findings
                 if finding.severity is Severity.WARNING
             ]
+        if self.pacemaker is not None:
+            envelope["pacemaker"], self._data = self.pacemaker, _reworded(self._data, self.reword)
         return add_result(envelope, self._data, "\n".join(self._text))
+
+
+def _reworded(value: object, reword: Callable[[str], str]) -> object:
+    """Return the JSON *value* with *reword* applied to each of its strings."""
+    if isinstance(value, dict):
+        return {key: _reworded(item, reword) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_reworded(item, reword) for item in value]
+    return reword(value) if isinstance(value, str) else value
 
 
 def _require_same_version(seen: Cib, newest: Cib) -> None:

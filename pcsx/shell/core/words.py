@@ -52,6 +52,7 @@ GLOBAL: Final = (
     CommandOption(
         "f", "Work on this file instead of the running cluster.", "yes", "FILE", short="f"
     ),
+    CommandOption("pacemaker", "Read the Pacemaker cluster on this node, without changing it."),
     CommandOption("force", "Override errors where this is allowed."),
     CommandOption("json", "Print the result as one JSON object, even on failure."),
     CommandOption("dry-run", "Show what would change, without changing anything."),

@@ -6,9 +6,17 @@ from collections.abc import Sequence
 from typing import Final
 
 from pcsx.shell.core.called import is_called
+from pcsx.system.processes import PACEMAKER, running_services
 
 STATUS: Final = 1
 _NOT_CONNECTED: Final = "Could not connect to the CIB: Transport endpoint is not connected"
+
+
+def pacemaker_hint() -> str:
+    """Return how to read the Pacemaker that is running on this node, or "" if none is."""
+    if not running_services(PACEMAKER):
+        return ""
+    return "Pacemaker is running on this node. To read its cluster, add the option --pacemaker."
 
 
 def not_running(argv: Sequence[str]) -> str:

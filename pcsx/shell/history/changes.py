@@ -228,6 +228,9 @@ def list_changes(run: Run, words: list[str]) -> None:
         _show_change(run, history, history.find(word))
         return
     since = run.option("since")
+    if run.is_read_only:
+        _show_timeline(run, history, since, word)
+        return
     # Scripts that read the history expect only configuration changes.
     is_for_script = run.as_json or not sys.stdout.isatty()
     if run.flag("changes") or (is_for_script and not (since or word or run.flag("all"))):
@@ -257,9 +260,16 @@ def _show_change(run: Run, history: ChangeHistory, record: Record) -> None:
 def _show_timeline(run: Run, history: ChangeHistory, since: str, about: str) -> None:
     """Print the events of the timeline, newest first."""
     from pcsx.shell.history.timeline import parse_since, timeline
+    from pcsx.shell.pacemaker.cluster import find_pacemaker
+    from pcsx.shell.pacemaker.history import pacemaker_timeline
 
     start_time = parse_since(since, datetime.now().astimezone()) if since else None
-    entries = timeline(run, history, start_time)[::-1]
+    # A file that pcsx has edited keeps the history of those edits.
+    if not history.newest(1) and (cluster := find_pacemaker(run)):
+        entries = pacemaker_timeline(run, cluster, start_time, about)[::-1]
+        entries = [entry for entry in entries if entry.kind == "change" or not run.flag("changes")]
+    else:
+        entries = timeline(run, history, start_time)[::-1]
     if about:
         entries = [entry for entry in entries if about in entry.about or entry.kind == "gap"]
     entries = entries[: _limit(run)]

@@ -13,13 +13,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
+from pcsx.agents.outcome import RC_TEXT
+from pcsx.agents.types import OperationStatus
 from pcsx.cib.evaluate import moment_of
 from pcsx.cib.history import ChangeHistory, Record
 from pcsx.common.history_model import EventJson, EventKind, HistoryPage
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, PcsxError
 from pcsx.pe import transition_lines
-from pcsx.pe.model import WorkingSet
+from pcsx.pe.model import FailedOperation, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.shell.core.run import Run
 from pcsx.shell.history.recorded_events import read_events, time_of
@@ -81,16 +83,16 @@ def timeline(run: Run, history: ChangeHistory, since: datetime | None) -> list[T
         if not recorded["is_current"]:
             run.note("This node has no quorum, so other nodes might have newer events.")
     recent = (entry for entry in entries if since is None or entry.at >= since)
-    return sorted(recent, key=_sort_key)
+    return sorted(recent, key=sort_key)
 
 
-def _sort_key(entry: TimelineEntry) -> tuple[datetime, int]:
+def sort_key(entry: TimelineEntry) -> tuple[datetime, int]:
     """Sort by time; within the same whole second, sort by kind so that causes come first."""
     return entry.at, 0 if entry.at.microsecond else _KIND_ORDER.get(entry.kind, 0)
 
 
-def parse_since(text: str, now: datetime) -> datetime:
-    """Parse `--since`, which is a date or a time ago; raise `Failed`."""
+def parse_since(text: str, now: datetime, option: str = "--since") -> datetime:
+    """Parse the value of *option*, which is a date or a time ago; raise `Failed`."""
     words = text.strip().lower()
     midnight = now.replace(hour=0, minute=0, second=0, microsecond=0)
     if words in ("today", "yesterday"):
@@ -103,7 +105,7 @@ def parse_since(text: str, now: datetime) -> datetime:
     moment = moment_of(words.upper().replace(" ", "T"), now.tzinfo, now)
     if moment is None:
         raise Failed(
-            f"--since={text}: not a valid time", 'Examples: 2h, "30 minutes ago", 18:30, today.'
+            f"{option}={text}: not a valid time", 'Examples: 2h, "30 minutes ago", 18:30, today.'
         )
     # A time of day that is still ahead means yesterday.
     return moment - timedelta(days=moment > now and not re.match(r"\d{4}", words))
@@ -186,7 +188,7 @@ def _decision_entries(
         later = sum(_parse_time(row["wall"]) >= since for row in rows)
         rows = rows[: later + 1]
     deadline, now = time.monotonic() + READ_LIMIT_S, datetime.now(UTC)
-    newer = _Snapshot.of(working_set(run.cib(), now), now)
+    newer = StateSnapshot.of(working_set(run.cib(), now), now)
     decisions: list[list[TimelineEntry]] = []
     for number in dict.fromkeys(int(row["number"]) for row in rows):
         if since is None and time.monotonic() > deadline:
@@ -197,21 +199,26 @@ def _decision_entries(
         except PcsxError:
             continue  # just deleted, or its node is gone
         work = working_set(past.cib, past.wall)
-        older = _Snapshot.of(work, past.wall)
+        older = StateSnapshot.of(work, past.wall)
         yield from newer.since(older)
         newer = older
         if past.transition is not None:
             active = {node.name: {rsc.id for rsc in node.running} for node in work.nodes}
             lines = transition_lines.lines_of(past.transition, active)
-            decisions.append([_action_entry(past.wall, number, line.text) for line in lines])
+            decisions.append([action_entry(past.wall, number, line.text) for line in lines])
     else:
         yield from newer.failures.values()
     yield from deduplicate_actions(decisions)
 
 
-def _action_entry(wall: datetime, number: int, line: str) -> TimelineEntry:
-    about = frozenset(re.findall(r"[\w.-]+", line))
-    return TimelineEntry(wall, EventKind.DECISION, redacted(line), str(number), "", about)
+def action_entry(wall: datetime, number: int, line: str) -> TimelineEntry:
+    """Return the entry for one *line* of the decision *number*."""
+    return TimelineEntry(wall, EventKind.DECISION, redacted(line), str(number), "", names_in(line))
+
+
+def names_in(text: str) -> frozenset[str]:
+    """Return the words of *text* that could be the names of nodes or resources."""
+    return frozenset(re.findall(r"[\w.-]+", text))
 
 
 def deduplicate_actions(decisions: Iterable[Sequence[TimelineEntry]]) -> Iterator[TimelineEntry]:
@@ -229,7 +236,7 @@ def deduplicate_actions(decisions: Iterable[Sequence[TimelineEntry]]) -> Iterato
 
 
 @dataclass(frozen=True, slots=True)
-class _Snapshot:
+class StateSnapshot:
     """The online nodes and the known failures at one time."""
 
     wall: datetime
@@ -237,11 +244,11 @@ class _Snapshot:
     failures: Mapping[tuple[str, str, str, int], TimelineEntry]
 
     @classmethod
-    def of(cls, work: WorkingSet, wall: datetime) -> _Snapshot:
+    def of(cls, work: WorkingSet, wall: datetime) -> StateSnapshot:
         online = frozenset(node.name for node in work.nodes if node.online and not node.unclean)
         return cls(wall, online, dict(_failures(work, wall)))
 
-    def since(self, older: _Snapshot) -> Iterator[TimelineEntry]:
+    def since(self, older: StateSnapshot) -> Iterator[TimelineEntry]:
         """Yield the events that are not in the *older* snapshot."""
         for name in sorted(self.online ^ older.online):
             text = f"{name} is online" if name in self.online else f"{name} is offline or lost"
@@ -251,12 +258,18 @@ class _Snapshot:
                 yield entry
 
 
+def _describe_result(failure: FailedOperation) -> str:
+    if failure.status == OperationStatus.TIMEOUT:
+        return "timed out"
+    return f"exit code {failure.exit_code} ({RC_TEXT.get(failure.exit_code, 'error')})"
+
+
 def _failures(
     work: WorkingSet, wall: datetime
 ) -> Iterator[tuple[tuple[str, str, str, int], TimelineEntry]]:
     for failure in work.failures:
         name, node, operation = failure.rsc.base_id, failure.node.name, failure.operation
-        reason = operation.get("exit-reason") or f"exit code {failure.exit_code}"
+        reason = operation.get("exit-reason") or _describe_result(failure)
         if operation.task == "monitor" and failure.exit_code == _OCF_NOT_RUNNING:
             text = f"{name} was found stopped on {node}"
         else:

@@ -95,7 +95,7 @@ def _terminal_width() -> int:
 def summary_line(value: Status) -> str:
     """Return the state in one line: nodes, resources, and failover readiness."""
     cluster, counts = value["cluster"], value["counts"]
-    name = cluster["name"] or "Cluster"
+    name = _title(value) if "manager" in value else cluster["name"] or "Cluster"
     words = [f"{counts['nodes_online']} of {_pluralize(counts['nodes'], 'node')} online"]
     if value["source"] == "file":
         name = f"{name} (from a file)"
@@ -325,15 +325,22 @@ def signs() -> dict[str, str]:
     return {"critical": cross, "warning": "!"}
 
 
+def _title(value: Status) -> str:
+    kind = "Pacemaker cluster" if "manager" in value else "Cluster"
+    return f"{kind} {value['cluster']['name']}".rstrip()
+
+
 def headline(value: Status) -> str:
     """Return the line that summarises the cluster's state."""
     cluster, counts = value["cluster"], value["counts"]
-    name = f"Cluster {cluster['name']}" if cluster["name"] else "Cluster"
+    name = _title(value)
     if value["source"] == "file":
         name = f"{name} (from a file)"
     words = [f"{counts['nodes_online']} of {counts['nodes']} nodes online"]
     words.append("quorate" if cluster["quorate"] else "no quorum")
     words.append(f"DC {cluster['dc']}" if cluster["dc"] else "no DC")
+    if "manager" in value and not value["observed"]:
+        words = [_pluralize(counts["nodes"], "node"), "no status"]
     words.append(_fencing_text(cluster["fencing"]))
     return f"{name}: {', '.join(words)}"
 

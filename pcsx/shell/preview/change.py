@@ -168,6 +168,18 @@ def plan(old: Cib, new: Cib, wall: datetime) -> list[PlanStep]:
     return [step for step in after if step not in before]
 
 
+def plan_cleanup(cib: Cib, id: str, node: str, wall: datetime) -> list[PlanStep]:
+    """Return the actions that follow a cleanup of the resource *id* on *node*; "" means all."""
+    from pcsx.cib.edit.read import resource_ids
+    from pcsx.pe.injections import InjectedEvents
+    from pcsx.pe.whatif import inject_events
+    from pcsx.shell.output.running import primitive_ids
+
+    ids = primitive_ids(cib, id) if id else resource_ids(cib)
+    events = InjectedEvents(cleaned=tuple(f"{name}@{node}" for name in ids))
+    return plan(cib, inject_events(cib, events, wall, start_is_fatal=True).cib, wall)
+
+
 def planned(cib: Cib, wall: datetime) -> list[PlanStep]:
     """Return all actions that the cluster takes for *cib*."""
     from pcsx.pe.read.working_set import working_set

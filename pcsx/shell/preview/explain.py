@@ -284,6 +284,7 @@ class CibExplanation:
         source = MemorySource(self.cib)
         argv = shlex.split(remedy.command)[1:]
         run = Run(argv, source=source)
+        run.is_read_only = self.sanitized  # no agent is run on behalf of another cluster
         try:
             with (
                 contextlib.redirect_stdout(io.StringIO()),

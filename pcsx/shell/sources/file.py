@@ -18,6 +18,7 @@ from pcsx.cib.document import MAX_BYTES, Cib, Version
 from pcsx.cib.upgrade import read_document, upgrade_if_old
 from pcsx.errors import Conflict, Failed, NoCluster
 from pcsx.shell.core.called import is_called
+from pcsx.shell.core.compression import is_packed
 from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.sources.journal import Journal
 
@@ -106,6 +107,8 @@ class FileSource:
             raise Failed(
                 "a configuration from standard input cannot be changed", "Use a file instead."
             )
+        if is_packed(self._text_as_read or b""):
+            raise Failed(f"{self.path} is compressed, and cannot be changed")
         if confirm_s is not None:
             raise Failed(
                 "Cannot use '-f' together with '--confirmed': changes to a file cannot be rolled "

@@ -213,9 +213,9 @@ def wait_until_online(names: Collection[str], limit_s: float) -> None:
         )
 
 
-def call(tool: str, *words: str) -> None:
-    """Run Pacemaker's own *tool*, even if pcsx has replaced it; raise `Failed` if it fails."""
-    _run(tool, *words)
+def call(tool: str, *words: str) -> str:
+    """Return the output of Pacemaker's own *tool*, even if pcsx has replaced it; raise `Failed`."""
+    return _run(tool, *words)
 
 
 def read_cluster_nodes(path: str, names: Mapping[str, str]) -> tuple[str, tuple[SetupNode, ...]]:

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from pcsx.agents.bundled import facts
-from pcsx.daemon.io import local_facts
 from pcsx.readiness.comparison import StandbyComparison
 from pcsx.readiness.decoding import decode_start_report
 from pcsx.readiness.reports import collect_remarks
 from pcsx.readiness.start_checks import Activity, CheckCache, ServiceRun
+from pcsx.tools.local import local_facts
 from tests.daemon.io.test_service_setup import NGINX, WebServer
 from tests.daemon.io.test_start_checks import AGENT, VALIDATES
 

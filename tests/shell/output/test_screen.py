@@ -106,7 +106,9 @@ def test_what_followed_a_failure_is_said_of_the_resource():
         ("monitor", "check failed on n1 (full); it was restarted there."),
         ("start", "start failed on n1 (full); it is now running there."),
     ):
-        [problem] = failure_problems({**value, "failures": [{**failure, "task": task}]})
+        [problem] = failure_problems(
+            {**value, "at": failure["at"], "failures": [{**failure, "task": task}]}
+        )
         assert problem["text"] == f"db: its {followed}"
 
 

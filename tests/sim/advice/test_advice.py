@@ -16,6 +16,7 @@ from tests.sim.advice.site import SERVICE, Site, commands_in
 from tests.sim.planning import Planning
 
 READING_FORMS = {
+    "cibadmin -Q > FILE",
     "df /var/lib/pcsx",
     "findmnt -l | grep noexec",
     "pcsx node attribute {node}",

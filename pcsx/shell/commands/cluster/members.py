@@ -77,7 +77,10 @@ def register(level: CommandGroup, node: CommandGroup) -> None:
     level.verb("discover", intent=Intent.READS)(discover)
     level.verb(
         "check",
-        options={"fix": "Fix the problems that can be fixed automatically."},
+        options={
+            "fix": "Fix the problems that can be fixed automatically.",
+            "corosync_conf": "With -f, read the quorum settings from this corosync.conf.",
+        },
         intent=Intent.READS | Intent.LOCAL,
     )(check)
     level.verb("rename", usage="NAME")(rename)
@@ -669,10 +672,20 @@ def check(run: Run, words: list[str]) -> None:
     name cannot be resolved, --fix adds it to the local /etc/hosts. The exit status is 1 if there is
     an error, such as a service that is unexpectedly active on two nodes.
 
+    With --pacemaker, or with -f and a Pacemaker CIB or report, this shows what Pacemaker would do
+    after the loss of each node. The exit status is then 1 if a service would not recover.
+
     \b
     Example:
         pcsx cluster check
     """
+    if not run.is_live:
+        from pcsx.shell.pacemaker.check import check_failovers
+        from pcsx.shell.pacemaker.cluster import find_pacemaker
+
+        if cluster := find_pacemaker(run, is_assumed=True):
+            check_failovers(run, cluster)
+            return
     from pcsx.cib.unsupported_agents import unusable_findings
     from pcsx.shell.nodes.extra_copies import find_extra_copies
     from pcsx.shell.nodes.readiness import check_start_readiness, failover_findings

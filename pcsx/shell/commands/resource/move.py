@@ -84,7 +84,9 @@ def move(run: Run, words: list[str]) -> None:
     if run.flag("keep-constraint"):
         move_with_constraint(run, words)
         return
-    run.live_only("it waits for the resource to move; use move-with-constraint instead")
+    run.live_only(
+        "it waits for the resource to move; use move-with-constraint instead", previews=True
+    )
     id, node, _ = _parse_arguments(run, words, lifetime=False)
     wait_s = run.wait_s if run.wait_s is not None else 3600.0
     # With --confirmed, the constraint is the change on trial. It expires even if it is kept.

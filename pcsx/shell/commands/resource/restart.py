@@ -45,7 +45,7 @@ def restart(run: Run, words: list[str]) -> None:
     node = options.pop("node", names[1] if len(names) == 2 else "")
     if not 1 <= len(names) <= 2 or options:
         raise args.misused(run.usage)
-    run.live_only("it waits for the resource")
+    run.live_only("it waits for the resource", previews=True)
     id = names[0]
     kind = read.require_resource(run.cib(), id)
     if node and kind not in ("clone", "master", "bundle"):

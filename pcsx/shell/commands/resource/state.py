@@ -294,16 +294,30 @@ def interval_ms_of(options: dict[str, str]) -> int:
 def _clear_history(run: Run, words: list[str], *, refresh: bool) -> None:
     from pcsx.protocol import Cleanup
 
-    run.live_only("it changes the cluster's operation history")
+    run.live_only("it changes the cluster's operation history", previews=not refresh)
     filters = ("node",) if refresh else ("node", "operation", "interval")
     id, options = parse_filters(run, words, *filters)
     node = options.get("node") or run.option("node")
+    if not run.is_live:
+        _preview_cleanup(run, id, node)
+        return
     request = Cleanup(
         id, node, refresh, options.get("operation", ""), interval_ms_of(options),
         strict=run.flag("strict"),
     )  # fmt: skip
     clean_up(run, request)
     run.print(f"Cleaned up {id or 'all resources'} on {node or 'all nodes'}")
+
+
+def _preview_cleanup(run: Run, id: str, node: str) -> None:
+    """Print what the cluster would do without the failures of *id* on *node*; "" means all."""
+    from pcsx.shell.preview.change import plan_cleanup
+
+    run.acts(f"clean up {id or 'all resources'} on {node or 'all nodes'}")
+    steps = plan_cleanup(run.cib(), id, node, datetime.now().astimezone())
+    run.give({"plan": [step.to_json() for step in steps]})
+    if steps:
+        run.print("\n".join(["Resulting actions:", *(f"  {step.sentence}" for step in steps)]))
 
 
 def clean_up(run: Run, request: Cleanup) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import errno
 import shutil
 import socket
+from collections.abc import Collection
 from functools import partial
 from typing import Final
 
@@ -33,17 +34,21 @@ _QUERIES: Final = QUERIES | {
 }
 
 
-def facts_of_host(host: Host) -> MachineFacts:
-    """Return the facts of this machine. Programs are those that an agent on *host* finds."""
-    return MachineFacts(host.node, partial(_answer, base_environment(host)["PATH"]))
+def facts_of_host(host: Host, queries: Collection[str] = _QUERIES) -> MachineFacts:
+    """Return the facts of this machine. Programs are those that an agent on *host* finds.
+
+    Only the commands *queries* are run. Others count as not installed, which skips their check.
+    """
+    return MachineFacts(host.node, partial(_answer, base_environment(host)["PATH"], queries))
 
 
-def _answer(path: str, kind: str, argument: str) -> object:
+def _answer(path: str, queries: Collection[str], kind: str, argument: str) -> object:
     """Answer one query of `MachineFacts`. *path* is the `PATH` in which programs are found."""
     if kind == "program":
         return shutil.which(argument, path=path) or ""
     if kind == "query":
-        return _query(path, argument)
+        is_allowed = argument.partition(" ")[0] in queries
+        return _query(path, argument) if is_allowed else {"status": 127, "out": "", "err": ""}
     if kind == "port":
         return _try_port(argument)
     try:

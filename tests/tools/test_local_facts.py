@@ -9,7 +9,7 @@ import pytest
 
 from pcsx.agents import Host
 from pcsx.agents.bundled import facts
-from pcsx.daemon.io.local_facts import facts_of_host
+from pcsx.tools.local.local_facts import facts_of_host
 
 
 @pytest.mark.parametrize("asker", ["daemon", "agent"])

@@ -1,0 +1,71 @@
+"""Recognise a CIB that Pacemaker has written, and prepare it for predictions about Pacemaker."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from lxml import etree
+
+from pcsx.cib.document import Cib
+from pcsx.errors import Failed
+from pcsx.text.redact import redacted, without_values
+
+NO_STATUS: Final = "this CIB has no status section, so the state of the cluster is unknown"
+NO_STATUS_HINT: Final = "To save a CIB with its status, run on a node: cibadmin -Q > FILE"
+_PROPERTY: Final = "configuration/crm_config//nvpair[@name='{}']"
+_DAYS_OR_WEEKS: Final = re.compile(r"\s*\d+\s*[dw]\w*\s*", re.IGNORECASE)
+
+
+def is_from_pcsx(cib: Cib) -> bool:
+    """Return whether *cib* is that of a pcsx cluster, which alone sets `cluster-uuid`."""
+    return cib.tree.find(_PROPERTY.format("cluster-uuid")) is not None
+
+
+def pacemaker_version(cib: Cib) -> str:
+    """Return the version of the Pacemaker that has written *cib*, or "" if none is known to."""
+    pair = cib.tree.find(_PROPERTY.format("dc-version"))
+    if pair is None or is_from_pcsx(cib):
+        return ""
+    return re.split("[-+]", pair.get("value", ""))[0]
+
+
+def has_status(cib: Cib) -> bool:
+    """Return whether *cib* records the state of any node. Pacemaker's cib.xml does not."""
+    return cib.tree.find("status/node_state") is not None
+
+
+def require_status(cib: Cib) -> None:
+    """Raise `Failed` if *cib* has only a configuration."""
+    if not has_status(cib):
+        raise Failed(NO_STATUS, NO_STATUS_HINT)
+
+
+def private_parameters(cib: Cib) -> set[str]:
+    """Return the parameters that agents declare private, as the operation history lists them."""
+    operations = cib.tree.iterfind("status//lrm_rsc_op[@op-secure-params]")
+    return {name for entry in operations for name in entry.get("op-secure-params", "").split()}
+
+
+def for_predictions(cib: Cib) -> Cib:
+    """Return *cib* with values as Pacemaker reads them, and no secret in any exit reason."""
+
+    def unreadable_timeouts(tree: etree._Element) -> list[etree._Element]:
+        pairs = tree.iterfind("configuration//nvpair[@name='failure-timeout']")
+        return [pair for pair in pairs if _DAYS_OR_WEEKS.fullmatch(pair.get("value", ""))]
+
+    def with_reasons(tree: etree._Element) -> list[etree._Element]:
+        return [entry for entry in tree.iter("lrm_rsc_op") if entry.get("exit-reason")]
+
+    def change(tree: etree._Element) -> None:
+        from pcsx.cib.secrets import secrets_of  # rarely needed, and `simulate` must start fast
+
+        for pair in unreadable_timeouts(tree):
+            pair.set("value", "0")  # Pacemaker knows neither unit, so the failures never expire
+        private = private_parameters(cib) - {"user"}  # listed for every agent that has one
+        secrets = secrets_of(cib, private)
+        for entry in with_reasons(tree):
+            reason = without_values(entry.get("exit-reason", "").encode(), secrets).decode()
+            entry.set("exit-reason", redacted(reason, private))
+
+    return cib.edited(change) if unreadable_timeouts(cib.tree) or with_reasons(cib.tree) else cib

@@ -1,0 +1,49 @@
+"""Complete in a simulation what Pacemaker is about to do.
+
+Scheduler inputs, and many CIBs in reports, are saved in the middle of a transition. A forecast
+from such a state would blame a node's loss for what is happening anyway.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.pe.injections import InjectedEvents
+from pcsx.pe.model import WorkingSet
+from pcsx.pe.read.working_set import working_set
+from pcsx.pe.schedule import decide
+from pcsx.pe.simulate import carry_out
+from pcsx.pe.whatif import inject_events
+
+_TRANSITIONS_MAX: Final = 4
+_STATE_CHANGES: Final = ("start", "stop", "promote", "demote", "migrate_to", "stonith")
+
+
+def settle(cib: Cib, wall: datetime) -> tuple[Cib, WorkingSet]:
+    """Return the CIB once no action is left, which is *cib* itself if none is, and its plan."""
+    for remaining in reversed(range(_TRANSITIONS_MAX)):
+        work = working_set(cib, wall, sanitized=True)
+        transition = decide(work)
+        joining = tuple(node.name for node in work.nodes if node.pending and not node.unclean)
+        is_busy = joining or any(
+            action.task in _STATE_CHANGES and action.node for action in transition.actions
+        )
+        if not (is_busy and remaining):
+            break
+        events = InjectedEvents(nodes_up=joining, attributes=_first_scores(work))
+        done = carry_out(cib, transition, wall=wall).cib
+        cib = inject_events(done, events, wall, start_is_fatal=True).cib
+    return cib, work
+
+
+def _first_scores(work: WorkingSet) -> tuple[str, ...]:
+    """Return a promotion score for each instance that starts, as its agent would set one."""
+    return tuple(
+        f"master-{rsc.base_id}=1@{rsc.assigned.name}"
+        for top in work.resources
+        for rsc in top.primitives()
+        if rsc.promotable and rsc.assigned is not None and not rsc.active
+        if f"master-{rsc.base_id}" not in rsc.assigned.attrs
+    )

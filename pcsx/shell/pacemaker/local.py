@@ -1,0 +1,93 @@
+"""Read `Evidence` from the Pacemaker that is running on this node. All tools are only queried."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from datetime import datetime
+from pathlib import Path
+from typing import Final, NamedTuple
+from xml.etree import ElementTree
+
+from pcsx.cib.document import Cib
+from pcsx.cib.of_pacemaker import is_from_pcsx
+from pcsx.cib.upgrade import upgrade_if_old
+from pcsx.errors import Failed, NoCluster
+from pcsx.shell.pacemaker.evidence import Evidence, StoredFile
+from pcsx.shell.pacemaker.reports import list_directory
+from pcsx.shell.takeover import pacemaker
+
+INPUTS: Final = "/var/lib/pacemaker/pengine"
+SBD_CONFIGS: Final = ("/etc/sysconfig/sbd", "/etc/default/sbd")
+_RIGHTS_HINT: Final = "Run the command as root, or as a member of the group haclient."
+
+
+class FenceEvent(NamedTuple):
+    """An attempt to fence *target*, from the history of Pacemaker's fencer."""
+
+    at: datetime
+    target: str
+    text: str
+
+
+def read_evidence() -> Evidence:
+    """Return the evidence of this node; raise `NoCluster` if Pacemaker does not answer."""
+    try:
+        cib = upgrade_if_old(Cib.from_bytes(pacemaker.call("cibadmin", "--query").encode()))
+    except Failed as error:
+        hint = f"If Pacemaker has stopped, read its last decisions with: pcsx -f {INPUTS} history"
+        reason = str(error).splitlines()[0]
+        raise NoCluster(
+            f"cannot query Pacemaker ({reason})", _RIGHTS_HINT if os.geteuid() else hint
+        ) from error
+    if is_from_pcsx(cib):
+        raise NoCluster("this cluster is managed by pcsx", "Omit --pacemaker.")
+    node = _query("crm_node", "--name").strip() or os.uname().nodename
+    corosync_conf, sbd_config = _first_text(pacemaker.COROSYNC_CONF), _first_text(*SBD_CONFIGS)
+    return Evidence(cib, f"node {node}", corosync_conf, sbd_config, _list_inputs, node)
+
+
+def _first_text(*paths: str) -> str:
+    for path in paths:
+        with suppress(OSError):
+            return Path(path).read_text("utf-8", "replace")
+    return ""
+
+
+def _list_inputs() -> list[StoredFile]:
+    try:
+        return list_directory(INPUTS) if os.path.lexists(INPUTS) else []
+    except OSError as error:
+        raise Failed(f"cannot read {INPUTS}: {error.strerror}", _RIGHTS_HINT) from error
+
+
+def _query(tool: str, *words: str) -> str:
+    """Return the output of a query that is not essential, or "" if it fails."""
+    try:
+        return pacemaker.call(tool, *words)
+    except Failed:
+        return ""
+
+
+def current_votes() -> dict[str, int]:
+    """Return Corosync's `Expected votes`, `Total votes` and `Quorum`, if it reports them."""
+    pattern = r"(?m)^(Expected votes|Total votes|Quorum): +(\d+)"
+    return {name: int(n) for name, n in re.findall(pattern, _query("corosync-quorumtool", "-s"))}
+
+
+def fence_history() -> list[FenceEvent]:
+    """Return the fencer's finished attempts, oldest first. It forgets them when all nodes stop."""
+    events = []
+    with suppress(ElementTree.ParseError):
+        text = _query("stonith_admin", "--history=*", "--verbose", "--output-as=xml")
+        for event in ElementTree.fromstring(text).iter("fence_event"):
+            target, client = event.get("target", ""), event.get("client", "").partition(".")[0]
+            outcome = "was fenced" if event.get("status") == "success" else "could not be fenced"
+            request = f"{event.get('action')}, requested by {client} on {event.get('origin')}"
+            with suppress(ValueError):  # an attempt that is still pending has no time
+                at = datetime.fromisoformat(re.sub(" (?=[-+])", "", event.get("completed", "")))
+                if event.get("action") != "on":
+                    text = f"{target} {outcome} ({request})"
+                    events.append(FenceEvent(at.astimezone(), target, text))
+    return sorted(events)

@@ -1,0 +1,77 @@
+"""The start checks of this node that only read: no agent or server is run, and no disk opened."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from pcsx.agents.find import InstalledAgents
+from pcsx.agents.invoke import Host
+from pcsx.agents.names import AgentName
+from pcsx.cib.agents import ADDRESS_AGENTS
+from pcsx.errors import PcsxError
+from pcsx.pe.model import WorkingSet
+from pcsx.readiness.check_results import classify_unmet, compared_files
+from pcsx.readiness.machine import agents, needs
+from pcsx.readiness.machine.excuses import ExcuseFinder
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.machine.units import UnitNeeds
+from pcsx.readiness.model import StartReport
+from pcsx.readiness.reports import EXCUSED, FAILED, FAULTS, UNCHECKED, empty_report
+from pcsx.readiness.rounds import add_remarks
+from pcsx.readiness.start_checks import CheckRemark, StartCheck, start_checks
+from pcsx.text.redact import redacted
+from pcsx.tools.local.local_facts import facts_of_host
+from pcsx.values import is_secret
+
+_QUERIES: Final = ("addresses", "module", "mount-unit", "routes", "unit", "unit-start", "user")
+_AGENTS: Final = (*ADDRESS_AGENTS, "Filesystem", "apache", "nginx", "nfsserver", "nfsnotify")
+"""The agents whose checks need no other query, and hold under any cluster manager."""
+_UNIT_TYPES: Final = (".service", ".socket", ".mount", ".timer", ".path")
+
+
+def check_this_node(work: WorkingSet, name: str) -> StartReport:
+    """Return whether this machine, the node *name*, has what the resources in *work* need."""
+    host, report = Host(node=name), empty_report()
+    node, installed = facts_of_host(host, _QUERIES), InstalledAgents(host)
+    running = {
+        rsc.base_id for member in work.nodes if member.name == name for rsc in member.running
+    }
+    for check in start_checks(work.cib.cib, work.wall, name):
+        remarks: list[CheckRemark] = []
+        try:
+            remarks += _check_resource(check, node, installed)
+            if check.resource not in running:
+                remarks += _check_files(check, node)
+        except PcsxError as error:
+            remarks.append(CheckRemark(UNCHECKED, str(error)))
+        add_remarks(report, check.resource, [r._replace(text=redacted(r.text)) for r in remarks])
+    return report
+
+
+def _check_resource(
+    check: StartCheck, node: MachineFacts, installed: InstalledAgents
+) -> Iterator[CheckRemark]:
+    agent, excuses = AgentName(*check.agent), ExcuseFinder(check, node)
+    if agent.standard == "systemd" and "unit" not in check.skipped:
+        has_suffix = agent.type.endswith(_UNIT_TYPES)
+        unit = UnitNeeds(node, agent.type if has_suffix else f"{agent.type}.service")
+        with_mounts = replace(check, mounts=(*check.mounts, *unit.pending_mounts))
+        excuses = ExcuseFinder(with_mounts, node, unit.own_directories)
+        yield from (classify_unmet(need, excuses) for need in unit.unmet(is_clone=check.is_clone))
+    elif agent.standard in ("ocf", "lsb") and "/" not in agent.type and not installed.has(agent):
+        yield CheckRemark(FAULTS, f"its agent {agent} is not installed", FAILED)
+    elif agent.type in _AGENTS and "machine" not in check.skipped:
+        yield from (classify_unmet(need, excuses) for need in agents.unmet_by(check, node))
+
+
+def _check_files(check: StartCheck, node: MachineFacts) -> Iterator[CheckRemark]:
+    """Report missing files as doubts, because the active node might not have them either."""
+    excuses = ExcuseFinder(check, node)
+    for parameter, path, _ in compared_files(check):
+        if "files" in check.skipped or is_secret(parameter) or os.path.exists(path):
+            continue
+        if not excuses.for_missing(needs.PATH, path):
+            yield CheckRemark(UNCHECKED, f"the file {path} does not exist", EXCUSED)

@@ -1,0 +1,77 @@
+"""A Pacemaker cluster, running or recorded, as a source that can only be read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
+
+from pcsx.cib.document import Cib, Version
+from pcsx.errors import Failed
+from pcsx.shell.pacemaker.evidence import Evidence
+
+if TYPE_CHECKING:
+    from pcsx.cib.replica import Change
+    from pcsx.protocol import ReplyT, Request
+
+_HINT: Final = "To see what a change would do, add --dry-run. To make it, use pcs or crm."
+
+
+def refuse_change() -> Failed:
+    """Return the error for a command that would change something."""
+    return Failed("pcsx only reads a Pacemaker cluster and its reports", _HINT)
+
+
+class PacemakerSource:
+    """The `Source` whose evidence *read* returns. It is called when that is first needed."""
+
+    live = False
+    old_schema = ""
+    doubt = ""
+
+    def __init__(self, read: Callable[[], Evidence]) -> None:
+        self._read = read
+        self._evidence: Evidence | None = None
+
+    @property
+    def evidence(self) -> Evidence:
+        """The evidence that was last read."""
+        self._evidence = self._evidence or self._read()
+        return self._evidence
+
+    def cib(self) -> Cib:
+        """Return the newest CIB. A running cluster is queried again."""
+        if self._evidence is not None and self._evidence.node:
+            self._evidence = None
+        return self.evidence.cib
+
+    newest = cib
+
+    def commit(
+        self,
+        base: Cib,
+        new: Cib,
+        command: str,
+        *,
+        force: tuple[str, ...] = (),
+        confirm_s: float | None = None,
+        exact: bool = False,
+    ) -> Version:
+        """Refuse the change."""
+        raise refuse_change()
+
+    def begin_command(self) -> None:
+        """Do nothing, as there is nothing to undo."""
+
+    def hold_changes(self) -> None:
+        """Do nothing, as there are no changes."""
+
+    def changes(self) -> list[Change]:
+        """Return nothing. Pacemaker's changes are derived from its scheduler inputs."""
+        return []
+
+    def settle(self, wait_s: float) -> None:
+        """Do nothing, as no action has been caused."""
+
+    def call(self, request: Request[ReplyT], timeout_s: float | None = None) -> ReplyT:
+        """Raise `Failed`, as there is no daemon."""
+        raise Failed("this command needs a cluster that pcsx manages")

@@ -1,0 +1,1 @@
+"""Advice on a cluster that Pacemaker manages."""

@@ -1,0 +1,190 @@
+"""`status`, `cluster check` and dry runs on a Pacemaker cluster."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.errors import Failed
+from pcsx.shell.pacemaker import local
+from pcsx.shell.pacemaker.advice import reword
+from pcsx.shell.takeover import pacemaker
+from tests.shell.pacemaker.cibs import (
+    DATABASE,
+    HOME,
+    WEB,
+    corosync_conf,
+    device,
+    location,
+    replay,
+    running,
+    service,
+    stored,
+)
+from tests.shell.support import shell
+
+__all__ = ["shell"]
+
+PAIR = ("n1", "n3")
+QDEVICE = "device {\nmodel: net\nvotes: 1\n}"
+DISKLESS = {"resources": WEB, "options": "have-watchdog=true stonith-watchdog-timeout=10"}
+BANNED = HOME + location("web", "-INFINITY", "n1", "n2")
+LOSSES = {
+    # name: (whether web survives the loss of n3, the CIB, corosync.conf, SBD's settings)
+    "healthy": (True, {}),
+    "ban": (False, {"constraints": BANNED}),
+    "maintenance": (False, {"options": "maintenance-mode=true"}),
+    "unlisted": (False, {"resources": WEB + device("pcmk_host_list=n1,n2")}),
+    "upper-case": (True, {"resources": WEB + device("pcmk_host_list=N1,N2,N3")}),
+    "negative-score": (False, {"constraints": HOME + location("power", -1, "n1", "n2")}),
+    "disabled-device": (False, {"resources": WEB + device(meta="target-role=Stopped")}),
+    "kdump": (False, {"resources": WEB + device(agent="fence_kdump")}),
+    "glue-plugin": (True, {"resources": WEB + device("", agent="ibmhmc")}),
+    "sbd": (True, {"resources": WEB + device("", agent="external/sbd")}),
+    "sbd-without-disk": (None, {"resources": WEB + device("", agent="fence_sbd")}, "", "SBD_X=1"),
+    "diskless": (True, DISKLESS),
+    "diskless-unset": (False, {"resources": WEB, "options": "have-watchdog=true"}),
+    "diskless-slow": (None, DISKLESS, "", 'SBD_WATCHDOG_TIMEOUT="15"'),
+    "diskless-pair": (False, {**DISKLESS, "nodes": PAIR}, corosync_conf("two_node: 1", PAIR)),
+    "unfenced-pair": (True, {"nodes": PAIR, "options": "stonith-enabled=false"}),
+    "no-two-node": (False, {"nodes": PAIR}, corosync_conf("", PAIR)),
+    "ignore": (
+        True,
+        {"nodes": PAIR, "options": "no-quorum-policy=ignore"},
+        corosync_conf("", PAIR),
+    ),
+    "qdevice": (True, {"nodes": PAIR}, corosync_conf(QDEVICE, PAIR)),
+    "votes": (False, {}, corosync_conf(votes="112")),
+    "tie-won": (True, {"nodes": PAIR}, corosync_conf("auto_tie_breaker: 1", PAIR)),
+    "tie-lost": (
+        False,
+        {"nodes": PAIR},
+        corosync_conf("auto_tie_breaker: 1\nauto_tie_breaker_node: highest", PAIR),
+    ),
+}
+
+
+@pytest.mark.parametrize("name", LOSSES)
+def test_loss_is_predicted_by_pacemakers_rules(shell, name):
+    survives, parts, *texts = LOSSES[name]
+    shell.path.write_bytes(running(**parts).to_bytes())
+    for file, text in zip(("corosync.conf", "sbd"), texts, strict=False):
+        shell.path.with_name(file).write_text(text)
+    result = shell.bare("-f", str(shell.path.parent), "cluster", "check", "--json").json
+    assert result["pacemaker"]["version"] == "2.1.5"
+    loss = result["data"]["losses"][-1]
+    assert (loss["survives"], bool(loss["moves"])) == (survives, survives is not False)
+    assert all(problem["severity"] == "warning" for problem in result["data"]["problems"])
+    assert survives or result["data"]["problems"]
+
+
+def test_ban_is_a_warning_with_the_command_of_pcs(shell):
+    shell.path.write_bytes(running(constraints=BANNED).to_bytes())
+    assert shell("status --check").status == 1
+    assert (ran := shell("cluster check")).status == 1
+    assert "\n    pcs resource clear web\n" in ran.out
+    assert shell("status --json").json["data"]["manager"] == "pacemaker"
+
+
+def test_transition_in_progress_is_not_blamed_on_a_loss(shell):
+    cib = running(resources=device() + WEB + DATABASE)
+    events = {"attributes": ("standby=on@n3", "master-db=5@n1", "master-db=1@n2")}
+    shell.path.write_bytes(replay(cib, **events)[0].to_bytes())
+    losses = shell("cluster check --json").json["data"]["losses"]
+    assert [loss["survives"] for loss in losses] == [True] * 3
+    assert losses[-1]["moves"] == []
+
+
+@pytest.mark.parametrize(("timeout", "survives"), [("1d", False), ("24h", True)])
+def test_failure_expires_only_in_units_that_pacemaker_knows(shell, timeout, survives):
+    cib = running(PAIR, resources=device() + service("web", f"failure-timeout={timeout}"))
+    failed = ("fail-count-web#start_0=INFINITY@n1", "last-failure-web#start_0=1700000000@n1")
+    shell.path.write_bytes(replay(cib, attributes=failed)[1].to_bytes())
+    assert shell("cluster check --json").json["data"]["losses"][-1]["survives"] is survives
+
+
+@pytest.mark.parametrize(("policy", "status"), [("stop", 2), ("ignore", 1)])
+def test_lost_quorum_is_critical_unless_it_is_ignored(shell, policy, status):
+    cib = running(options=f"no-quorum-policy={policy}")
+    shell.path.write_bytes(replay(cib, quorum="0", nodes_down=("n1", "n2"))[1].to_bytes())
+    assert shell("status --check").status == status
+
+
+def test_cib_without_status_is_not_judged(shell):
+    shell.path.write_bytes(stored().to_bytes())
+    assert shell("status --check").status == 3
+    for line in ("status", "why", "why web", "cluster check", "--dry-run node standby n1"):
+        ran = shell(line)
+        assert "no status section" in ran.out + ran.err, line
+
+
+@pytest.fixture
+def answers(monkeypatch, tmp_path):
+    """What Pacemaker's tools answer, by command line. Any other call fails the test."""
+    answers = {
+        "cibadmin --query": running(PAIR).to_bytes().decode(),
+        "crm_node --name": "elsewhere\n",
+        "corosync-quorumtool -s": "Expected votes:   3\nTotal votes:      3\nQuorum:    2  \n",
+    }
+
+    def call(*words):
+        return answers[" ".join(words)]
+
+    (tmp_path / "corosync.conf").write_text(corosync_conf(QDEVICE, PAIR))
+    monkeypatch.setattr(pacemaker, "COROSYNC_CONF", str(tmp_path / "corosync.conf"))
+    monkeypatch.setattr(pacemaker, "call", call)
+    monkeypatch.setattr(local, "SBD_CONFIGS", ())
+    monkeypatch.setattr("subprocess.Popen", None)
+    monkeypatch.delenv("PCSX_AGENT_METADATA")
+    return answers
+
+
+def test_quorum_device_that_is_not_voting_is_noticed(shell, answers):
+    assert shell.bare("--pacemaker", "status", "--check").status == 0
+    answers["corosync-quorumtool -s"] = "Expected votes: 3\nTotal votes: 2\nQuorum: 2\n"
+    assert "quorum device is not voting" in shell.bare("status", "--check", "--pacemaker").out
+
+
+@pytest.mark.parametrize(
+    ("line", "action"),
+    [
+        ("node standby n3", "move web"),
+        ("node drain n3", "move web"),
+        ("resource move web n1 --force", "move web"),
+        ("resource restart web", "stop web"),
+        ("resource cleanup web", "clean up web"),
+        ("resource create app ocf:pcsx:dummy", "start app"),
+    ],
+)
+def test_change_is_refused_but_can_be_previewed(shell, answers, line, action):
+    refused = shell.bare("--pacemaker", *line.split())
+    assert refused.status == 1 and "only reads" in refused.err
+    assert action in shell.bare("--pacemaker", "--dry-run", *line.split()).out
+
+
+def test_stopped_pacemaker_is_unknown_to_monitoring(shell, monkeypatch):
+    def call(*_words):
+        raise Failed("not connected")
+
+    monkeypatch.setattr(pacemaker, "call", call)
+    assert shell.bare("--pacemaker", "status", "--check").status == 3
+    assert shell.bare("--pacemaker", "status").status == 5
+
+
+def test_hint_names_the_option_beside_pacemaker(shell, monkeypatch, tmp_path):
+    monkeypatch.setenv("PCSX_SOCKET", str(tmp_path / "none"))
+    monkeypatch.setattr("pcsx.shell.foreign.not_running.running_services", list)
+    for line, status in (("status", 5), ("status --check", 3), ("cluster check", 5)):
+        ran = shell.bare(*line.split())
+        assert ran.status == status and "--pacemaker" in ran.out + ran.err
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs"),
+    [
+        ("run pcsx resource cleanup a.b node=n1.", "run crm resource cleanup a.b n1."),
+        ("pcsx resource meta web maintenance=", "crm resource meta web delete maintenance"),
+        ("pcsx why web", "pcsx --pacemaker why web"),
+    ],
+)
+def test_advice_is_reworded_for_crm(ours, theirs):
+    assert reword(ours, "crm", "--pacemaker") == theirs
