@@ -61,6 +61,8 @@ def did_you_mean(words: Iterable[str], known: Iterable[str], most: int = 3) -> s
 
 _SIMILARITY_MARGIN: Final = 0.15
 
+FORCE_ADVICE: Final = ", use --force to override"
+
 
 class Severity(StrEnum):
     """The severity of a finding: an error stops the command, a warning does not, info explains."""

@@ -824,8 +824,8 @@ def _check_fencing(index: _Index) -> Iterator[Finding]:
     ):
         yield Finding.warning(
             "fencing-missing", "cluster",
-            "No fence device exists, so the resources of a lost node cannot fail over",
-            hint="Create a device with pcsx stonith create, or set stonith-enabled=false.",
+            "No fence device exists, so no resource will be started",
+            hint="Create a device with pcsx stonith create, or run pcsx stonith watchdog enable.",
         )  # fmt: skip
     for name, resource in index.resources.items() if not options.fencing_enabled else ():
         allowed = any(

@@ -18,6 +18,7 @@ from pcsx.pe.model import Primitive, Role, WorkingSet
 from pcsx.pe.read.working_set import read_constraints, working_set
 from pcsx.pe.schedule import decide
 from pcsx.pe.why import Explainer, NodeVerdict, StatementCode, is_start_blocked
+from pcsx.text.listing import listed
 
 _SIZE_MAX: Final = 4000
 """The maximum of primitives times nodes. Up to this size, scheduling takes well under a second."""
@@ -152,6 +153,10 @@ def first_reason(
 
 def _join_node_reasons(rows: list[NodeVerdict]) -> StopReason:
     """Return the first reason of each of the first few nodes."""
+    failures = {row.statements[0].undated for row in rows}
+    if len(rows) > 1 and len(failures) == 1 and (failure := failures.pop()):
+        nodes = listed([row.node for row in rows]) if len(rows) <= _NODES_MAX else "every node"
+        return StopReason(f"on {nodes}, it {failure}", "failed")
     reasons = {row.node: row.statements[0] for row in rows[:_NODES_MAX]}
     more = ", …" if len(rows) > _NODES_MAX else ""
     text = "; ".join(f"{node}: {reason.text}" for node, reason in reasons.items()) + more

@@ -3,7 +3,8 @@
 Each node records when the next attempt is due (`cib/start_failures.py`). Pacemaker's CIBs have no
 such records, so they are not affected. A retry only clears the failures. The next transitions probe
 all nodes (`reprobes.down_resources`), and then start the resource. A trial placement first shows
-that it will start, and that nothing that is running moves or stops for it.
+that it will start, and that nothing that is running moves or stops for it, except the virtual IPs
+of its own group.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from dataclasses import replace
 from itertools import islice
 from typing import Final, NamedTuple
 
+from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.cib.objects import NodeState
 from pcsx.cib.start_failures import (
     CAUSED_FENCING,
@@ -23,7 +25,7 @@ from pcsx.cib.start_failures import (
 )
 from pcsx.pe.actions.cleanup import clear_failures
 from pcsx.pe.migration_recovery import PlaceResources
-from pcsx.pe.model import Node, OnFail, Primitive, Role, WorkingSet
+from pcsx.pe.model import Node, OnFail, Primitive, ResourceGroup, Role, WorkingSet
 from pcsx.pe.notes import note
 from pcsx.pe.read.attempts import has_own_limits, latest_time_s
 from pcsx.pe.read.operations import on_fail
@@ -144,7 +146,16 @@ def _would_start_harmlessly(work: WorkingSet, retries: list[_Retry], place: Plac
     place(trial)
     placed = {history_name(rsc) for rsc in _primitives(trial) if rsc.assigned is not None}
     is_useful = any(history_name(retry.rsc) in placed for retry in retries)
-    return is_useful and _staying(work) <= _staying(trial)
+    # Otherwise, its idle virtual IP would tie a service to the node on which it has failed last.
+    movable = {id for retry in retries for id in _virtual_ips_of(retry.rsc)} & placed
+    return is_useful and all(name in movable for name, *_ in _staying(work) - _staying(trial))
+
+
+def _virtual_ips_of(rsc: Primitive) -> list[str]:
+    """Return the virtual IPs in the group of *rsc*, unless *rsc* is one itself."""
+    if not isinstance(rsc.topmost, ResourceGroup) or rsc.agent[2] in ADDRESS_AGENTS:
+        return []
+    return [member.id for member in rsc.topmost.primitives() if member.agent[2] in ADDRESS_AGENTS]
 
 
 def _without_failed_starts(state: NodeState, retries: list[_Retry]) -> NodeState:

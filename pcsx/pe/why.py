@@ -55,6 +55,7 @@ _FAILURE_REASONS: Final = (
     Why.MIGRATION_UNKNOWN,
 )  # fmt: skip
 _MOVE_PREFIXES: Final = ("cli-ban-", "cli-prefer-")
+_FAILED_TASKS: Final = {REPORTED: " in its health check", "monitor": ""}
 _DEPENDENCIES_MAX: Final = 6
 _ENDED_TASKS: Final = {
     "running": "start", "stopped": "stop", "promoted": "promote", "demoted": "demote",
@@ -89,7 +90,7 @@ class Statement(NamedTuple):
     text: str
     code: StatementCode = StatementCode.OTHER
     undated: str = ""
-    """The sentence without the time of the failure, if it is about one."""
+    """The sentence without the time and the number of the failures, if it is about one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -684,9 +685,9 @@ class Explainer:
             when = f", last {moment:%H:%M:%S}" if is_today else f", last {moment:%Y-%m-%d %H:%M:%S}"
         exit_reason = operation.get("exit-reason")
         code = f': "{exit_reason}"' if exit_reason else f": exit code {failure.exit_code}"
-        what = "in its health check" if operation.task == REPORTED else f"to {operation.task}"
-        before, after = f"{opening} {what}", code + ending
-        return Statement(before + when + after, StatementCode.FAILED, undated=before + after)
+        what = _FAILED_TASKS.get(operation.task, f" to {operation.task}")
+        undated = f"failed{what} ({exit_reason or f'exit code {failure.exit_code}'})"
+        return Statement(opening + what + when + code + ending, StatementCode.FAILED, undated)
 
     # --- nodes
 

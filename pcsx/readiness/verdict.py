@@ -41,6 +41,7 @@ from pcsx.readiness.silent_faults import silent_problems
 from pcsx.readiness.takeovers import TakeoverTable
 from pcsx.text.listing import listed
 
+NOT_READY: Final = "not ready for failover"
 _CREATE_DEVICE: Final[SetupStep] = {
     "text": "Create a fence device, so that the services of a failed node can start elsewhere.",
     "next": "pcsx stonith create NAME AGENT NAME=VALUE...",
@@ -102,7 +103,7 @@ def assess_readiness(facts: ReadinessFacts | None) -> Readiness:
     overall = weakest((*gaps, *(loss.assessment for loss in losses.values())))
     state: ReadinessState = "unknown" if missing_inputs or not losses else "whole"
     state = "lost" if any(loss.is_unsafe for loss in losses.values()) else state
-    text = "not ready for failover" if present else _headline(state, overall, losses, table)
+    text = NOT_READY if present else _headline(state, overall, losses, table)
     is_new, lacks_device = not facts["has_services"], facts["lacks_fence_device"]
     return {
         **overall.rating,

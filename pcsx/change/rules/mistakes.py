@@ -81,6 +81,11 @@ def find_mistakes(cib: Cib) -> Iterator[Finding]:
             text = f"the utilization value {name}={value} is not an integer, and is treated as 0"
             yield Finding.warning("utilization-value", name, text)
     yield from _misspelt_meta(cib)
+    for pair in cib.tree.iterfind("configuration//meta_attributes/nvpair[@name]"):
+        if pair.get("value") is None and pair.get("id-ref") is None:
+            name = pair.get("name", "")
+            text = f"{name} has become a meta attribute without a value. Is it a stray word?"
+            yield Finding.warning("meta-unknown", name, text)
     yield from hazards(cib)
     resources = {
         str(element.get("id")): element

@@ -34,7 +34,7 @@ from pcsx.cib.edit.tree import (
 )
 from pcsx.cib.resource_structure import same_group
 from pcsx.common.lean import dataclass
-from pcsx.errors import Finding, Refused
+from pcsx.errors import FORCE_ADVICE, Finding, Refused
 from pcsx.values import parse_role
 
 SCORE: Final = re.compile(r"[+-]?(\d+|INFINITY)")
@@ -310,7 +310,7 @@ def duplicate(lines: Sequence[str]) -> Refused:
     """Return the error for a constraint that already exists, shown as *lines* with its id."""
     return refuse(
         "constraint-duplicate", lines[0].rpartition("(id:")[2].removesuffix(")"),
-        "duplicate constraint already exists, use --force to override\n"
+        f"duplicate constraint already exists{FORCE_ADVICE}\n"
         + "\n".join(f"  {line}" for line in lines),
     )  # fmt: skip
 

@@ -8,6 +8,7 @@ from typing import Final
 from pcsx.agents import plain
 from pcsx.agents.outcome import OK, RUNNING_PROMOTED
 from pcsx.cib import Cib
+from pcsx.cib.checks import CHECKER
 from pcsx.common.history_model import EventKind, EventTask
 from pcsx.daemon.history.false_starts import has_worked
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -43,6 +44,8 @@ class OperationEvents:
         self._failing: set[tuple[int, str]] = set()
         """The node and resource of each failed monitor, until the resource is stopped or recovers.
         """
+        self._failed_checkers: set[int] = set()
+        """The nodes whose health checker has failed, and is not running again yet."""
         self._starts: dict[tuple[int, str], HistoryEvent] = {}
         """The start of each running resource, by node and resource."""
         self._migrated: set[tuple[str, str]] = set()
@@ -63,6 +66,8 @@ class OperationEvents:
         if (classified := self._classify(node, record)) is None:
             return None
         kind, task = classified
+        if record.resource == CHECKER and not self._is_checker_news(node, kind, task):
+            return None
         # Every member derives the same key, so that the event is committed only once.
         key = f"{node}.{sender.boot.counter}.{record.call}.{record.rc}.{record.changed_s % 100_000}"
         event = HistoryEvent(
@@ -85,6 +90,15 @@ class OperationEvents:
             host = record.migrate_target if task == EventTask.MIGRATE else record.migrate_source
             return replace(event, node=host, source=record.migrate_source, began_ms=began_ms)
         return event
+
+    def _is_checker_news(self, node: int, kind: EventKind, task: EventTask) -> bool:
+        """Return whether the health checker's event is a failure, or part of the recovery."""
+        if kind == EventKind.FAILURE:
+            self._failed_checkers.add(node)
+        has_failed = node in self._failed_checkers
+        if kind != EventKind.FAILURE and task != EventTask.STOP:
+            self._failed_checkers.discard(node)
+        return has_failed
 
     def _failure_event(self, event: HistoryEvent, record: OpRecord) -> HistoryEvent:
         result = (record.rc, record.status, record.interval_ms)

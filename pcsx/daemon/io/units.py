@@ -265,10 +265,11 @@ class Units:
                 self._begin_task(self._add_stop_ordering(bus, unit))
             return OK, ""
         load_state = str(await bus.property(path, UNIT, "LoadState"))
-        if unit.startswith(UNIT_PREFIX) and load_state == "not-found":
-            return NOT_RUNNING, ""
-        if unit.startswith(UNIT_PREFIX) and state == "inactive":
-            return NOT_RUNNING, "the program has exited with status 0, or was stopped"
+        if unit.startswith(UNIT_PREFIX):
+            if load_state == "not-found":  # it has not been started here
+                return NOT_RUNNING, ""
+            result = (await self._describe_result(bus, path)).strip(" ()")
+            return NOT_RUNNING, result or "exit status 0, or stopped outside the cluster"
         if load_state in _UNUSABLE:
             return NOT_RUNNING, f"{unit} is {state}, and its unit file is {load_state}"
         detail = await self._describe_result(bus, path) if state == "failed" else ""

@@ -35,6 +35,7 @@ _PACKAGES: Final = {
 }
 """By provider: the package that ships its agents, and one agent to test whether it is there."""
 
+APP_HINT: Final = "To run your own program, use: pcsx recipe app ID command=PROGRAM"
 _ABBREVIABLE_STANDARDS: Final = ("ocf", "stonith")
 
 
@@ -88,13 +89,16 @@ class Agents:
         exact = [name for name in matches if name.type == text] or matches
         candidates = [name for name in exact if name.standard in _ABBREVIABLE_STANDARDS]
         if not candidates:
+            hint = f"{self.near(text)} For a systemd unit, use systemd:{text}.".strip()
+            if parse_agent(f"systemd:{text}") is None:  # a path, or a command with arguments
+                hint = APP_HINT
             raise Refused(
                 [
                     Finding.error(
                         "agent-unknown",
                         text,
                         f"Unable to find agent '{text}', try specifying its full name",
-                        hint=f"{self.near(text)} For a systemd unit, use systemd:{text}.".strip(),
+                        hint=hint,
                     )
                 ]
             )
@@ -246,6 +250,7 @@ def _invalid_name_error(text: str) -> Finding:
         f"Invalid resource agent name '{text}'. Use standard:provider:type when standard is 'ocf' "
         "or standard:type otherwise. List of standards and providers can be obtained by using "
         "commands 'pcsx resource standards' and 'pcsx resource providers'.",
+        hint=APP_HINT if ":/" in text else "",
     )
 
 

@@ -209,6 +209,7 @@ class ConfigureLevel:
                 self.run.print(self._without_secrets(xml) if sys.stdout.isatty() else xml)
             return
         as_crm = is_called("crm")  # like crm, hide generated ids and passwords
+        wanted = wanted or self.session.without_check_helpers()
         masked = as_crm or sys.stdout.isatty()
         text = self.session.text(wanted, masked=masked, brief=as_crm).rstrip("\n")
         if text:
@@ -294,7 +295,7 @@ class ConfigureLevel:
             words = list(words[0].split("=", 1))
         if len(words) != 2 or "." not in words[0]:
             raise _usage("set")
-        self.session.workspace.set_value(words[0], words[1])
+        self.session.set_value(words[0], words[1])
 
     def delete(self, words: list[str]) -> None:
         """Delete elements, along with the constraints and references that depend on them."""

@@ -117,6 +117,7 @@ def command(
             trace.show_failures(run, on)
         else:
             trace.show(run, [failed, *([f"node={on}"] if on else [])])
+            run.print(f"To read the service's own output, run: pcsx logs {failed}")
         return
     if fenced and run.is_live and not transition and _show_last_fencing(run, fenced):
         return

@@ -25,14 +25,15 @@ node reboot, node upgrade, node update, upgrade = node rolling --reboot -- COMMA
 token create, token new, cluster token create = cluster token
 init, bootstrap, cluster create = cluster setup NAME NODE...
 health, healthcheck, health-check, resource health, resource healthcheck = resource check --help
-run, resource add, resource run, service add, service create = resource create ID systemd:UNIT
+run, app, deploy, job run, resource run, service add, service create = recipe app ID command=PROGRAM
+resource add = resource create ID AGENT | For your own program: pcsx recipe app --help
 resource set, resource edit, resource modify, resource change = resource update ID NAME=VALUE
 resource op update, resource op set, timeout = resource update ID op start timeout=90s
 failback, stickiness = resource meta ID resource-stickiness=200 | A resource does not fail back \
 if its stickiness is higher than the score of its preferred node.
 rename, resource rename = configure rename OLD NEW
 shutdown, cluster shutdown = cluster stop --all
-vip = resource create vip ocf:heartbeat:IPaddr2 ip=ADDRESS
+vip = resource create vip ocf:pcsx:virtual-ip ip=ADDRESS
 ui, dashboard = web
 rollback = undo
 backup, restore = config $1 FILE

@@ -182,7 +182,9 @@ def _run_with_retries(run: Run, work: Callable[[Run], object]) -> None:
         if error is None:
             return
         if not (run.was_overtaken and attempts_left) or run.has_acted:
-            raise error
+            from pcsx.shell.core.repeats import recommend_idempotent
+
+            raise recommend_idempotent(run, error)
         run.start_again()
 
 

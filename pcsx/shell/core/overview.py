@@ -14,7 +14,7 @@ FIRST: Final[Mapping[str, Mapping[str, str]]] = {
         "history": "Show changes, failures, fencing events and moves.",
     },
     "Services": {
-        "recipe": "Set up a web server, a database or another common service.",
+        "recipe": "Set up your own program, a web server or a database.",
         "resource": "Create, change, move and delete resources; add health checks.",
         "constraint": "Manage location, order and colocation constraints.",
         "drill": "Test failover: move each service to each node and back.",

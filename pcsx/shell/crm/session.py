@@ -19,9 +19,10 @@ from pcsx.change.facts import PendingChange
 from pcsx.change.intent import Intent, Origin
 from pcsx.cib import patch
 from pcsx.cib.document import MAX_BYTES, Cib
-from pcsx.cib.edit.resources import set_meta
+from pcsx.cib.edit.resources import set_meta, update
 from pcsx.cib.editable import Element, seal, unseal
 from pcsx.cib.elements import RESOURCES
+from pcsx.cib.options import META
 from pcsx.cib.status import bare
 from pcsx.cib.upgrade import read_document
 from pcsx.errors import Different, Failed, Finding, Refused
@@ -368,6 +369,25 @@ class Session:
         if kept != document:
             self.workspace.root = unseal(kept)
 
+    def set_value(self, path: str, value: str) -> None:
+        """Set ID.NAME, which must be set already, or be a known parameter or meta attribute."""
+        try:
+            self.workspace.set_value(path, value)
+        except Refused:
+            id, _, name = path.rpartition(".")
+            element = self.workspace.find(id)
+            if element is None or element.tag not in RESOURCES:
+                raise
+            agent = _agent_of(element)
+            metadata = self.agents().metadata(agent) if agent else None
+            if metadata and any(parameter.name == name for parameter in metadata.parameters):
+                new = update(self.document(), id, instance={name: value}, meta={})
+                self.workspace = Workspace(unseal(new))
+            elif name in META:
+                self.set_meta(id, name, value)
+            else:
+                raise
+
     def set_meta(self, name: str, option: str, value: str) -> None:
         """Add or change a meta attribute of the resource *name*."""
         new = set_meta(self.document(), name, {option: value})
@@ -577,6 +597,20 @@ class Session:
         if findings:
             raise Refused(findings)
         return lambda element: element.tag in kinds or name_of(element) in accepted
+
+    def without_check_helpers(self) -> Callable[[Element], bool] | None:
+        """Return a filter that omits what pcsx adds for health checks, and adds again at a load."""
+        from pcsx.cib.checks import CHECKER, CHECKER_CLONE
+
+        if self.workspace.find(CHECKER_CLONE) is None:
+            return None
+        from pcsx.cib.edit.checks import helper_ids
+
+        helpers = {CHECKER, *helper_ids(self.document())}
+        # An administrator's constraint on them could not be loaded without them.
+        if not self.related(CHECKER_CLONE) <= helpers:
+            return None
+        return lambda element: element.id not in helpers
 
     def related(self, name: str) -> set[str]:
         """Return *name* and the names of all elements that refer to it or contain it."""

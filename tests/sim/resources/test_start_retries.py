@@ -197,6 +197,15 @@ def test_copy_that_was_started_manually_is_adopted(trigger: str):
     assert cluster.machines[3].node.member.local.history.is_running("db")
 
 
+@pytest.mark.parametrize(("agent", "moves"), [("virtual-ip", True), ("dummy", False)])
+def test_only_a_virtual_ip_moves_for_a_retry_on_another_node(agent, moves):
+    first = f'<primitive id="first" class="ocf" provider="pcsx" type="{agent}"/>'
+    cluster = Outage(f'<group id="site">{first}{WEB}</group>').begin(1000)
+    (cluster.broken,) = cluster.active("first")
+    cluster.run(8000)
+    assert bool(cluster.active("web")) == moves == (cluster.active("first") != [cluster.broken])
+
+
 def debug_start(cluster: Outage) -> None:
     with patch.object(cluster.judge, "spawned"):  # it expects an order for each start
         cluster.ask(1, RunAgent("ocf:pcsx:dummy", "start", "web", (), (), 20_000, "n3"))

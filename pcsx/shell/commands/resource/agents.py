@@ -10,7 +10,7 @@ from pcsx.agents.names import AgentName
 from pcsx.change.intent import Intent
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed, PcsxError, Refused
-from pcsx.shell.agents.lookup import Agents
+from pcsx.shell.agents.lookup import APP_HINT, Agents
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
@@ -102,7 +102,9 @@ def print_agents(run: Run, words: list[str], *, stonith: bool) -> None:
         if (name.standard == "stonith") == stonith and pattern in str(name).lower()
     ]
     if not matches:
-        raise Failed(f"No {'stonith' if stonith else 'resource'} agents available")
+        kind = "stonith" if stonith else "resource"
+        text = f"No {kind} agents match '{words[0]}'" if words else f"No {kind} agents available"
+        raise Failed(text, "" if stonith else APP_HINT)
     lines = []
     for name in matches:
         shown = name.type if stonith else str(name)

@@ -115,8 +115,7 @@ def _require_update(run: Run, existing: ConfiguredCheck, check: Check) -> None:
 
     if not run.flag("idempotent"):
         text = f"{existing.resource} already has the check {check.label}, with different options"
-        hint = "To change it, add --idempotent --update."
-        raise Refused([Finding.error("check-exists", existing.resource, text, hint=hint)])
+        raise Refused([Finding.error("check-exists", existing.resource, text)])
     require_update(
         run, existing.resource, run.cib(), checks.add(run.cib(), existing.resource, check)
     )

@@ -58,6 +58,9 @@ def create(run: Run, words: list[str]) -> None:
     With `clone`, the resource runs on every node. With `promotable`, some of its instances are also
     promoted.
 
+    To run a plain command, use `pcsx recipe app`. In scripts, add --idempotent to accept a resource
+    that already exists, and also --update to change it.
+
     \b
     Example: add a web server to the end of a group
         pcsx resource create web ocf:heartbeat:apache op monitor interval=30s --group g-web
