@@ -23,7 +23,7 @@ from pcsx.pe.model import (
     WorkingSet,
 )
 from pcsx.pe.read.meta import role_of
-from pcsx.pe.unobserved import unknown_on
+from pcsx.pe.unobserved import unknown_on, unobserved_nodes
 
 PENDING: Final = {
     "start": "Starting", "stop": "Stopping", "migrate_to": "Migrating",
@@ -31,6 +31,15 @@ PENDING: Final = {
 }  # fmt: skip
 """Words that replace the role of a resource while the task is running."""
 _PROBE_RESULTS: Final = {2: "Invalid parameter", 5: "Not installed"}
+
+
+def resource_lines(work: WorkingSet, chosen: Sequence[Resource], *, depth: int = 1) -> list[str]:
+    """Return the status lines of *chosen* in Pacemaker's format."""
+    status = StatusReport(work, pending=True, unobserved=unobserved_nodes(work))
+    for rsc in chosen:
+        if not (rsc.removed and not is_active(rsc, partly=True)):
+            status.resource(rsc, depth)
+    return status.lines
 
 
 class StatusReport:

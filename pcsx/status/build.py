@@ -29,12 +29,12 @@ from pcsx.pe.model import (
     WorkingSet,
 )
 from pcsx.pe.report import (
-    StatusReport,
     health_of,
     instance_counts,
     is_active,
     is_disabled,
     node_status,
+    resource_lines,
     shown_name,
     shown_role,
 )
@@ -97,15 +97,6 @@ def running_lines(work: WorkingSet, *, hide_inactive: bool) -> list[str]:
         rsc for rsc in work.resources if not (hide_inactive and not is_active(rsc, partly=True))
     ]
     return resource_lines(work, [rsc for rsc in chosen if not is_checker(rsc)])
-
-
-def resource_lines(work: WorkingSet, chosen: Sequence[Resource], *, depth: int = 1) -> list[str]:
-    """Return the status lines of *chosen* in Pacemaker's format."""
-    status = StatusReport(work, pending=True, unobserved=unobserved_nodes(work))
-    for rsc in chosen:
-        if not (rsc.removed and not is_active(rsc, partly=True)):
-            status.resource(rsc, depth)
-    return status.lines
 
 
 def status_object(

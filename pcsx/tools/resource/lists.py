@@ -9,9 +9,8 @@ from pcsx.cib.attributes import resource_text
 from pcsx.cib.objects import HistoryOperation
 from pcsx.pe.model import Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.read.meta import role_of
-from pcsx.pe.report import health_of, shown_role
+from pcsx.pe.report import health_of, resource_lines, shown_role
 from pcsx.pe.status_details import STATES
-from pcsx.status.build import resource_lines
 from pcsx.tools.call import ToolCall
 from pcsx.tools.markup import element, item_list, joined, time_text
 from pcsx.tools.mon.xml import agent_name, resource_xml
