@@ -29,6 +29,7 @@ from pcsx.text.json_input import is_text
 if TYPE_CHECKING:
     from typing_extensions import TypeVar
 
+    from pcsx.common.fencing_hardware import FencingHardware
     from pcsx.common.history_model import DiaryReply, HistoryPage
     from pcsx.readiness.model import StartReport
     from pcsx.replies import (
@@ -356,6 +357,9 @@ class ClusterSetup(Request["SetupReply"], do="setup"):
     """The cipher suite; empty: `fips` if a node is in FIPS mode, else `default`."""
     check_only: bool = False
     """Contact and check the nodes, but create nothing. The answer has only `warnings`."""
+    needs_watchdog: bool = False
+    """Create nothing unless every node has a watchdog. This does not arm them."""
+    allows_softdog: bool = False
 
 
 class SetupAnswer(Request[dict[str, object]], do="setup-answer"):
@@ -502,6 +506,12 @@ class SearchCopies(Request["CopySearchReply"], do="search-copies"):
 
     Any instances that are found are reported in the status.
     """
+
+
+class GetHardware(Request["FencingHardware"], do="get-hardware", only_reads=True):
+    """What *node* (empty: this one) has for fencing. No device is opened."""
+
+    node: str = ""
 
 
 class ProbeDevices(Request["ProbeReply"], do="probe-devices", only_reads=True):

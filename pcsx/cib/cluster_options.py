@@ -19,6 +19,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.options import CLUSTER
 from pcsx.cib.property_sets import Setting, in_effect
 from pcsx.cib.upgrade import upgraded
+from pcsx.common.fencing_hardware import ARM_WATCHDOG, WatchdogSearch
 from pcsx.common.lean import dataclass
 from pcsx.values import TIMER_MS_MAX
 
@@ -59,6 +60,7 @@ class ClusterOptions:
     fencing_attempts_max: int
     fence_reaction: str
     have_watchdog: bool
+    watchdog_search: WatchdogSearch
     watchdog_timeout_ms: int
     """0: fencing does not rely on watchdogs. -1: derive the time from each node's watchdog."""
     concurrent_fencing: bool
@@ -151,6 +153,7 @@ def options_from(settings: Mapping[str, Setting]) -> ClusterOptions:
         fencing_attempts_max=number("stonith-max-attempts"),
         fence_reaction=text("fence-reaction"),
         have_watchdog=flag("have-watchdog"),
+        watchdog_search=WatchdogSearch[text(ARM_WATCHDOG).upper()],
         watchdog_timeout_ms=max(-1, min(TIMER_MS_MAX, number("stonith-watchdog-timeout"))),
         concurrent_fencing=flag("concurrent-fencing"),
         startup_fencing=flag("startup-fencing"),

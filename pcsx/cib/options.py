@@ -398,6 +398,11 @@ CLUSTER: Final = _table((
         ("likely", "proven", "never"), own=True,
     ), "likely proven never"),
     _clockless(Option(
+        "arm-watchdog", Kind.CHOICE, "none",
+        "Which watchdog each node finds and arms (set by pcsx stonith watchdog enable)",
+        ("none", "hardware", "softdog"), own=True, internal=True,
+    ), "none hardware softdog"),
+    _clockless(Option(
         "unsafe-two-node", Kind.BOOLEAN, "false",
         "With no-quorum-policy=ignore, let either node of a two-node cluster continue alone, at "
         "the risk of split brain",

@@ -43,6 +43,7 @@ from pcsx.common.lean import dataclass
 CLUSTER_FACTS: Final = frozenset((
     "cluster-name", "cluster-uuid", "cluster-infrastructure", "dc-version", "have-watchdog",
     "last-lrm-refresh",
+    "arm-watchdog",  # a backup must not arm the watchdogs of machines that nobody has checked
 ))  # fmt: skip
 """The properties in which a cluster describes itself."""
 _REQUESTS: Final = frozenset(("shutdown", "terminate"))

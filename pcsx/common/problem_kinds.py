@@ -21,7 +21,9 @@ ProblemCode = Literal[
 
 NO_DEVICE_HINT: Final = (
     "pcsx stonith create NAME AGENT NAME=VALUE...   creates a device that fences lost "
-    "nodes\npcsx property set stonith-enabled=false        disables fencing: if a lost node is "
+    "nodes\npcsx stonith watchdog enable                   fences them with their own "
+    "watchdogs\n"
+    "pcsx property set stonith-enabled=false        disables fencing: if a lost node is "
     "still running, a service may run twice and damage its data"
 )
 """Advice if there is no fence device, with the risk of disabling fencing."""
@@ -145,9 +147,10 @@ DEVICES_DISABLED = _kind("devices-disabled", "fencing-setup", "warning",
     "pcsx stonith enable {resources}",
     "All fence devices are disabled, so no lost node can be fenced.")
 WATCHDOGS_UNUSED = _kind("watchdogs-unused", "fencing-setup", "warning",
-    "pcsx property set stonith-watchdog-timeout=-1",
-    "Watchdogs are armed, but the cluster does not rely on them to fence a node.")
-WATCHDOG_UNUSABLE = _kind("watchdog-unusable", "fencing-setup", "warning", "pcsx cluster check",
+    "pcsx stonith watchdog enable",
+    "Only watchdogs could fence a node, but watchdog fencing is not enabled.")
+WATCHDOG_UNUSABLE = _kind("watchdog-unusable", "fencing-setup", "warning",
+    "pcsx stonith watchdog status",
     "Fencing relies on watchdogs, but a node's watchdog cannot fence it.")
 NODE_UNCOVERED = _kind("node-uncovered", "fencing-setup", "warning", "pcsx stonith config",
     "No fence device lists a node, so its services cannot fail over.")
@@ -264,7 +267,7 @@ FENCING_OFF = _kind("fencing-off", "fencing-setup", "warning",
     "pcsx stonith test\npcsx property set stonith-enabled=true",
     "Fencing is off, so a service can run twice. Enable it once the devices pass their test.")
 NO_FENCING = _kind("no-fencing", "fencing-setup", "warning",
-    "pcsx stonith create NAME AGENT NAME=VALUE...",
+    "pcsx stonith create NAME AGENT NAME=VALUE...\npcsx stonith watchdog status",
     "Fencing is off, so a service can run twice. Create a fence device before you enable it.")
 CHECKS_NOT_RUNNING = _kind("checks-not-running", "checks-not-running", "warning",
     "pcsx why {checker}",

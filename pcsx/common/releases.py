@@ -9,3 +9,6 @@ OLDEST_LEVEL: Final = 5
 
 VIRTUAL_IP_AGENT: Final = 6
 """From this level on, all nodes have the agent `ocf:pcsx:virtual-ip`."""
+
+WATCHDOG_SEARCH: Final = 6
+"""From this level on, all nodes find and arm their watchdogs as `arm-watchdog` says."""

@@ -404,6 +404,13 @@ class CloseStream:
 
 
 @dataclass(frozen=True, slots=True)
+class InspectHardware:
+    """Find out what this machine has for fencing; `HardwareInspected` answers."""
+
+    ticket: int
+
+
+@dataclass(frozen=True, slots=True)
 class Resolve:
     """Resolve host *names* in a thread with the system's resolver; `Resolved` answers."""
 
@@ -530,6 +537,7 @@ Effect = (
     | SendStream
     | TrustStream
     | CloseStream
+    | InspectHardware
     | Resolve
     | Announce
     | Discover

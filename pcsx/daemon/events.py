@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import Any
 
 from pcsx.agents.types import Exit
+from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError
@@ -299,6 +300,14 @@ class NodeDiscovered:
 
 
 @dataclass(frozen=True, slots=True)
+class HardwareInspected:
+    """The result of `InspectHardware`."""
+
+    ticket: int
+    hardware: FencingHardware
+
+
+@dataclass(frozen=True, slots=True)
 class Resolved:
     """The result of `Resolve`: (name, addresses), without addresses for an unknown name."""
 
@@ -360,6 +369,7 @@ Event = (
     | StreamData
     | StreamClosed
     | NodeDiscovered
+    | HardwareInspected
     | Resolved
     | KeyRead
     | Terminate

@@ -26,6 +26,7 @@ from typing import Final, Protocol
 from pcsx.agents import AgentDescription, Host
 from pcsx.agents.types import Invocation
 from pcsx.cib import Cib
+from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.common.lean import dataclass
 from pcsx.daemon import events
 from pcsx.daemon.effects import (
@@ -34,6 +35,7 @@ from pcsx.daemon.effects import (
     DistrustLog,
     Effect,
     ExitDaemon,
+    InspectHardware,
     LeftRing,
     NotifyServiceManager,
     RememberStopped,
@@ -260,6 +262,23 @@ class LifeCycle:
             managers.search_command(),
             lambda event: then(managers.parse_search_output(event.exit), self.now),
         )
+
+    def inspect_hardware(self, then: Callable[[FencingHardware], list[Effect]]) -> list[Effect]:
+        """Call *then* with what this machine has for fencing, and keep that for surveys."""
+
+        def on_inspected(event: events.HardwareInspected, _now: Now) -> list[Effect]:
+            self.own.me = replace(self.own.me, hardware=event.hardware)
+            return then(event.hardware)
+
+        return [InspectHardware(self.owners.number(on_inspected))]
+
+    def survey_machine(
+        self, then: Callable[[tuple[str, ...], Now], list[Effect]], now: Now
+    ) -> list[Effect]:
+        """Inspect the hardware for a setup, and then continue like `find_managers`."""
+        if not self.is_system_daemon:
+            return then((), now)
+        return self.inspect_hardware(lambda _: self.find_managers(then, self.now))
 
     def on_pacemaker_checked(self, event: events.PacemakerChecked, now: Now) -> list[Effect]:
         """Pass on whether Pacemaker is running here, to this member and to any later one."""

@@ -33,6 +33,7 @@ from pcsx.daemon.settings import Settings, read_settings
 from pcsx.errors import PcsxError
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.port import Priority
+from pcsx.system.fencing_hardware import TEST_WATCHDOG_VARIABLE, hardware_root
 from pcsx.system.own_address import require_possible_address
 from pcsx.text.saved_text import text_of
 
@@ -44,8 +45,6 @@ if TYPE_CHECKING:
 EXIT_SETTINGS = 2
 EXIT_USAGE = 64
 DEFAULT_CONFIG = "/etc/pcsx/pcsx.toml"
-TEST_WATCHDOG_VARIABLE = "PCSX_TEST_WATCHDOG"
-"""If this variable is set, the watchdog is a pipe without a timeout. Used by tests."""
 
 _HELP = {
     "name": "this node's name (default: the short host name)",
@@ -145,6 +144,7 @@ def main(arguments: list[str]) -> int:
                 settings.watchdog,
                 settings.watchdog_timeout,
                 watchdog_untimed=TEST_WATCHDOG_VARIABLE in os.environ,
+                hardware_root=hardware_root(settings.run_dir),
             ),
         )
 

@@ -28,6 +28,7 @@ _NUMBER_OF: Final[dict[type, Callable[[Any], int]]] = {
     events.StateRead: lambda event: int(event.job),
     events.Stored: lambda event: int(event.ticket),
     events.KeyRead: lambda event: int(event.ticket),
+    events.HardwareInspected: lambda event: int(event.ticket),
     events.Resolved: lambda event: int(event.ticket),
     events.StreamOpened: lambda event: int(event.stream),
     events.StreamData: lambda event: int(event.stream),

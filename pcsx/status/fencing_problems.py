@@ -27,6 +27,10 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
     if disabled and not armed:
         text = "Fencing is required, but all fence devices are disabled."
         yield new_problem(kinds.DEVICES_DISABLED, text, resources=disabled)
+    elif lacks_device and not armed and _has_watchdog_device(status):
+        # The scheduler counts that device, as Pacemaker does, and so starts resources.
+        text = "No node can be fenced, because no watchdog is armed. Services will not fail over."
+        yield new_problem(kinds.WATCHDOGS_UNUSED, text)
     elif lacks_device and not armed:
         down = stopped_resources(status)
         kind = kinds.DOWN_WITHOUT_DEVICE if down else kinds.NO_FENCE_DEVICE
@@ -63,11 +67,15 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
             )
 
 
+def _has_watchdog_device(status: Status) -> bool:
+    return any(rsc["agent"] == "stonith:fence_watchdog" for rsc in leaves(status["resources"]))
+
+
 def _describe_unusable_watchdog(node: StatusNode, assumed_ms: int) -> str:
     """Return why the watchdog cannot fence the node, although fencing relies on watchdogs."""
     opening = f"Node {node['name']} cannot be fenced by its watchdog"
     if not (actual_ms := node.get("watchdog_ms")):
-        return f"{opening}, because no watchdog is armed (set watchdog in pcsx.toml)."
+        return f"{opening}, because no watchdog is armed."
     if 0 < assumed_ms <= actual_ms:
         return (
             f"{opening}, because the watchdog takes {actual_ms / 1000:g} s to reset the node, but "

@@ -16,6 +16,7 @@ import os
 import signal
 import struct
 import time
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -41,7 +42,7 @@ IPMI_ACTION: Final = "/sys/module/ipmi_watchdog/parameters/action"
 _AUTOBOOT: Final = 0x01234567
 
 SYSRQ: Final = "/proc/sysrq-trigger"
-_INITIAL_PID_NAMESPACE: Final = "pid:[4026531836]"
+INITIAL_PID_NAMESPACE: Final = "pid:[4026531836]"
 """The initial PID namespace, as opposed to a container's."""
 
 KEEPER: Final = "pcsx-watchdog"
@@ -63,6 +64,11 @@ class Watchdog:
         self._fd = -1
         self.refused = ""
         """The reason why `arm` failed."""
+
+    @property
+    def is_armed(self) -> bool:
+        """Return whether the device is open."""
+        return self._fd >= 0
 
     def arm(self, busy_s: float = 0) -> int:
         """Open the device, which then resets the machine unless petted; return the timeout in ms.
@@ -213,14 +219,20 @@ def _start_keeper(script: str, path: str, fd: int | None = None) -> None:
         os.close(null)
 
 
-def _stop_keepers(path: str) -> bool:
-    """Stop the keeper of the device at *path*, and return whether there was one."""
-    had_keeper = False
+def find_keepers(path: str) -> Iterator[Path]:
+    """Yield the `cmdline` file in `/proc` of each keeper of the device at *path*."""
     for file in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
             argv = file.read_bytes().split(b"\0")
-            if argv[0] != KEEPER.encode() or path.encode() not in argv:
-                continue
+            if argv[0] == KEEPER.encode() and path.encode() in argv:
+                yield file
+
+
+def _stop_keepers(path: str) -> bool:
+    """Stop the keeper of the device at *path*, and return whether there was one."""
+    had_keeper = False
+    for file in find_keepers(path):
+        with contextlib.suppress(OSError):
             os.kill(int(file.parent.name), signal.SIGTERM)
             had_keeper = True
             deadline = time.monotonic() + _KEEPER_EXIT_S
@@ -257,7 +269,7 @@ def reset_machine() -> str:
     if not _may_reset:
         return "this is not the system daemon, because its run directory is not under /run"
     with contextlib.suppress(OSError):
-        if os.readlink("/proc/self/ns/pid") == _INITIAL_PID_NAMESPACE:
+        if os.readlink("/proc/self/ns/pid") == INITIAL_PID_NAMESPACE:
             press_reset(SYSRQ)
     libc = ctypes.CDLL(None, use_errno=True)
     libc.reboot(_AUTOBOOT)

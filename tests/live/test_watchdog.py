@@ -35,10 +35,11 @@ PIPE = "/etc/pcsx/watchdog"
 class Dog:
     """The watchdog of a machine: a pipe's reader that cuts the power when no byte comes in time."""
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: Machine, pipe: str = PIPE) -> None:
         self.machine = machine
         self.bitten: list[float] = []
-        self._pipe = machine.place / f"root{PIPE}"
+        self._pipe = machine.place / f"root{pipe}"
+        self._pipe.parent.mkdir(parents=True, exist_ok=True)
         os.mkfifo(self._pipe)
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._watch, daemon=True)
@@ -125,6 +126,37 @@ def test_a_daemon_that_is_back_in_time_or_leaves_in_good_order_ends_no_machine(
     cluster.pcsx("cluster stop", leaver)
     time.sleep(2 * TIMEOUT_S)
     assert leaver.is_on and not any(dog.bitten for dog in dogs.values())
+
+
+def test_setup_finds_and_arms_all_watchdogs_or_creates_no_cluster():
+    root = "/etc/pcsx/hardware"
+    with Lab(3) as lab, contextlib.ExitStack() as stack:
+        lab.environment["PCSX_TEST_WATCHDOG"] = root
+        cluster, first, dogs = Cluster(lab), lab.machines[0], []
+
+        def add_watchdog(machine: Machine) -> None:
+            machine.put(f"{root}/sys/class/watchdog/watchdog0/identity", b"i6300ESB timer")
+            dogs.append(Dog(machine, f"{root}/dev/watchdog0"))
+            stack.callback(dogs[-1].stop)
+
+        lab.power_on()
+        for machine in lab.machines:
+            cluster.start(machine)
+        for machine in lab.machines[:2]:
+            add_watchdog(machine)
+        until(lambda: cluster.pcsx("cluster info", first, check=False).status == 0, 120, "a daemon")
+        nodes = " ".join(f"{machine.name}={machine.address}" for machine in lab.machines)
+        setup = f"cluster setup prod {nodes} --fencing watchdog --wait=120"
+        assert "n3 has no watchdog" in cluster.pcsx(setup, first, check=False).err
+        add_watchdog(lab.machines[2])
+        assert "Watchdog fencing is enabled" in cluster.pcsx(setup, first).out
+        assert cluster.pcsx("stonith watchdog status").out.count("has armed") == 3
+        assert not json.loads(cluster.pcsx(f"{setup} --idempotent --json", first).out)["changed"]
+
+        cluster.pcsx("stonith watchdog disable")
+        time.sleep(TIMEOUT_S + 2)
+        assert cluster.pcsx("stonith watchdog status").out.count("has not armed") == 3
+        assert not any(dog.bitten for dog in dogs)
 
 
 EMULATOR = RIGS / "watchdog/wd-vm.sh"

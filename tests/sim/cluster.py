@@ -25,6 +25,7 @@ from pcsx.cib import Cib
 from pcsx.cib.new_cluster import first_document
 from pcsx.cib.patch import diff
 from pcsx.cib.replica import Replica
+from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch, check_watchdog
 from pcsx.common.group_wire import pack_reply, read_reply
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
@@ -146,6 +147,10 @@ class Cluster(Provisioning):
         self.random = Random(seed)
         self.psk = PSK
         self.watchdog_ms = watchdog_ms
+        self.discovers_watchdogs = False
+        """Whether `pcsx.toml` names no watchdog, so that they are armed only on request."""
+        self.hardware: dict[int, FencingHardware] = {}
+        """The machines whose hardware differs from that of the others."""
         self.faults = faults or Faults()
         self.config = replace(configuration(count, profile, links), options=tuple(sorted(options)))
         names = [(str(node.id), str(node.name)) for node in self.config.nodes]
@@ -687,6 +692,8 @@ class Cluster(Provisioning):
                 self.tell(machine, who, text)
             case out.OpenStream() | out.SendStream() | out.CloseStream():
                 self.streams.act(machine, effect)
+            case out.InspectHardware(ticket):
+                self.hand(machine, events.HardwareInspected(ticket, self._hardware_of(machine)))
             case out.ResetMachine(why):
                 self.tell(machine, "sim", f"reset: {why}")
                 self.at(0, lambda: self.power_off(machine.id))
@@ -728,8 +735,8 @@ class Cluster(Provisioning):
                     self._send(machine, link, address, data)
                 case heart_port.StoreDeathNotices():
                     machine.notices = effect
-                case heart_port.ArmWatchdog():
-                    self._arm(machine)
+                case heart_port.ArmWatchdog(search):
+                    self._arm(machine, search)
                 case heart_port.PetWatchdog():
                     machine.bites_ms = self.now_ms + self.watchdog_ms
                 case heart_port.DisarmWatchdog():
@@ -752,12 +759,19 @@ class Cluster(Provisioning):
         for address in addresses:
             self._addresses.setdefault(address, machine.copies or machine.id)
 
-    def _arm(self, machine: Machine) -> None:
+    def _hardware_of(self, machine: Machine) -> FencingHardware:
+        return self.hardware.get(machine.id, {"watchdog": "/dev/sim"} if self.watchdog_ms else {})
+
+    def _arm(self, machine: Machine, search: WatchdogSearch) -> None:
         """Start the machine's watchdog; it goes on whatever becomes of the daemon."""
+        is_missing = any(check_watchdog("", self._hardware_of(machine), search))
+        if self.discovers_watchdogs and (is_missing or not search):
+            self._heart(machine, heart_port.WatchdogArmed(0))
+            return
         if self.watchdog_ms and machine.bites_ms is None:
             self.at(self.watchdog_ms, lambda: self._bite(machine))
         machine.bites_ms = self.now_ms + self.watchdog_ms if self.watchdog_ms else None
-        self._heart(machine, heart_port.WatchdogArmed(self.watchdog_ms))
+        self._heart(machine, heart_port.WatchdogArmed(self.watchdog_ms, self.discovers_watchdogs))
 
     def _bite(self, machine: Machine) -> None:
         if machine.bites_ms is None:

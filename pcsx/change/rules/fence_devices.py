@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pcsx.change.facts import PendingChange
+from pcsx.cib.agents import agents_of
 from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import node_names
 from pcsx.cib.fence_reach import static_names
-from pcsx.cib.fencing import Devices, devices_of
+from pcsx.cib.fencing import WATCHDOG_AGENT, Devices, devices_of
 from pcsx.cib.members import members_of
 from pcsx.cib.remote import implied_nodes
+from pcsx.common.fencing_hardware import ENABLE_COMMAND
 from pcsx.errors import Finding
 from pcsx.readiness.shared_switches import find_shared_switches
 from pcsx.text.listing import listed
@@ -44,6 +46,15 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
         text = f"with {option} and without fencing, a lost node's services may not fail over"
     if text:
         yield Finding.warning("fencing-missing", "cluster", text)
+
+
+def check_watchdog_device(change: PendingChange) -> Iterator[Finding]:
+    """Warn about a new `fence_watchdog` device, which only selects among armed watchdogs."""
+    agent = ("stonith", "", WATCHDOG_AGENT)
+    is_new = agent in agents_of(change.new) and agent not in agents_of(change.base)
+    if is_new and not cluster_options(change.new).watchdog_timeout_ms:
+        text = f"{WATCHDOG_AGENT} arms no watchdog, and fences nothing. Run: {ENABLE_COMMAND}"
+        yield Finding.warning("fencing-missing", WATCHDOG_AGENT, text)
 
 
 def has_services(cib: Cib) -> bool:

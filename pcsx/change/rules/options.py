@@ -9,9 +9,11 @@ from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.options import CLUSTER
 from pcsx.cib.property_sets import BOOTSTRAP, Setting, key_of, settings_under
+from pcsx.common.fencing_hardware import ENABLE_COMMAND
 from pcsx.errors import Finding, did_you_mean
 
 WATCHDOG_TIMEOUT: Final = "stonith-watchdog-timeout"
+NO_WATCHDOG_HINT: Final = f"There is no watchdog armed on any node. Run: {ENABLE_COMMAND}"
 _SETS: Final = ("instance_attributes", "meta_attributes", "utilization", "cluster_property_set")
 _SET_BY_CLUSTER: Final = ("cluster-name", "have-watchdog")
 """Properties that the cluster writes itself, and that have an effect."""
@@ -33,7 +35,8 @@ def check_changed_properties(old: Cib, new: Cib, *, is_live: bool) -> Iterator[F
             # For a file, the text is the only source.
             if not is_watchdog_timeout_allowed(setting.value, old if is_live else new):
                 text = f"{name} can only be unset or set to 0 while SBD is disabled"
-                yield Finding.error("property-watchdog", name, text, force="property-watchdog")
+                code = "property-watchdog"
+                yield Finding.error(code, name, text, hint=NO_WATCHDOG_HINT, force=code)
         elif is_live and name in _SET_BY_CLUSTER and not is_export:
             text = f"the property {name} is managed by the cluster itself"
             yield Finding.error("property-internal", name, text, force="property-internal")

@@ -183,7 +183,7 @@ class Formation:
         if self._answer is not None:
             return answer(_busy_error(), True)
         self._answer = answer
-        return self._life_cycle.find_managers(begin, now)
+        return self._life_cycle.survey_machine(begin, now)
 
     def on_code_compared(self, node: str, same: bool, now: Now) -> list[Effect]:
         """On the founder, pass on whether the user saw the same code as on *node*."""

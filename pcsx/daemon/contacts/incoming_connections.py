@@ -127,7 +127,7 @@ class IncomingConnections:
                         *life_cycle.announce(on=True),
                     ]
                 case SurveyRequested(stream):
-                    effects += life_cycle.find_managers(
+                    effects += life_cycle.survey_machine(
                         partial(self._on_managers_found, stream), now
                     )
                 case JoinRequested():

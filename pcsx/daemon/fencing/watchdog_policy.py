@@ -10,12 +10,15 @@ the machine:
 
 The node attribute `#watchdog` tells the other nodes what they can rely on. It is the timeout in ms,
 followed by `:quorum` if this node resets itself on loss of quorum, as in `10000:quorum`.
+
+A watchdog in `pcsx.toml` is always armed. Any other is armed only while the cluster asks for it.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
+from pcsx.common.fencing_hardware import WatchdogSearch
 from pcsx.daemon.state.node_states import WATCHDOG
 from pcsx.ring.transport.frames import Guard, Watch
 from pcsx.values import Now
@@ -29,6 +32,11 @@ class WatchdogPolicy:
     def __init__(self) -> None:
         self.timeout_ms = 0
         """The timeout of the armed watchdog in ms; 0 if it is not armed."""
+        self.search = WatchdogSearch.NONE
+        self.is_discovered = False
+        """Whether the watchdog was armed because of `search`."""
+        self._is_announced = False
+        """Whether another node may still believe that the watchdog is armed."""
         self.stops_by_ms: int | None = None
         """When all ordered stops must be done, in ms; None: no stops are under way."""
         self.has_failed_stop = False
@@ -37,7 +45,12 @@ class WatchdogPolicy:
         self._is_relied_on = False
         self._may_peers_rely = False
         """Whether another node may still have an attribute value that ends in `:quorum`."""
-        self._last_command: Watch | None = None
+        self._last_command: Guard | None = None
+
+    @property
+    def is_withdrawn(self) -> bool:
+        """Return whether the watchdog is still armed, although the cluster no longer wants it."""
+        return bool(self.timeout_ms) and self.is_discovered and not self.search
 
     def set_fencing_reliance(self, wanted_ms: int, *, pair: bool) -> None:
         """Record whether fencing relies on the watchdog; *wanted_ms* is `stonith-watchdog-timeout`.
@@ -46,9 +59,8 @@ class WatchdogPolicy:
         cluster never relies on it: if the link failed, both nodes would reset themselves.
         """
         is_long_enough = wanted_ms < 0 or wanted_ms > self.timeout_ms
-        self._is_relied_on = (
-            bool(wanted_ms) and not pair and bool(self.timeout_ms) and is_long_enough
-        )
+        is_offered = bool(self.timeout_ms) and not self.is_withdrawn
+        self._is_relied_on = bool(wanted_ms) and not pair and is_offered and is_long_enough
 
     def on_attribute_sent(self, value: str) -> None:
         """Record that *value* is being sent as this node's attribute.
@@ -56,16 +68,20 @@ class WatchdogPolicy:
         Other nodes may receive it, and rely on it, before its delivery is confirmed here.
         """
         self._may_peers_rely = self._may_peers_rely or value.endswith(QUORUM_SUFFIX)
+        self._is_announced = self._is_announced or bool(value)
 
     def on_attribute_delivered(self, value: str) -> None:
         """Record the attribute *value* that all other nodes have received."""
         self._may_peers_rely = value.endswith(QUORUM_SUFFIX)
+        self._is_announced = bool(value)
 
     @property
     def attribute(self) -> tuple[str, str]:
         """Return the node attribute for the others; its value is empty if no watchdog is armed."""
+        if not self.timeout_ms or self.is_withdrawn:
+            return WATCHDOG, ""
         suffix = QUORUM_SUFFIX if self._is_relied_on else ""
-        return WATCHDOG, f"{self.timeout_ms}{suffix}" if self.timeout_ms else ""
+        return WATCHDOG, f"{self.timeout_ms}{suffix}"
 
     def next_commands(self, now: Now, *, quorate: bool) -> list[Guard]:
         """Return the command for the heart, if it has changed: `PET` feeds, `BITE` resets."""
@@ -79,6 +95,10 @@ class WatchdogPolicy:
         )
         if must_reset and self.timeout_ms:
             return self._command(Watch.BITE)
+        # Nodes that believe in the watchdog would take over from a daemon that has crashed.
+        if self.is_withdrawn and quorate and not self._is_announced:
+            self.timeout_ms = 0
+            return self._command(Watch.DISARM)
         return self._command(Watch.PET) if quorate else []
 
     def disarm(self) -> list[Guard]:
@@ -90,7 +110,8 @@ class WatchdogPolicy:
         )
 
     def _command(self, watch: Watch) -> list[Guard]:
-        if watch is self._last_command:
+        command = Guard(watch, self.search)
+        if command == self._last_command:
             return []
-        self._last_command = watch
-        return [Guard(watch)]
+        self._last_command = command
+        return [command]

@@ -24,8 +24,10 @@ import socket
 import sys
 import time
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Final
 
+from pcsx.common.fencing_hardware import WatchdogSearch
 from pcsx.common.lean import dataclass
 from pcsx.daemon.io import faults, journal
 from pcsx.daemon.io.frame_socket import FrameSocket
@@ -51,6 +53,7 @@ from pcsx.ring.transport.heart_port import (
     WatchdogArmed,
 )
 from pcsx.system import realtime
+from pcsx.system.fencing_hardware import WatchdogFinder
 from pcsx.system.watchdog import Watchdog
 from pcsx.values import Now, Tick
 
@@ -88,6 +91,8 @@ class HeartSettings:
     watchdog: str = ""
     watchdog_timeout_s: int = 10
     watchdog_untimed: bool = False
+    hardware_root: Path | None = None
+    """Where to search for a watchdog if the cluster asks for one; None: nowhere."""
 
 
 def boottime_ms() -> int:
@@ -122,9 +127,9 @@ class _Loop:
         if settings.realtime:
             realtime.set_process_name("pcsx-heart")
             refused = list(realtime.take_real_time())
-        self._watchdog = Watchdog(
-            settings.watchdog, settings.watchdog_timeout_s, untimed=settings.watchdog_untimed
-        )
+        self._settings = settings
+        self._watchdog = Watchdog("", settings.watchdog_timeout_s)
+        self._watchdog_finder = WatchdogFinder(settings.hardware_root)
         granted = settings.realtime and realtime.granted()
         self._heart = Heart(os.urandom, realtime=granted)
         for reason in refused:
@@ -229,11 +234,17 @@ class _Loop:
             return SLEEP_MS_MAX
         return max(0, min(SLEEP_MS_MAX, due_ms - now_ms))
 
-    def _arm_watchdog(self) -> None:
+    def _arm_watchdog(self, search: WatchdogSearch) -> None:
+        settings, last_refusal = self._settings, self._watchdog.refused
+        path = settings.watchdog or self._watchdog_finder.find(search)
+        if not self._watchdog.is_armed:  # otherwise the open device would no longer be petted
+            timeout_s, untimed = settings.watchdog_timeout_s, settings.watchdog_untimed
+            self._watchdog = Watchdog(path, timeout_s, untimed=untimed)
         timeout_ms = self._watchdog.arm()
-        if self._watchdog.refused:
+        if self._watchdog.refused not in ("", last_refusal):
             self._log(self._watchdog.refused)
-        self._step(WatchdogArmed(timeout_ms), Now(boottime_ms(), self._wall))
+        armed = WatchdogArmed(timeout_ms, is_discovered=not settings.watchdog)
+        self._step(armed, Now(boottime_ms(), self._wall))
 
     # --- input ---
 
@@ -322,7 +333,7 @@ class _Loop:
         elif isinstance(effect, PetWatchdog):
             self._watchdog.pet()
         elif isinstance(effect, ArmWatchdog):
-            self._arm_watchdog()
+            self._arm_watchdog(effect.search)
         elif isinstance(effect, DisarmWatchdog):
             self._watchdog.disarm()
         elif isinstance(effect, StoreDeathNotices):

@@ -67,6 +67,7 @@ from pcsx.ring.transport.frames import (
     Transmit,
 )
 from pcsx.system import handover_file
+from pcsx.system.fencing_hardware import hardware_root, inspect_hardware
 from pcsx.system.watchdog import reset_machine
 from pcsx.values import Now, Tick
 
@@ -502,6 +503,8 @@ class World:
                 self._spawn_task(self._read_key(ticket))
             case out.Resolve():
                 self._spawn_task(self._resolve(effect))
+            case out.InspectHardware():
+                self._spawn_task(self._inspect_hardware(effect))
             case out.Announce():
                 if self._settings.discovery:
                     self._spawn_task(self._discovery.announce(effect))
@@ -770,6 +773,11 @@ class World:
     async def _read_key(self, ticket: int) -> None:
         key, problem = await asyncio.to_thread(read_bootstrap_key, self._settings.bootstrap_key)
         self.feed(events.KeyRead(ticket, key, problem))
+
+    async def _inspect_hardware(self, order: out.InspectHardware) -> None:
+        root = hardware_root(self._settings.run_dir)
+        hardware = await asyncio.to_thread(inspect_hardware, root, self._settings.watchdog)
+        self.feed(events.HardwareInspected(order.ticket, hardware))
 
     async def _resolve(self, order: out.Resolve) -> None:
         def look_up(name: str) -> tuple[str, ...]:

@@ -58,6 +58,7 @@ from pcsx.daemon.joining.survey import (
     check_addresses,
     check_request,
     check_surveys,
+    check_watchdogs,
     choose_suite,
     in_a_cluster,
 )
@@ -514,6 +515,7 @@ class Founder:
             for finding in check_surveys(surveys, choose_suite(self.request, surveys.values()))
             if finding.code != OTHER_MANAGER or not self.request.beside
         ]
+        findings += check_watchdogs(self.request, surveys)
         errors = [
             finding
             for finding in findings

@@ -12,7 +12,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from typing import Final
 
+from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch, check_watchdog
 from pcsx.common.lean import dataclass
+from pcsx.common.releases import WATCHDOG_SEARCH
 from pcsx.daemon.joining.managers import refusal
 from pcsx.daemon.joining.outcomes import VERSION
 from pcsx.daemon.ports.dialogue import LocalEndpoint
@@ -196,6 +198,19 @@ def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Fi
             yield Finding.warning("clock", name, text, hint="Run NTP on all nodes.")
 
 
+def check_watchdogs(request: ClusterSetup, surveys: Mapping[str, Survey]) -> Iterator[Finding]:
+    """Yield an error for each node that lacks a watchdog that *request* needs."""
+    if not request.needs_watchdog:
+        return
+    search = WatchdogSearch.SOFTDOG if request.allows_softdog else WatchdogSearch.HARDWARE
+    for name, survey in sorted(surveys.items()):
+        if survey.features[1] < WATCHDOG_SEARCH:
+            text = f"{name} is running pcsx {survey.version}, which cannot find its watchdog"
+            yield Finding.error("version", name, text, hint="Upgrade pcsx on that node.")
+        else:
+            yield from check_watchdog(name, survey.hardware or {}, search, "--fencing softdog")
+
+
 @dataclass(frozen=True, slots=True)
 class Survey:
     """A node's description of itself. *asked_ms* is the local wall clock at the query."""
@@ -214,6 +229,7 @@ class Survey:
     """The range of feature levels that it supports."""
     is_fips: bool = False
     """Whether its machine is in FIPS mode."""
+    hardware: FencingHardware | None = None
 
     @classmethod
     def from_json(cls, answer: Mapping[str, object], asked_ms: int) -> Survey:
@@ -225,6 +241,7 @@ class Survey:
             str(answer["name"]), str(answer["version"]), natural(answer["protocol"]),
             str(answer["cluster"]), keys, natural(answer["wall_ms"]), asked_ms,
             managers, features, answer.get("fips") is True,
+            decode(FencingHardware, answer.get("hardware", {})),
         )  # fmt: skip
 
 
@@ -242,4 +259,5 @@ def build_survey(me: LocalEndpoint, cluster: str, wall: datetime) -> dict[str, o
         "wall_ms": int(wall.timestamp() * 1000),
         "managers": me.managers,
         "features": me.features,
+        "hardware": me.hardware or {},
     }

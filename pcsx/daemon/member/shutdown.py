@@ -497,6 +497,7 @@ class Shutdown(MemberPart):
     def update_watchdog(self, now: Now) -> list[Effect]:
         """Arm or disarm the watchdog as needed, and report its state to the other members."""
         watchdog_policy = self.watchdog_policy
+        watchdog_policy.search = self._cluster_state.options.watchdog_search
         # Reading the fencing settings after a change costs time: do it only with an armed watchdog.
         is_relevant = bool(watchdog_policy.timeout_ms) and self._cluster_state.fencing
         wanted_ms = (
@@ -506,26 +507,32 @@ class Shutdown(MemberPart):
         guards = watchdog_policy.next_commands(now, quorate=self._cluster_state.quorum.quorate)
         effects: list[Effect] = [SendToHeart(guard) for guard in guards]
         name, value = watchdog_policy.attribute
-        if self._local.attributes.get(name, "") != value:
+        if (previous := self._local.attributes.get(name, "")) != value:
             self._local.set(((name, value),))
             watchdog_policy.on_attribute_sent(value)
             if self._cluster_state.view is not None:
                 changed = messages.AttributesChanged(self._cluster_state.me, ((name, value),))
-                effects += self._member_port.multicast(changed, now)
+                # Its delivery here ends the previous promise, so all others must have it by then.
+                multicast = port.Multicast(messages.encode(changed), safe=bool(previous))
+                effects += self._member_port.step_ring(multicast, now)
         return effects
 
-    def _on_status(self, status: StatusStored, _now: Now) -> list[Effect]:
-        if status.node == self._cluster_state.me:
-            self.watchdog_policy.on_attribute_delivered(dict(status.attributes).get(WATCHDOG, ""))
-        return []
+    def _on_status(self, status: StatusStored, now: Now) -> list[Effect]:
+        if status.node != self._cluster_state.me:
+            return []
+        return self._on_watchdog_reported(dict(status.attributes).get(WATCHDOG, ""), now)
 
     def _on_attributes(
-        self, sender: int, changed: messages.AttributesChanged, _now: Now
+        self, sender: int, changed: messages.AttributesChanged, now: Now
     ) -> list[Effect]:
         is_own = changed.node == sender == self._cluster_state.me
         if is_own and WATCHDOG in (attributes := dict(changed.attributes)):
-            self.watchdog_policy.on_attribute_delivered(attributes[WATCHDOG])
+            return self._on_watchdog_reported(attributes[WATCHDOG], now)
         return []
+
+    def _on_watchdog_reported(self, value: str, now: Now) -> list[Effect]:
+        self.watchdog_policy.on_attribute_delivered(value)
+        return self.update_watchdog(now) if self.watchdog_policy.is_withdrawn else []
 
     def dismiss_watchdog(self) -> list[Effect]:
         """Disarm the watchdog, unless only a reset can stop a resource that is still running."""

@@ -14,6 +14,7 @@ from dataclasses import field, replace
 from enum import Enum
 from functools import partial
 
+from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import CloseStream, Effect, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
@@ -49,6 +50,8 @@ class LocalEndpoint:
     """Other cluster managers on this machine, if it was searched for them."""
     suites: CipherSuites = ALL_SUITES
     """The cipher suites that work on this machine. In FIPS mode, `fips` is first."""
+    hardware: FencingHardware | None = None
+    """What this machine had for fencing when it was last inspected."""
 
     def has_key(self, key: bytes) -> bool:
         """Return whether *key* is this machine's public key in one of its suites."""

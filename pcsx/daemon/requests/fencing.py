@@ -29,7 +29,7 @@ from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.daemon.status.answers import unresolved_failures
 from pcsx.errors import Failed, NoQuorum, Refused
 from pcsx.errors import Finding as Remark
-from pcsx.protocol import ConfirmFence, Fence, FenceHistory, ForgetFences, ProbeDevices
+from pcsx.protocol import ConfirmFence, Fence, FenceHistory, ForgetFences, GetHardware, ProbeDevices
 from pcsx.replies import DeviceProbe, FenceHistoryReply
 from pcsx.ring.port import Proposed
 from pcsx.text.released_texts import MANUAL_DEVICE
@@ -202,6 +202,13 @@ def forget(context: RequestContext, request: ForgetFences, now: Now) -> list[Eff
             _target_named(state, request.node) if request.node else 0
         )
     return context.on_leader(serve, now, lookup="pcsx stonith history")
+
+
+def hardware(context: RequestContext, request: GetHardware, now: Now) -> list[Effect]:
+    """Reply with what a node has for fencing."""
+    return context.on_node(
+        request.node, lambda _member: context.life_cycle.inspect_hardware(context.ok), now
+    )
 
 
 def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effect]:

@@ -100,6 +100,7 @@ TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
     ask.RunMonitors: (readiness.run_monitors, WRITE),
     ask.SearchCopies: (copy_search.search, WRITE),
     ask.TestAlert: (agents.test_alert, WRITE),
+    ask.GetHardware: (fencing.hardware, READ),
     ask.ProbeDevices: (fencing.probe, WRITE),
     ask.RemoteAdd: (remotes.add, WRITE),
     ask.RemoteRecord: (remotes.record, WRITE),

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from enum import IntEnum
 
+from pcsx.common.fencing_hardware import WatchdogSearch
 from pcsx.common.lean import dataclass
 from pcsx.ring.cipher_suites import ALL_SUITES, CipherSuite
 
@@ -185,6 +186,8 @@ class Armed:
     """The watchdog resets the machine *timeout_ms* after the last pet. 0 means no watchdog."""
 
     timeout_ms: int
+    is_discovered: bool = False
+    """Whether it was found by a search, as opposed to being named in `pcsx.toml`."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -338,6 +341,7 @@ class Guard:
     """Set how the heart uses the watchdog."""
 
     watch: Watch
+    search: WatchdogSearch = WatchdogSearch.NONE
 
 
 ToHeart = (

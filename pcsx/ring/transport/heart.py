@@ -11,8 +11,9 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from itertools import count
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
+from pcsx.common.fencing_hardware import WatchdogSearch
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import MAX_NODES, RingConfig
 from pcsx.ring.feature_levels import FEATURES, Range
@@ -59,6 +60,9 @@ from pcsx.values import Now, Tick
 if TYPE_CHECKING:
     from pcsx.replies import TransportStats
 
+WATCHDOG_SEARCH_MS: Final = 2000
+"""How often a failed search is repeated, because the watchdog's driver may be loaded later."""
+
 
 class Heart:
     """The state machine of the heart process, driven through `step` and `deadline_ms`.
@@ -92,6 +96,8 @@ class Heart:
         """The direct path sessions last reported to the brain, or None if it has not asked."""
         self._watchdog_mode = Watch.DISARM
         self._watchdog_ms = 0
+        self._watchdog_search = WatchdogSearch.NONE
+        self._search_due_ms = 0
 
     @property
     def is_leaving(self) -> bool:
@@ -117,7 +123,7 @@ class Heart:
                 self.ring.beats.send_early_if_near(now_ms)
         elif isinstance(event, WatchdogArmed):
             self._watchdog_ms = event.timeout_ms
-            out.append(ReportToBrain(Armed(event.timeout_ms)))
+            out.append(ReportToBrain(Armed(event.timeout_ms, event.is_discovered)))
         elif isinstance(event, Tick) and ring is not None:
             self._tick(ring, now_ms, out)
         elif isinstance(event, Pressure) and ring is not None:
@@ -166,6 +172,8 @@ class Heart:
         # Without this condition, a node with a hung brain would never reset itself.
         if is_pet_due and 2 * (now_ms - ring.brain_heard_ms) <= self._watchdog_ms:
             out.append(PetWatchdog())
+        if self._watchdog_search and now_ms >= self._search_due_ms:
+            self._arm_watchdog(now_ms, out)
         ring.tick(now_ms, out)
         if ring.is_unconfigure_pending and not ring.leave_notices_left:
             self._leave(out)
@@ -199,17 +207,22 @@ class Heart:
                 self._report_direct_sessions(now_ms, out)
             case AskStats():
                 out.append(ReportToBrain(HeartStats(self._stats(now_ms))))
-            case Guard(watch):
-                self._set_watchdog_mode(watch, out)
+            case Guard(watch, search):
+                self._watchdog_search = search
+                self._set_watchdog_mode(watch, now_ms, out)
             case _ if ring is not None:
                 ring.on_frame(frame, now_ms, out)
 
-    def _set_watchdog_mode(self, watch: Watch, out: list[HeartEffect]) -> None:
+    def _arm_watchdog(self, now_ms: int, out: list[HeartEffect]) -> None:
+        if self._watchdog_mode is Watch.PET and not self._watchdog_ms:
+            self._search_due_ms = now_ms + WATCHDOG_SEARCH_MS
+            out.append(ArmWatchdog(self._watchdog_search))
+
+    def _set_watchdog_mode(self, watch: Watch, now_ms: int, out: list[HeartEffect]) -> None:
         """Arm or disarm the watchdog if the requested mode has changed."""
         previous, self._watchdog_mode = self._watchdog_mode, watch
-        if watch is Watch.PET and not self._watchdog_ms:
-            out.append(ArmWatchdog())
-        elif watch is Watch.DISARM and previous is not watch:
+        self._arm_watchdog(now_ms, out)
+        if watch is Watch.DISARM and previous is not watch:
             self._watchdog_ms = 0
             out.append(DisarmWatchdog())
 

@@ -7,6 +7,7 @@ frames in `frames.py`.
 
 from __future__ import annotations
 
+from pcsx.common.fencing_hardware import WatchdogSearch
 from pcsx.common.lean import dataclass
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import Address
@@ -45,6 +46,7 @@ class WatchdogArmed:
     """The result of `ArmWatchdog`: the watchdog's timeout, or 0 if there is no watchdog."""
 
     timeout_ms: int
+    is_discovered: bool = False
 
 
 HeartEvent = Datagram | FromBrain | Pressure | Tick | WatchdogArmed
@@ -102,6 +104,8 @@ class PetWatchdog:
 @dataclass(frozen=True, slots=True)
 class ArmWatchdog:
     """Open the watchdog, which must be petted from then on. The result is `WatchdogArmed`."""
+
+    search: WatchdogSearch = WatchdogSearch.NONE
 
 
 @dataclass(frozen=True, slots=True)

@@ -99,6 +99,8 @@ def _setup_request(
         keep=run.flag("keep"),
         patient=run.wait_s is not None,
         cipher=run.option("cipher", ""),
+        needs_watchdog=run.option("fencing") in ("watchdog", "softdog"),
+        allows_softdog=run.option("fencing") == "softdog",
     )
 
 

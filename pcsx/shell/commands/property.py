@@ -7,7 +7,11 @@ from datetime import UTC, datetime
 from typing import Final
 
 from pcsx.change.intent import Intent
-from pcsx.change.rules.options import WATCHDOG_TIMEOUT, is_watchdog_timeout_allowed
+from pcsx.change.rules.options import (
+    NO_WATCHDOG_HINT,
+    WATCHDOG_TIMEOUT,
+    is_watchdog_timeout_allowed,
+)
 from pcsx.cib import options
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import properties
@@ -202,6 +206,7 @@ def _check_properties(
                 "property-watchdog",
                 name,
                 "stonith-watchdog-timeout can only be unset or set to 0 while SBD is disabled",
+                hint=NO_WATCHDOG_HINT,
             )
         elif name in SET_ELSEWHERE or (option is not None and option.internal):
             yield Finding.error(

@@ -395,6 +395,11 @@ reason.
 slow: The device took more than half of its timeout to respond, so a real fencing operation may \
 time out.
 watchdog: The machine does not have a watchdog, so only a fence device can stop it if it hangs.
+watchdog-missing: A node has no watchdog that could fence it. To see what each node has, run pcsx \
+stonith watchdog status.
+watchdog-busy: Only one program can use a watchdog, and another one has opened it.
+watchdog-needs-witness: When the link between two nodes fails, both lose quorum. A witness gives \
+quorum to one of them, so that only the other is reset.
 bootstrap-key-left: The bootstrap key is still on a cluster node. It is needed only to add remote \
 or guest nodes.
 

@@ -106,6 +106,7 @@ Set up
 Fence
   fence         Fence a node now
   confirm       Confirm that a lost node is powered off
+  watchdog      Fence nodes with their own watchdogs, without a BMC
 Advanced
   cleanup       Clear failures and try again
   refresh       Clear the operation history and probe again

@@ -350,6 +350,8 @@ def _fencing_text(fencing: FencingSummary) -> str:
         return "fencing off"
     devices = fencing["devices"]
     text = f"{devices} fence device{'' if devices == 1 else 's'}"
+    if fencing.get("watchdog_timeout_ms"):
+        text = f"{text} and watchdogs" if devices else "watchdog fencing"
     last = fencing.get("last_done_s")
     if last:
         text += time.strftime(", last fencing %Y-%m-%d %H:%M", time.localtime(last))

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from pcsx.common.fencing_hardware import WatchdogSearch
 from pcsx.daemon.fencing.watchdog_policy import WatchdogPolicy
 from pcsx.ring.transport.frames import Guard, Watch
 from pcsx.values import Now
@@ -102,3 +103,15 @@ def test_watchdog_is_disarmed_only_after_it_was_fed_and_each_command_is_sent_onc
         assert policy.next_commands(NOW, quorate=True) == []
         assert policy.disarm() == [Guard(Watch.DISARM)]
         assert policy.disarm() == []
+
+
+def test_discovered_watchdog_is_disarmed_only_once_all_know_that():
+    policy = armed()
+    policy.is_discovered, policy.search = True, WatchdogSearch.HARDWARE
+    policy.on_attribute_sent(policy.attribute[1])
+    policy.search = WatchdogSearch.NONE
+    policy.on_attribute_sent(policy.attribute[1])
+    assert policy.next_commands(NOW, quorate=True) == [Guard(Watch.PET)]
+    policy.on_attribute_delivered(policy.attribute[1])
+    assert policy.next_commands(NOW, quorate=False) == []
+    assert policy.next_commands(NOW, quorate=True) == [Guard(Watch.DISARM)]

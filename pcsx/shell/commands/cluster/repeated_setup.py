@@ -9,6 +9,7 @@ from typing import Final
 
 from pcsx.errors import Different, Failed
 from pcsx.protocol import GetStatus, NodeInfo, QuorumInfo, QuorumUpdate
+from pcsx.shell.commands.cluster.setup_fencing import current_method
 from pcsx.shell.core.run import Run
 from pcsx.shell.foreign.corosync_conf import Setup
 from pcsx.values import split_address
@@ -39,8 +40,9 @@ def is_set_up(run: Run, wanted: Setup) -> bool:
     ):
         time.sleep(0.2)
         options = _option_differences(run, wanted)
-    if (immutable or options) and not run.flag("update"):
-        raise Different(f"the cluster {wanted.name}", _format_diff(immutable | options))
+    fencing = _fencing_difference(run)
+    if (immutable or options or fencing) and not run.flag("update"):
+        raise Different(f"the cluster {wanted.name}", _format_diff(immutable | options | fencing))
     if immutable:
         text = (
             f"setup cannot change the nodes or addresses of a cluster:\n{_format_diff(immutable)}"
@@ -49,11 +51,21 @@ def is_set_up(run: Run, wanted: Setup) -> bool:
         raise Failed(text, hint)
     run.changed = bool(options)
     pairs = tuple((name, value) for name, (_, value) in sorted(options.items()))
-    if not pairs:
+    if not pairs and not run.option("fencing"):
         run.note(f"Nothing to do: the cluster {wanted.name} already exists with these nodes")
-    elif run.acts(f"set {' '.join(map('='.join, pairs))}"):
+    elif pairs and run.acts(f"set {' '.join(map('='.join, pairs))}"):
         run.source.call(QuorumUpdate(pairs))
     return True
+
+
+def _fencing_difference(run: Run) -> _Differences:
+    """Compare `--fencing`. If nothing is configured yet, the first setup did not get that far."""
+    if not (requested := run.option("fencing")):
+        return {}
+    current = current_method(run)
+    if not current and run.source.call(GetStatus())["cluster"]["fencing"]["devices"]:
+        current = "devices"
+    return {"fencing": (current, requested)} if current not in ("", requested) else {}
 
 
 def _node_differences(

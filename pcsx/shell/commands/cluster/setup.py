@@ -28,6 +28,10 @@ OPTIONS: Final = {
     "start": "Accepted for compatibility with pcs. The cluster always starts.",
     "enable": "Start the daemon at boot on all nodes.",
     "keep": "Do not roll back the nodes if setup fails.",
+    "fencing=METHOD": (
+        "How a lost node is fenced: watchdog, softdog (a software watchdog where there is no "
+        "other) or none. Omit it if you will create fence devices."
+    ),
     "profile": "The timing profile for failure detection: fast, standard, vm or wan.",
     "failure-timeout=TIME": (
         "How long a node can miss heartbeats before it is considered lost, such as 30s in a cloud."
@@ -61,6 +65,9 @@ def setup(run: Run, words: list[str]) -> None:
     the same command on all nodes at once. If an error occurs or you press Ctrl-C, the setup is
     rolled back.
 
+    Without a BMC, use --fencing watchdog, which resets a node that loses quorum or hangs. No
+    cluster is created unless every node has a watchdog. See pcsx stonith watchdog enable --help.
+
     Quorum options are applied, and `totem token=MS` extends the failure timeout. Other totem and
     transport options have no effect, and cause a warning. --corosync_conf FILE only writes a file
     in Corosync's format, without changing any node.
@@ -68,11 +75,14 @@ def setup(run: Run, words: list[str]) -> None:
     \b
     Example:
         pcsx cluster setup prod n1 n2 n3
+        pcsx cluster setup prod n1 n2 n3 --fencing watchdog
         pcsx cluster setup prod n1=192.0.2.1 n2=192.0.2.2
     """
     if not run.option("corosync_conf"):
         _create_cluster(run, read_words(words, live=True))
         return
+    if run.option("fencing"):
+        raise wrong_words("--fencing cannot be used with --corosync_conf")
     wanted = read_words(words)
     run.judge([*corosync_conf.faults(wanted), *_check_resolvable(wanted)])
     cluster_uuid = "" if run.flag("no-cluster-uuid") else uuid.uuid4().hex
@@ -84,11 +94,12 @@ def setup(run: Run, words: list[str]) -> None:
 
 
 def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
-    """Have the daemons create the cluster, and then apply its quorum options and --enable."""
+    """Have the daemons create the cluster, and then apply its other options."""
     from pcsx.cib.quorum_options import FAILURE_TIMEOUT, quorum_findings
     from pcsx.client import Client
     from pcsx.protocol import PROFILES, QuorumUpdate, SetupNode
     from pcsx.shell.commands import cluster_live
+    from pcsx.shell.commands.cluster import setup_fencing
     from pcsx.shell.commands.cluster.members import enable
     from pcsx.shell.commands.cluster.repeated_setup import is_set_up
     from pcsx.shell.foreign.corosync_token import TOKEN_KEYS, carry_over_timeout, token_timeout_ms
@@ -104,7 +115,14 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     run.judge(quorum_findings(wanted.quorum, PROFILES))
     for text in _ignored_option_notes(run, wanted):
         run.note(text)
-    if not (run.flag("idempotent") and is_set_up(run, wanted)):
+    search = setup_fencing.requested_search(run)
+    is_new = not (run.flag("idempotent") and is_set_up(run, wanted))
+    if is_new:
+        if search and len(wanted.nodes) == 2:
+            from pcsx.shell.nodes.watchdogs import NEEDS_WITNESS
+
+            hint = f"Run the setup without --fencing. {NEEDS_WITNESS.hint}"
+            run.judge([replace(NEEDS_WITNESS, hint=hint)])
         nodes = tuple(SetupNode(name, tuple(addresses)) for name, addresses in wanted.nodes)
         cluster_live.create_cluster(run, wanted.name, nodes)
         if wanted.quorum:
@@ -114,6 +132,10 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     if run.flag("enable"):
         run.given["all"] = True
         enable(run, [])
+    if run.option("fencing"):
+        setup_fencing.apply_fencing(run)
+    if is_new and not run.as_json:
+        setup_fencing.print_choices(run)
 
 
 def _ignored_option_notes(run: Run, wanted: corosync_conf.Setup) -> Iterator[str]:

@@ -24,6 +24,7 @@ MODULES: Final = {
     ".fencing": "fence confirm history",
     ".testing": "test verify",
     ".sbd": "sbd",
+    ".watchdog": "watchdog",
     ".scsi": "update-scsi-devices",
     "..resource.describing": "description secret",
     ".shared": "failcount delete remove meta enable disable cleanup refresh",

@@ -88,9 +88,8 @@ def enable(run: Run, words: list[str]) -> None:
 def _no_disks_error() -> NotSupported:
     return NotSupported(
         "diskless SBD is not needed, because the pcsx daemon feeds the watchdog itself",
-        "Specify a disk with device=PATH. Alternatively, with three nodes or a witness, set "
-        'watchdog = "/dev/watchdog" in pcsx.toml on each node, restart the daemons, and run: '
-        "pcsx property set stonith-watchdog-timeout=-1",
+        "Specify a disk with device=PATH. Alternatively, with three nodes or a witness, run: "
+        "pcsx stonith watchdog enable",
     )
 
 
@@ -180,8 +179,7 @@ def disable(run: Run, words: list[str]) -> None:
         value = property_of(run.cib(), "stonith-watchdog-timeout")
         raise NotSupported(
             f"fencing relies on watchdogs (stonith-watchdog-timeout={value})",
-            "Run pcsx property unset stonith-watchdog-timeout, then remove the watchdog setting "
-            "from each pcsx.toml.",
+            "To turn that off, run: pcsx stonith watchdog disable",
         )
     run.changed = False
     run.print("SBD is not in use, and fencing does not rely on watchdogs.")
@@ -240,7 +238,7 @@ def config(run: Run, words: list[str]) -> None:
         for name, text in sorted(variables.items()):
             run.print(f"  {name}={text}")
     if not stored:
-        run.note("Each node's watchdog is configured by the watchdog setting in its pcsx.toml.")
+        run.note("To see each node's watchdog, run: pcsx stonith watchdog status")
 
 
 def watchdogs(run: Run, words: list[str]) -> None:

@@ -1,0 +1,99 @@
+"""`cluster setup --fencing`, and the choices that setup lists without that option."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from typing import Final
+
+from pcsx.common.fencing_hardware import (
+    ENABLE_COMMAND,
+    FencingHardware,
+    WatchdogSearch,
+    check_watchdog,
+)
+from pcsx.errors import PcsxError
+from pcsx.protocol import GetStatus
+from pcsx.shell.core.args import wrong_words
+from pcsx.shell.core.run import Run
+
+_SEARCHES: Final = {
+    "watchdog": WatchdogSearch.HARDWARE,
+    "softdog": WatchdogSearch.SOFTDOG,
+    "none": WatchdogSearch.NONE,
+}
+
+
+def requested_search(run: Run) -> WatchdogSearch:
+    """Return the watchdogs that `--fencing` asks for."""
+    method = run.option("fencing") or "none"
+    if method not in _SEARCHES:
+        raise wrong_words(f"--fencing must be watchdog, softdog or none, not '{method}'")
+    return _SEARCHES[method]
+
+
+def current_method(run: Run) -> str:
+    """Return the value of `--fencing` that describes the cluster, or "" if there is none."""
+    from pcsx.cib.cluster_options import cluster_options
+
+    run.reread()
+    options = cluster_options(run.cib())
+    if not options.fencing_enabled:
+        return "none"
+    if not options.watchdog_timeout_ms:
+        return ""
+    return "softdog" if options.watchdog_search is WatchdogSearch.SOFTDOG else "watchdog"
+
+
+def apply_fencing(run: Run) -> None:
+    """Configure the running cluster as `--fencing` says."""
+    from pcsx.cib.edit.properties import set_properties
+    from pcsx.shell.change.temporary import commit_step
+    from pcsx.shell.nodes.watchdogs import disable_watchdog_fencing, enable_watchdog_fencing
+
+    current = current_method(run)
+    if search := requested_search(run):
+        enable_watchdog_fencing(run, search)
+    elif current != "none" and run.acts("turn fencing off"):
+        if current:
+            disable_watchdog_fencing(run)
+        commit_step(run, lambda cib: set_properties(cib, {"stonith-enabled": "false"}))
+
+
+def print_choices(run: Run) -> None:
+    """Say what a new cluster still needs in order to fail over."""
+    from pcsx.shell.nodes.watchdogs import read_hardware
+
+    with suppress(PcsxError):  # the setup has succeeded, with or without this advice
+        nodes = run.source.call(GetStatus())["nodes"]
+        if not run.option("fencing"):
+            choices = dict(list_choices(read_hardware(run, nodes).values()))
+            run.note("No service will start until you choose how a lost node is fenced:")
+            for command, purpose in choices.items():
+                run.note(f"  {command:<{max(map(len, choices))}}  {purpose}")
+        if len(nodes) == 2:
+            run.note(
+                "Without a fence device, two nodes need a witness to fail over (see pcsx quorum "
+                "witness --help). The exception is a service that can safely run twice for a "
+                "moment, such as a virtual IP. Create it with: meta requires=nothing"
+            )
+
+
+def list_choices(machines: Collection[FencingHardware]) -> Iterator[tuple[str, str]]:
+    """Yield the command and the purpose of each way to fence that fits all *machines*."""
+
+    def can_arm(search: WatchdogSearch) -> bool:
+        return not any(any(check_watchdog("", machine, search)) for machine in machines)
+
+    if all(machine.get("has_bmc") for machine in machines):
+        yield "pcsx stonith describe fence_pcsx_ipmi", "with each node's BMC"
+    elif all(machine.get("is_virtual") for machine in machines):
+        yield "pcsx stonith list", "with the fence agent of your hypervisor or cloud"
+    else:
+        yield "pcsx stonith list", "with a fence device, such as a switched PDU"
+    condition = ", after you add a witness" if len(machines) == 2 else ""
+    if can_arm(WatchdogSearch.HARDWARE):
+        yield ENABLE_COMMAND, f"with each node's watchdog{condition}"
+    elif can_arm(WatchdogSearch.SOFTDOG):
+        yield f"{ENABLE_COMMAND} --softdog", f"with a less reliable software watchdog{condition}"
+    yield "pcsx property set stonith-enabled=false", "not at all, so a service can run twice"

@@ -1,0 +1,170 @@
+"""Turn watchdog fencing on and off.
+
+The option `arm-watchdog` makes each node arm its watchdog, and `stonith-watchdog-timeout` makes
+fencing rely on that. They are set in this order and removed in the opposite one, and each step
+waits for the nodes' reports. A command that is killed in between leaves a safe cluster.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Final
+
+from pcsx.cib.attributes import property_of
+from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.edit.properties import set_properties
+from pcsx.cib.fencing import devices_of
+from pcsx.cib.remote import NodeKind, implied_nodes
+from pcsx.common.fencing_hardware import (
+    ARM_WATCHDOG,
+    ENABLE_COMMAND,
+    SOFTDOG_LIMITS,
+    FencingHardware,
+    WatchdogSearch,
+    check_watchdog,
+)
+from pcsx.common.releases import WATCHDOG_SEARCH
+from pcsx.errors import Failed, Finding, PcsxError
+from pcsx.protocol import GetHardware, GetStatus, RingStatus
+from pcsx.shell.change.temporary import commit_step, interruptible, retry
+from pcsx.text.listing import listed
+
+if TYPE_CHECKING:
+    from pcsx.shell.core.run import Run
+    from pcsx.status.model import DaemonNode
+
+_TIMEOUT: Final = "stonith-watchdog-timeout"
+_ENABLED: Final = "stonith-enabled"
+_REPORT_TIMEOUT_S: Final = 30
+_POLL_S: Final = 0.1
+
+NEEDS_WITNESS: Final = Finding.error(
+    "watchdog-needs-witness", "cluster",
+    "watchdog fencing of two nodes needs a witness, because a link failure would reset both",
+    hint=f"Add a witness to the cluster (pcsx quorum witness add), and then run: {ENABLE_COMMAND}",
+)  # fmt: skip
+
+
+def read_hardware(run: Run, nodes: Iterable[DaemonNode]) -> dict[str, FencingHardware]:
+    """Ask those of *nodes* that are online what they have for fencing."""
+    if run.source.call(RingStatus())["feature"]["level"] < WATCHDOG_SEARCH:
+        text = "some nodes are running a release that cannot find its watchdog"
+        raise Failed(text, "Upgrade pcsx on all nodes first.")
+    names = [node["name"] for node in nodes if node["online"]]
+    return {name: run.source.call(GetHardware(name)) for name in names}
+
+
+def enable_watchdog_fencing(run: Run, search: WatchdogSearch) -> None:
+    """Arm each node's watchdog and rely on it, or else change nothing."""
+    options, status = cluster_options(run.cib()), run.source.call(GetStatus())
+    search = max(search, options.watchdog_search)  # a node may depend on softdog already
+    nodes = status["nodes"]
+    hardware = read_hardware(run, nodes)
+    findings = [NEEDS_WITNESS] if status["cluster"].get("freezes_alone") else []
+    run.judge([*findings, *_check_nodes(nodes, hardware, search), *_check_remote_nodes(run)])
+    names = listed([*hardware])
+    run.changed = bool(run.changed)
+    is_relied_on = options.fencing_enabled and options.watchdog_timeout_ms
+    if not (is_relied_on and search is options.watchdog_search):
+        if not run.acts(f"arm the watchdogs of {names}, and use them for fencing"):
+            return
+        with _restoring_options(run):
+            _set_options(run, {ARM_WATCHDOG: search.name.lower()})
+            _await_nodes(run, lambda node: node["watchdog_ms"] > 0, "could not arm a watchdog")
+            timeout = {} if options.watchdog_timeout_ms else {_TIMEOUT: "-1"}
+            _set_options(run, timeout | ({} if options.fencing_enabled else {_ENABLED: "true"}))
+            _await_reliance(run)
+    else:
+        _await_reliance(run)
+    run.print(f"Watchdog fencing is enabled on {names}. A node that loses quorum is reset.")
+    if software := [name for name in hardware if not hardware[name].get("watchdog")]:
+        run.warn(f"{listed(software)} will use softdog. Note that {SOFTDOG_LIMITS}.")
+
+
+def disable_watchdog_fencing(run: Run) -> None:
+    """Stop relying on watchdogs, and disarm those that the nodes have found themselves."""
+    options = cluster_options(run.cib())
+    run.changed = False
+    if not options.watchdog_timeout_ms and not options.watchdog_search:
+        run.print("Watchdog fencing is already disabled.")
+        return
+    # If fencing stayed enabled without any device, no service would be started or recovered.
+    ends_fencing = options.fencing_enabled and not devices_of(run.cib()).devices
+    if not run.acts("disable watchdog fencing"):
+        return
+    with _restoring_options(run):
+        _set_options(run, {_TIMEOUT: ""})
+        _await_nodes(
+            run,
+            lambda node: not (node["online"] and node["watchdog_bites"]),
+            "did not stop using a watchdog for fencing",
+        )
+        _set_options(run, {ARM_WATCHDOG: ""} | ({_ENABLED: "false"} if ends_fencing else {}))
+    run.print("Watchdog fencing is disabled.")
+    if ends_fencing:
+        text = "there is no fence device, so fencing is now off, and a service can run twice"
+        run.warn(text, code="fencing-missing")
+
+
+def _check_nodes(
+    nodes: Iterable[DaemonNode], hardware: Mapping[str, FencingHardware], search: WatchdogSearch
+) -> Iterator[Finding]:
+    for node in nodes:
+        name = node["name"]
+        if not node["online"]:
+            text = f"{name} is offline, so its watchdog cannot be checked"
+            yield Finding.error("not-asked", name, text, hint="Start the node, or remove it.")
+        elif not node["watchdog_ms"]:
+            yield from check_watchdog(name, hardware[name], search)
+
+
+def _check_remote_nodes(run: Run) -> Iterator[Finding]:
+    if devices_of(run.cib()).devices:
+        return
+    for name, node in implied_nodes(run.cib()).items():
+        if node.kind is NodeKind.REMOTE:
+            text = f"a watchdog cannot fence the remote node {name}"
+            hint = "Create a fence device for it first."
+            yield Finding.error("fencing-missing", name, text, hint=hint, force="fencing-missing")
+
+
+def _set_options(run: Run, values: Mapping[str, str]) -> None:
+    commit_step(run, lambda cib: set_properties(cib, values))
+
+
+@contextmanager
+def _restoring_options(run: Run) -> Iterator[None]:
+    """Restore the options if the block fails or is interrupted."""
+    names = (ARM_WATCHDOG, _TIMEOUT, _ENABLED)
+    former = {name: property_of(run.cib(), name) or "" for name in names}
+    with interruptible():
+        try:
+            yield
+        except BaseException:
+            with suppress(PcsxError):  # report the first error
+                _set_options(run, former)
+                run.note("The fencing options are as they were before.")
+            raise
+
+
+def _await_reliance(run: Run) -> None:
+    devices = devices_of(run.cib())  # a `fence_watchdog` device can exclude nodes
+    _await_nodes(
+        run,
+        lambda node: node["watchdog_bites"] or not devices.watchdog_ms(node["name"]),
+        "cannot be fenced by a watchdog",
+    )
+
+
+def _await_nodes(run: Run, is_done: Callable[[DaemonNode], bool], failure: str) -> None:
+    deadline = time.monotonic() + _REPORT_TIMEOUT_S
+    while True:
+        nodes = retry(lambda: run.source.call(GetStatus()))["nodes"]
+        if not (late := [node["name"] for node in nodes if not is_done(node)]):
+            return
+        if time.monotonic() > deadline:
+            hint = f"For the reason, run this on {late[0]}: journalctl -u pcsx -g watchdog"
+            raise Failed(f"{listed(late)} {failure}", hint)
+        time.sleep(_POLL_S)

@@ -1,0 +1,121 @@
+"""`pcsx stonith watchdog`: one command arms all watchdogs or none, and one disarms them."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.protocol import ClusterJoin, ClusterToken
+from tests.sim.cluster import Cluster
+from tests.sim.configurations import DB
+from tests.sim.fencing.test_watchdog import BITE_MS, bites, cut_off, notes_of, place_of
+
+ENABLE, DISABLE = "stonith watchdog enable", "stonith watchdog disable"
+
+
+def unarmed(count: int = 3) -> Cluster:
+    """Return a cluster without fencing, whose machines have watchdogs that no file names."""
+    properties = (("stonith-enabled", "false"),)
+    cluster = Cluster(1, count, resources=DB, properties=properties, watchdog_ms=BITE_MS)
+    cluster.discovers_watchdogs = True
+    cluster.judge.exclusive = {"db"}
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    return cluster
+
+
+def armed_nodes(cluster: Cluster) -> list[int]:
+    return [id for id, machine in cluster.machines.items() if machine.bites_ms is not None]
+
+
+def options_of(cluster: Cluster):
+    return cluster.machines[1].member.cluster_state.options
+
+
+def test_watchdogs_are_armed_only_between_enable_and_disable(typed):
+    cluster = unarmed()
+    before = options_of(cluster)
+    assert "n2 has not armed /dev/sim" in typed(cluster, 1, "stonith watchdog").out
+    assert typed(cluster, 1, f"{ENABLE} --dry-run").status == 0
+    assert not armed_nodes(cluster)
+
+    assert typed(cluster, 1, ENABLE).status == 0
+    assert [notes_of(cluster, id) for id in (1, 2, 3)] == [f"{BITE_MS}:quorum"] * 3
+    assert '"changed": false' in typed(cluster, 2, f"{ENABLE} --json").out
+
+    assert "fencing is now off" in typed(cluster, 1, DISABLE).err
+    cluster.run(500)
+    assert not armed_nodes(cluster) and options_of(cluster) == before
+
+
+@pytest.mark.parametrize(
+    ("hardware", "message"),
+    [
+        ({"has_softdog": True}, "use --softdog"),
+        pytest.param({"watchdog": "/dev/sim", "is_busy": True}, "using", marks=pytest.mark.slow),
+    ],
+)
+def test_one_unfit_node_prevents_every_change(typed, hardware, message):
+    cluster = unarmed()
+    cluster.hardware[3] = hardware
+    ran = typed(cluster, 1, f"{ENABLE} --force")
+    assert ran.status == 1 and "n3" in ran.err and message in ran.err
+    assert typed.has_only_read and not armed_nodes(cluster)
+
+
+@pytest.mark.slow
+def test_watchdog_that_cannot_be_armed_disarms_the_others(typed):
+    cluster = unarmed()
+    before = options_of(cluster)
+    cluster.observers.append(
+        lambda machine: options_of(cluster).watchdog_search and cluster.hardware.update({3: {}})
+    )
+    ran = typed(cluster, 1, ENABLE)
+    assert ran.status == 1 and "n3 could not arm" in ran.err
+    cluster.run(500)
+    assert not armed_nodes(cluster) and options_of(cluster) == before
+
+
+@pytest.mark.slow
+def test_two_nodes_need_a_witness(typed):
+    cluster = unarmed(2)
+    assert "needs a witness" in typed(cluster, 1, ENABLE).err
+    cluster.add_witness()
+    assert typed(cluster, 1, ENABLE).status == 0
+
+
+@pytest.mark.slow
+def test_softdog_resets_a_cut_off_node_before_its_service_fails_over(typed):
+    cluster = unarmed()
+    lost = place_of(cluster, "db")
+    cluster.hardware[lost] = {"has_softdog": True}
+    assert "locked-up kernel" in typed(cluster, 1, f"{ENABLE} --softdog").err
+    assert typed(cluster, 1, "stonith test").status == 0
+    cut_off(cluster, lost)
+    cluster.until(lambda: cluster.active("db") not in ([], [f"n{lost}"]), 60_000)
+    assert len(bites(cluster)) == 1
+
+
+@pytest.mark.slow
+def test_new_node_arms_its_watchdog_as_soon_as_it_has_one(typed):
+    cluster = unarmed()
+    typed(cluster, 1, ENABLE)
+    token, newcomer = cluster.ask(1, ClusterToken()), cluster.add()
+    cluster.hardware[newcomer.id] = {}
+    cluster.boot(newcomer.id)
+    cluster.until(lambda: token.done, 5000)
+    join = cluster.ask(newcomer.id, ClusterJoin(token.ok["token"], ("10.0.0.4",), 20_000))
+    cluster.until(lambda: join.done and cluster.at_rest(), 30_000)
+    assert "n4 has no watchdog" in typed(cluster, 1, "stonith watchdog status").out
+    cluster.hardware.clear()
+    cluster.until(lambda: notes_of(cluster, newcomer.id) == f"{BITE_MS}:quorum", 5000)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("line", ["cluster stop --all", "cluster destroy sim --all --yes"])
+def test_stopping_all_nodes_resets_none(typed, line):
+    cluster = unarmed()
+    typed(cluster, 1, ENABLE)
+    ran = typed(cluster, 1, line)
+    assert ran.status == 0, ran.err
+    cluster.run(3 * BITE_MS)
+    assert not bites(cluster) and not armed_nodes(cluster)
