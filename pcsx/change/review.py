@@ -10,6 +10,7 @@ from pcsx.change.policy import Strictness, can_refuse_outage, weigh
 from pcsx.change.preserve import preserve
 from pcsx.change.rules import (
     deletions,
+    duplicates,
     exports,
     fence_devices,
     guests,
@@ -48,6 +49,7 @@ SAFETY: Final = (
     ChangeRule(fence_devices.check_switches, Strictness.UNLESS_IMPORTED_OR_FOREIGN),
     ChangeRule(fence_devices.check_recovery, needs_cluster=True),
     ChangeRule(fence_devices.check_watchdog_device, needs_cluster=True),
+    ChangeRule(duplicates.check_declarations, Strictness.UNLESS_IMPORTED_OR_FOREIGN),
     ChangeRule(exports.check_exports, Strictness.UNLESS_IMPORTED_OR_FOREIGN),
     ChangeRule(virtual_ips.check_configured_addresses, Strictness.UNLESS_IMPORTED),
     ChangeRule(virtual_ips.check_node_addresses, needs_cluster=True),

@@ -68,7 +68,9 @@ def exclusive_resources(cib: Cib) -> ExclusiveResources:
 
 def _may_run_twice(owners: Sequence[etree._Element]) -> bool:
     """Return whether the meta attributes of *owners* allow a recovery before fencing."""
-    return any(value.lower() in ("nothing", "quorum") for value in _values(owners, "requires"))
+    return any(
+        value.lower() in ("nothing", "quorum") for value in possible_meta_values(owners, "requires")
+    )
 
 
 def _limits_of(primitive: etree._Element, defaults: Sequence[etree._Element]) -> _Limits:
@@ -79,16 +81,21 @@ def _limits_of(primitive: etree._Element, defaults: Sequence[etree._Element]) ->
         counts = (engine.get("promoted-max") or engine.get("masters") for engine in parent)
         return _Limits(promoted="1" in counts)
     owners = (parent, *defaults)
-    is_promotable = parent.tag == "master" or any(map(parse_bool, _values(owners, "promotable")))
-    primaries = {*_values(owners, "promoted-max"), *_values(owners, "master-max")}
+    is_promotable = parent.tag == "master" or any(
+        map(parse_bool, possible_meta_values(owners, "promotable"))
+    )
+    primaries = {
+        *possible_meta_values(owners, "promoted-max"),
+        *possible_meta_values(owners, "master-max"),
+    }
     return _Limits(
-        resource={*_values(owners, "clone-max")} == {"1"},
+        resource={*possible_meta_values(owners, "clone-max")} == {"1"},
         instance=True,  # only the instances of a globally unique clone have numbers
         promoted=is_promotable and primaries <= {"1", ""},
     )
 
 
-def _values(owners: Sequence[etree._Element], name: str) -> Iterator[str]:
+def possible_meta_values(owners: Sequence[etree._Element], name: str) -> Iterator[str]:
     """Yield the values that the meta attribute *name* may have; "" if it may be unset."""
     for owner in owners:
         is_certain = False

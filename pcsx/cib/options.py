@@ -433,7 +433,8 @@ META: Final = _table((
     ),
     _choice(
         "requires", "", "nothing quorum fencing unfencing",
-        "Conditions that must be met before this resource can start",
+        "Conditions that must be met before this resource can start. With 'nothing', it fails over "
+        "without quorum or fencing, and can run twice during a network failure",
     ),
     _number(
         "migration-threshold", "INFINITY",

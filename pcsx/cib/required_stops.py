@@ -79,7 +79,7 @@ def _with_dependents(cib: Cib, steps: set[_Step]) -> RequiredStops:
         if order.is_mandatory
     ]
     orders += [((id, "stop"), (id, "demote")) for id in members_by_name(cib)]
-    steps = steps | reachable(steps, (*orders, *_colocations(cib)))
+    steps = steps | reachable(steps, (*orders, *colocated_steps(cib)))
     # Otherwise a file system would be unmounted under a database that keeps running.
     spared = {(id.removesuffix("/"), "demote") for id in left_alone(cib)}
     steps -= spared | reachable(spared, ((then, first) for first, then in orders))
@@ -87,7 +87,7 @@ def _with_dependents(cib: Cib, steps: set[_Step]) -> RequiredStops:
     return RequiredStops(_sorted(stopped), _sorted({id for id, _ in steps} - stopped))
 
 
-def _colocations(cib: Cib) -> Iterator[tuple[_Step, _Step]]:
+def colocated_steps(cib: Cib) -> Iterator[tuple[_Step, _Step]]:
     """Yield each step with the one that a mandatory colocation of two resources adds to it."""
     members = members_by_name(cib)
     for constraint in cib.tree.iterfind("configuration/constraints/rsc_colocation"):

@@ -27,6 +27,9 @@ FEATURES: Final[Range] = (OLDEST_LEVEL, 6)
 OWNERSHIP: Final = 6
 """From this level on, the log records the node of each resource that must run only once."""
 
+DUPLICABLE_RESOURCES: Final = 6
+"""From this level on, a resource with `requires=nothing` starts without quorum or a wait."""
+
 FAILURE_TIMEOUTS: Final = 6
 """From this level on, the failure timeout can differ from that of the timing profile."""
 

@@ -79,6 +79,8 @@ class FencingSummary(TypedDict):
     """The wait for a lost node's watchdog. 0: watchdogs are not used. Negative: it is computed."""
     has_sbd: NotRequired[bool]
     """Whether Pacemaker has found sbd running, with which it needs no fence device."""
+    all_duplicable: NotRequired[bool]
+    """Whether all services have `requires=nothing`, and so fail over without fencing."""
     last_done_s: NotRequired[int]
     device_faults: NotRequired[list[DeviceFault]]
     open: NotRequired[list[FencingCase]]

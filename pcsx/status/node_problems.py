@@ -39,11 +39,12 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[Problem]:
         if not node["unclean"] and not node["lost"]:
             return
     has_left_running = node.get("left_running") and (node["lost"] or not node["unclean"])
-    if not (has_left_running or node["lost"] or node["unclean"]):
+    may_hold_services = not status["cluster"]["fencing"].get("all_duplicable")
+    if may_hold_services and not (has_left_running or node["lost"] or node["unclean"]):
         yield from _unconfirmed_problems(node, status)
     if has_left_running:
         yield left_running_problem(node, status)
-    elif node["lost"]:
+    elif node["lost"] and may_hold_services:
         yield _lost_problem(node, status["at"])
     elif node["unclean"]:
         yield unclean_problem(node, status)

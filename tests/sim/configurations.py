@@ -29,6 +29,16 @@ SECOND: Final = """
   </instance_attributes>
 </primitive>
 """
+BALANCER: Final = """
+<group id="balancer">
+  <meta_attributes id="balancer-meta"><nvpair id="balancer-r" name="requires" value="nothing"/>
+  </meta_attributes>
+  <primitive id="front" class="ocf" provider="pcsx" type="dummy">
+    <operations><op id="front-monitor" name="monitor" interval="5s" timeout="20s"/></operations>
+  </primitive>
+  <primitive id="proxy" class="ocf" provider="pcsx" type="dummy"/>
+</group>
+"""
 RESOURCES: Final = GROUP + DB + CLONE + POWER
 EXCLUSIVE: Final = {"vip", "web", "db"}
 

@@ -38,8 +38,11 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
     elif exposed := sorted(_unfenceable(after, nodes) - _unfenceable(before, nodes)):
         text = f"no device can fence {listed(exposed)}, so services will not fail over from there"
     elif before.enabled and not after.enabled and len(members_of(new)) == 2:
+        from pcsx.cib.duplicable import read_declarations
+
         options = cluster_options(new)
         runs_alone = options.unsafe_two_node and options.no_quorum_policy is QuorumPolicy.IGNORE
+        runs_alone |= read_declarations(new).covers_all_services
         if not (runs_alone or change.facts.witness_addresses()):
             text = "without fencing, services will not fail over between the two nodes"
     elif (option := _option_against_failover(new)) and not _option_against_failover(base):

@@ -45,6 +45,7 @@ class AwaitedNodes:
             for wait in (
                 self._wait_for_silent(node, is_first=is_first),
                 self._wait_for_absent(node, now),
+                self._wait_for_first_contact(node),
             )
             if wait is not None
         ]
@@ -65,6 +66,21 @@ class AwaitedNodes:
             return until_ms, f"waiting until all nodes agree that {node.name} is lost"
         return None
 
+    def _wait_for_first_contact(self, node: RingNode) -> tuple[int, str] | None:
+        """Return how long a daemon that has just started listens for *node*.
+
+        Duplicable resources need no quorum, so every reboot would otherwise start a second copy.
+        """
+        state, began_ms = self._cluster_state, self._takeover_waits.began_ms
+        assert began_ms is not None
+        if node.id in state.members or node.id in state.lost_ms:
+            return None
+        declarations = state.declarations
+        if not declarations.duplicable or (state.quorum.quorate and not state.is_unseen(node.id)):
+            return None
+        wait_ms = REJOIN_MS if state.reaches(node.id) is Reach.UP else state.config.timers.down_ms
+        return began_ms + wait_ms, f"waiting for {node.name}, which has not come online yet"
+
     def _wait_for_absent(self, node: RingNode, now: Now) -> tuple[int, str] | None:
         """Return the wait for a node that is unseen, was just fenced, or may rejoin at once."""
         cluster_state, began_ms = self._cluster_state, self._takeover_waits.began_ms
@@ -74,6 +90,8 @@ class AwaitedNodes:
         if not cluster_state.is_ghost(node.id):
             self._fenced_since_ms.pop(node.id, None)
         if cluster_state.is_unseen(node.id) and cluster_state.quorum.quorate:
+            if not cluster_state.fencing and cluster_state.declarations.covers_all_services:
+                return None
             takeover_wait = self._takeover_waits.wait_and_end(node.id)
             until_ms = began_ms + cluster_state.options.dc_deadtime_ms
             if takeover_wait is not None:  # without fencing, also wait until a takeover is safe

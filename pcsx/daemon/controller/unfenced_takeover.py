@@ -99,6 +99,8 @@ class UnfencedTakeover:
         state, wait = self._cluster_state, self.wait_of(id)
         if wait is None or state.is_unseen(id) or resource in state.implied:
             return False
+        if state.is_duplicable(resource or ""):
+            return False
         records = state.node_table.nodes[id].history.records()
         return wait.wait_ms is not None or all(record.status == PENDING for record in records)
 

@@ -220,6 +220,7 @@ class Executor:
     *children* yields unique ids for child processes. *sees_lease* returns whether the leader's
     lease is valid in a term. *metadata* is shared, and fills up as the agents' metadata is read.
     *fenced_since* returns whether a fencing was open at a time (epoch seconds) or later.
+    A resource for which *is_duplicable* is true starts without the lease.
     """
 
     def __init__(
@@ -231,11 +232,13 @@ class Executor:
         metadata: Metadata,
         parallel: int = PARALLEL,
         fenced_since: Callable[[int], bool] = lambda wall_s: False,
+        is_duplicable: Callable[[str], bool] = lambda resource: False,
     ) -> None:
         self.host = host
         self._fenced_since = fenced_since
         self._children = children
         self._sees_lease = sees_lease
+        self._is_duplicable = is_duplicable
         self._metadata = metadata
         self.parallel = parallel
         self.hard_limit = 0
@@ -603,7 +606,8 @@ class Executor:
         if order.task == "delete":
             return self._delete_resource(resource, order)
         # Without the lease, a newer leader may exist and may have started the resource elsewhere.
-        if order.task in STARTS and not self._sees_lease(order.term, now):
+        lacks_lease = order.task in STARTS and not self._sees_lease(order.term, now)
+        if lacks_lease and not self._is_duplicable(order.resource):
             self._mark_idle(order.resource, resource)
             return [self._remember_answer(order, OrderRefused(order, "STALE"))]
         operation.step, *operation.steps = self._calls_for(order)

@@ -132,6 +132,7 @@ class MemberComponents:
             sees_lease=lambda term, now: ring.log.sees_lease(term, now) or state.runs_alone,
             metadata=metadata,
             fenced_since=lambda wall_s: state.ledger.fenced_since(wall_s),
+            is_duplicable=state.is_duplicable,
         )
         parts.add_machine(own_executor, self.member_port.run)
         self.local = LocalNode(self.me, own_executor, lambda: state.options.start_failure_is_fatal)

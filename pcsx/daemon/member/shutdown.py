@@ -112,6 +112,8 @@ class Shutdown(MemberPart):
         """Whether this node stops its resources itself, in order to leave."""
         self._must_exit = False
         """Whether this boot ends after its stops, because of `no-quorum-policy=fence`."""
+        self._kept_running: frozenset[str] = frozenset()
+        """The duplicable resources that were spared when the others stopped without quorum."""
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:
         """Return the handlers of orders to leave, and of the attribute of the watchdog."""
@@ -418,10 +420,20 @@ class Shutdown(MemberPart):
         return self._stop_without_quorum("quorum was not reached after startup", now)
 
     def _stop_without_quorum(self, why: str, now: Now) -> list[Effect]:
-        """Stop all resources here, in the order and within the limits of the configuration."""
-        rules = self.rules
+        """Stop the resources that need quorum, in the configured order and time limits."""
+        rules, unprobed = self.rules, self._missing_probes
+        if not self._must_exit:
+            local_resources = {*self._local.history.resources, *self._local.executor.active}
+            local_resources |= {order.resource for order in unprobed}
+            self._kept_running = frozenset(
+                filter(self._cluster_state.is_duplicable, local_resources)
+            )
         stop = executor.StopAll(
-            why, limits=rules.limits, before=rules.before, unprobed=self._missing_probes
+            why,
+            limits=rules.limits,
+            before=rules.before,
+            unprobed=unprobed,
+            spared=self._kept_running,
         )
         return self._member_port.run(stop, now)
 
@@ -430,9 +442,21 @@ class Shutdown(MemberPart):
         self._awaits_quorum = False
         if not self._cluster_state.stops_resources or self._must_exit:
             return []
+        return self._resume(now)
+
+    def _resume(self, now: Now) -> list[Effect]:
+        """Execute the DC's orders again."""
         self._state_writer.set_stops_resources(False)
         self.watchdog_policy.stops_by_ms = None
-        return [] if self._stopping else self._member_port.run(executor.Resume(), now)
+        kept, self._kept_running = self._kept_running, frozenset()
+        if self._stopping:
+            return []
+        effects = self._member_port.run(executor.Resume(), now)
+        # `StopAll` has cancelled their monitors, which the DC orders again only after a probe.
+        for resource in sorted(kept):
+            cleaned = self._local.clean(resource, refresh=True, keeps_deleted=False)
+            effects += self._member_port.apply_local_effects(cleaned, now)
+        return effects
 
     def _set_stop_deadline(self, now: Now) -> None:
         """Set the deadline for the stops, after which the watchdog resets this machine."""
@@ -490,6 +514,9 @@ class Shutdown(MemberPart):
             return [*effects, *self.leave(now)]
         if self._must_exit:
             return [*effects, SendToHeart(Unconfigure()), LeftRing("quorum was lost")]
+        # The local DC takes care of the duplicable resources. No others start without the lease.
+        if self._kept_running and not failed:
+            effects += self._resume(now)
         return effects
 
     # --- the watchdog -----------------------------------------------------------------------------

@@ -129,6 +129,8 @@ def _recovery_facts(state: ClusterState, takeover: Takeover) -> RecoveryFacts:
     voters, nodes = Voters(state.config), state.node_table.nodes
 
     def needs_confirmation(id: int) -> bool:
+        if state.declarations.covers_all_services:
+            return False
         if id in voters.pair:
             return state.freezes_alone
         return takeover.needs_confirmation(id, nodes.get(id))

@@ -25,6 +25,7 @@ from typing import Final
 
 from pcsx.cib import Cib
 from pcsx.cib.cluster_options import ClusterOptions, QuorumPolicy, cluster_options
+from pcsx.cib.duplicable import Declarations, read_declarations
 from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.remote import (
     ImpliedNode,
@@ -69,6 +70,7 @@ from pcsx.daemon.state.ring_nodes import with_ring_nodes
 from pcsx.daemon.state.solo_status import SoloStatus
 from pcsx.readiness.known_faults import KnownFaults, with_known_faults
 from pcsx.ring.config import Address, RingConfig
+from pcsx.ring.feature_levels import DUPLICABLE_RESOURCES
 from pcsx.ring.port import PeerReach, Quorum, View
 from pcsx.ring.transport.frames import Boot, Reach, ReachReason
 from pcsx.values import NodeName
@@ -191,6 +193,17 @@ class ClusterState:
     def options(self) -> ClusterOptions:
         """Return the options of the committed configuration."""
         return cluster_options(self.ledger.replica.cib)
+
+    @property
+    def declarations(self) -> Declarations:
+        """Return which resources fail over without quorum, fencing or a wait."""
+        if self.config.level < DUPLICABLE_RESOURCES:
+            return Declarations()
+        return read_declarations(self.ledger.replica.cib)
+
+    def is_duplicable(self, resource: str) -> bool:
+        """Return whether *resource* may start while it might be running on a lost node."""
+        return resource.partition(":")[0] in self.declarations.duplicable
 
     @property
     def beside_pacemaker(self) -> list[int]:
@@ -474,6 +487,7 @@ class ClusterState:
                         name for name in connections if not self.is_standalone_remote(name)
                     }
                 state = without_connections(state, bundles, connections)
+                state = self._without_duplicable(state, node.id)
                 state = with_known_faults(state, self.known_faults)
                 state = with_attributes(state, replicas.get(state.id, {}))
                 states.append(left_alone(state) if is_held else state)
@@ -490,6 +504,16 @@ class ClusterState:
             tuple((name, tuple(sorted(state.items()))) for name, state in self.tickets.items()),
             "".join(entry.text for entry in self.unfinished_removals()),
         )
+
+    def _without_duplicable(self, state: NodeStateRecord, id: int) -> NodeStateRecord:
+        """Drop the history of duplicable resources if node *id* is lost, so that they fail over."""
+        if id in self.members or self.is_clean_down(id) or not self.declarations.duplicable:
+            return state
+        node = self.node_table.nodes.get(id)
+        if node is None or node.left_running:  # its daemon was stopped, as for an upgrade
+            return state
+        kept = (history for history in state.resources if not self.is_duplicable(history.id))
+        return replace(state, resources=tuple(kept))
 
     @property
     def tickets(self) -> dict[str, State]:

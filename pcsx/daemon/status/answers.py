@@ -206,6 +206,7 @@ def fencing_summary(
     return {
         "required": cluster_state.options.fencing_enabled,
         "devices": devices,
+        "all_duplicable": cluster_state.declarations.covers_all_services,
         "watchdog_timeout_ms": watchdog_timeout_ms,
         "last_done_s": last_success_s,
         "device_faults": [*device_faults(cluster_state)],

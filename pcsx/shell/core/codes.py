@@ -181,6 +181,10 @@ and configure the path to that file instead.
 change-too-large: The change is too large to replicate. Make several smaller changes.
 value-shared: Two resources have the same value for a parameter that their agent requires to be \
 unique.
+duplicate-harmful: requires=nothing declares that a second copy of a resource is harmless. That is \
+never true of storage, databases and virtual machines.
+duplicate-ineffective: A resource fails over without quorum only if it and everything that it \
+depends on have requires=nothing. Defaults and rules do not count, and bundles always need quorum.
 switch-shared: Fence devices for different nodes have the same address, so fencing one node would \
 also power off the others. Give each node its own address or plug.
 timeout-short: The operation's timeout is shorter than the agent recommends, so a slow operation \

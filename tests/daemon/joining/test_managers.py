@@ -13,8 +13,8 @@ import pytest
 
 from pcsx.agents import Host
 from pcsx.agents.types import Exit
-from pcsx.daemon.effects import OpenStream, Reply, Spawn, StartNewBoot
-from pcsx.daemon.events import Caller, ChildExited, Requested
+from pcsx.daemon.effects import InspectHardware, OpenStream, Reply, Spawn, StartNewBoot
+from pcsx.daemon.events import Caller, ChildExited, HardwareInspected, Requested
 from pcsx.daemon.joining import managers
 from pcsx.daemon.node import Brain
 from pcsx.protocol import ClusterJoin, NodeInfo, NodeStart
@@ -69,6 +69,8 @@ def node(*, stopped: bool = False) -> Brain:
 def asked(made: Brain, request: Any, found: Exit = RUNS) -> list[Any]:
     """Ask *request*, and let the look at the machine end with *found*."""
     effects = made.step(Requested(1, 1, request.to_json(), ROOT), now(1))
+    if isinstance(effects[0], InspectHardware):
+        effects = made.step(HardwareInspected(effects[0].ticket, {}), now(1))
     (search_command,) = [each for each in effects if isinstance(each, Spawn)]
     return made.step(ChildExited(search_command.child, found), now(2))
 
@@ -118,3 +120,10 @@ def test_setup_is_refused_where_another_node_runs_pacemaker_unless_it_is_taken_o
         beside(town, "n3")
         town.found(**more)
         assert town.error is None
+
+
+def test_setup_with_watchdog_fencing_creates_nothing_if_a_node_has_no_watchdog():
+    town = Town("n1", "n2", "n3")
+    town.found(needs_watchdog=True, force=True)
+    assert "n3 has no watchdog" in str(town.error)
+    assert town.as_it_was()

@@ -1,0 +1,28 @@
+"""Refuse `requires=nothing` for storage and databases, and warn where it is not enough."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from pcsx.change.facts import PendingChange
+from pcsx.errors import Finding
+from pcsx.text.listing import listed
+
+
+def check_declarations(change: PendingChange) -> Iterator[Finding]:
+    """Yield findings for the resources that are newly declared as duplicable, but cannot be."""
+    if change.new.tree.find("configuration//nvpair[@name='requires']") is None:
+        return
+    from pcsx.cib.duplicable import read_declarations  # slow to load and rarely needed
+
+    before, after = read_declarations(change.base), read_declarations(change.new)
+    for id in sorted(after.stateful - before.stateful):
+        text = f"requires=nothing would let {id} run twice, which can destroy its data"
+        hint = "Storage, databases and virtual machines need fencing. Remove that meta attribute."
+        yield Finding.error("duplicate-harmful", id, text, hint=hint, force="duplicate-harmful")
+    if change.facts.is_live and (ids := sorted(after.ineffective - before.ineffective)):
+        text = (
+            f"{listed(ids)} will not fail over without quorum. Set requires=nothing on each "
+            "resource or its group, and on everything that it depends on"
+        )
+        yield Finding.warning("duplicate-ineffective", ids[0], text)
