@@ -107,6 +107,7 @@ FAULTS: Final = (
 
     # --- services
     _fault(service_faults.crash_service, _MONITOR),
+    _fault(service_faults.crash_loop, _MONITOR, ("setup-defaults",)),
     _fault(service_faults.fail_monitor, _MONITOR, needs_cleanup=True),
     _fault(service_faults.fail_start, _MONITOR, needs_cleanup=True),
     _fault(service_faults.fail_stop, _MONITOR, FENCING, needs_cleanup=True),
@@ -167,6 +168,10 @@ COMMANDS: Final = (
     _command("stop-cluster", "cluster stop --all", "cluster start --all", share=2),
     _command("remove-node", "cluster node remove {node}", "", THREE_OR_MORE),
     _command("disable-device", "stonith disable power", "stonith enable power", DEVICE),
+    _command("enable-watchdogs", "stonith watchdog enable", "stonith watchdog disable",
+             ("unarmed-watchdog",), (*THREE_OR_MORE, "witness"), recovery_ms=20_000),
+    _command("shorten-detection", "quorum update failure_timeout=2s",
+             "quorum update failure_timeout=8s", ("slow-detection",)),
     _command("clear-fence-history", "stonith history cleanup"),
     _command("ticket-standby", "ticket standby site", "ticket activate site", _TICKET),
     _command("ticket-revoke", "ticket revoke site --force", "ticket grant site --force", _TICKET),

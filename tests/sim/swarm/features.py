@@ -21,6 +21,8 @@ from tests.sim.swarm.traits import (
 
 REMOTE_RECOVERY_MS: Final = 60_000
 """A connection that is being started waits this long for its node."""
+RETRY_MS: Final = 40_000
+"""A service that has used up its failures is started again within this time."""
 _MOVES: Final = ("node-standby", "ban", "move-service", "drain", "stop-node")
 _LOSSES: Final = ("isolate", "power-off", "fence", "cut-link", "reboot-switch")
 _FENCES: Final = (DEVICE, TWO_OR_MORE, _LOSSES)
@@ -55,6 +57,8 @@ FEATURES: Final = (
     _quorum_option("wait-for-all"),
     _quorum_option("auto-tie-breaker"),
     _quorum_option("allow-downscale"),
+    Feature("slow-detection", share=0.04, group="quorum",
+            arguments={"options": (("failure_timeout", "8s"),)}, recovery_ms=30_000),
     Feature("witness", share=0.08, group="quorum", needs=(("2-nodes", "4-nodes"),),
             set_up=lambda scene: scene.cluster.add_witness()),
     _policy("freeze"),
@@ -71,6 +75,10 @@ FEATURES: Final = (
             properties={"stonith-watchdog-timeout": "-1"},
             rewrite=lambda text: text.replace(xml.POWER, ""), recovery_ms=20_000),
     Feature("watchdog", share=0.08, arguments={"watchdog_ms": 5000}, needs_power_on=True),
+    Feature("discovered-watchdog", share=0.5, needs=(("watchdog-fencing",),),
+            properties={"arm-watchdog": "hardware"}, before_boot=set_up.discover_watchdogs),
+    Feature("unarmed-watchdog", share=0.5, needs=(("watchdog",), ("no-fencing", *DEVICE)),
+            before_boot=set_up.discover_watchdogs),
     Feature("host-list", share=0.7, needs=(("fence-race",),), rewrite=fence_races.with_host_list),
     Feature("fence-race", share=0.03, allows_only=_RACE,
             needs=(("fence_late_ms", "fence_unverified_ms"), ("cut-link", "reboot-switch")),
@@ -91,6 +99,8 @@ FEATURES: Final = (
     Feature("stay", share=0.5, needs=(("migration_fails",),), evidence="migration_fails",
             meta={"db": {"pcsx-failed-migration": "stay"}}),
     Feature("failure-timeout", share=0.2, meta={"db": {"failure-timeout": "10s"}}),
+    Feature("setup-defaults", share=0.15, set_up=set_up.add_setup_defaults, recovery_ms=RETRY_MS),
+    Feature("duplicable", share=0.12, resources=xml.BALANCER),
     Feature("shutdown-lock", share=0.15, properties={"shutdown-lock": "true"}),
     Feature("ticket", share=0.1, set_up=set_up.add_ticket),
 

@@ -177,7 +177,7 @@ class Recovery:
         if is_deleted and cluster.active("spare") and not may_be_released:
             return f"the deleted spare is running on {cluster.active('spare')}"
         home = tree.xpath("string(//rsc_location[@id='db-home']/@node)")
-        may_stay = self._names & {"displaced", "migration_fails", "crash-service"}
+        may_stay = self._names & {"displaced", "migration_fails", "crash-service", "crash-loop"}
         if remotes and cluster.online(home) and not may_stay and cluster.active("db") != [home]:
             return f"db has not returned to {home}"
         return ""

@@ -9,6 +9,7 @@ from tests.sim.swarm.set_up import TICKET
 from tests.sim.trouble import Scene
 
 SLOW_MS: Final = 12_000
+CRASH_MS: Final = 10
 LEASE_S: Final = 4
 
 
@@ -98,6 +99,14 @@ def fail_start(scene: Scene) -> None:
         failing.update((id, "db", "start") for id in scene.cluster.machines)
     _break(scene, "db", "start")
     crash_service(scene)
+
+
+def crash_loop(scene: Scene) -> None:
+    """Have `db` exit just after each start, on every node, until the faults end."""
+    if not scene.over:
+        for machine in scene.cluster.machines.values():
+            machine.services.pop("db", None)
+        scene.cluster.at(CRASH_MS, lambda: crash_loop(scene))
 
 
 def fail_demote(scene: Scene) -> None:

@@ -7,6 +7,7 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.cib.new_cluster import DEFAULTS_PREFIX, RESOURCE_DEFAULTS
 from pcsx.common.sbd_report import ATTRIBUTE, ReaderReport
 from pcsx.protocol import TicketSet, Tool
 from tests.sim.agents import AgentCall, AgentModel
@@ -46,6 +47,21 @@ def report_power(scene: Scene) -> None:
 
 def enable_forecasts(scene: Scene) -> None:
     scene.cluster.makes_forecasts = True
+
+
+def discover_watchdogs(scene: Scene) -> None:
+    scene.cluster.discovers_watchdogs = True
+
+
+def add_setup_defaults(scene: Scene) -> None:
+    """Add the resource defaults of `cluster setup`, with which a service can use up its nodes."""
+
+    def change(tree: etree._Element) -> None:
+        for name, value in RESOURCE_DEFAULTS:
+            pair = f'<nvpair id="{DEFAULTS_PREFIX}{name}" name="{name}" value="{value}"/>'
+            append_to(tree, "configuration/rsc_defaults/meta_attributes", pair)
+
+    scene.cluster.edit(change)
 
 
 def add_ticket(scene: Scene) -> None:
