@@ -99,4 +99,5 @@ nav:
       - internals/handshakes.md
       - internals/scheduler.md
       - internals/ownership.md
+      - internals/fence-race.md
       - internals/style.md

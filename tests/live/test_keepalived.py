@@ -35,7 +35,7 @@ INSTANCE = """vrrp_instance website {
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
     """keepalived holds the virtual IP on n2, and pcsx has a cluster without services."""
-    with Lab(3, systemd.SystemdMachine) as lab:
+    with Lab(2, systemd.SystemdMachine) as lab:
         cluster = Cluster(lab)
         for machine in lab.machines:
             instance = INSTANCE % (150 if machine.name == "n2" else 100 - machine.number, SERVICE)
@@ -43,7 +43,7 @@ def cluster() -> Iterator[Cluster]:
             machine.put("/etc/keepalived/conf.d/website.conf", instance.encode())
             machine.put("/usr/local/bin/pcsx", COMMAND.encode(), 0o755)
         cluster.form()
-        cluster.pcsx('stonith create power fence_dummy pcmk_host_list="n1 n2 n3"')
+        cluster.pcsx("cluster setup lab n1 n2 --fencing none --idempotent")
         for machine in lab.machines:
             machine.run("systemctl enable --now nginx keepalived 2>&1")
         until(lambda: holders(lab) == ["n2"], 60, "keepalived has elected n2")
@@ -74,10 +74,10 @@ def test_change_over_and_way_back_never_put_the_address_on_two_nodes(cluster: Cl
     lab, fetch = cluster.lab, f"curl -sf -m 5 http://{SERVICE}/"
     probe, began = lab.probe(SERVICE), time.time()
     warnings = run_section(lab, "Change over")
-    assert f"keepalived is running with {SERVICE} on n1, n2, n3" in warnings
+    assert f"keepalived is running with {SERVICE} on n1, n2" in warnings
     until(lambda: cluster.where("nginx"), 60, "pcsx has started the service")
     cluster.settle()
-    assert cluster.where("vip") == holders(lab) and lab["n3"].run(fetch).out
+    assert cluster.where("vip") == holders(lab) and lab["n2"].run(fetch).out
     seen = probe.stop()
     print(f"change-over: down for {seen.outage_s(began):.1f} s")
     assert not seen.doubled and not cluster.status()["failures"]
@@ -87,7 +87,29 @@ def test_change_over_and_way_back_never_put_the_address_on_two_nodes(cluster: Cl
     until(lambda: holders(lab) == ["n2"], 60, "keepalived has elected n2")
     cluster.pcsx("resource refresh")
     cluster.settle()
-    assert holders(lab) == ["n2"] and lab["n3"].run(fetch).out
+    assert holders(lab) == ["n2"] and lab["n1"].run(fetch).out
     seen = probe.stop()
     print(f"way back: down for {seen.outage_s(began):.1f} s")
     assert not seen.doubled
+
+
+def test_two_nodes_without_fencing_survive_a_split_and_a_power_cut(cluster: Cluster):
+    lab = cluster.lab
+
+    def await_green() -> None:
+        until(lambda: not cluster.pcsx("status --check", check=False).status, 120, "green", 2)
+
+    run_section(lab, "Change over")
+    await_green()
+    lab.partition([lab["n1"]], [lab["n2"]])
+    until(lambda: holders(lab) == ["n1", "n2"], 30, "both nodes have the address")
+    lab.partition()
+    await_green()
+    (holder,) = holders(lab)
+
+    (survivor,) = (machine for machine in lab.machines if machine.name != holder)
+    lab[holder].power_off()
+    until(lambda: cluster.where("nginx") == [survivor.name], 60, "the service fails over", 1)
+    assert survivor.run(f"curl -sf -m 5 http://{SERVICE}/").out
+    assert "confirm" not in cluster.pcsx("status").out
+    print(cluster.pcsx("status").out, cluster.pcsx("why vip").out)
