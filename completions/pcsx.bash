@@ -160,7 +160,7 @@ _pcsx_words() {
         'status nodes') printf '%s\n' 'corosync' 'both' 'config' ;;
         'status query') printf '%s\n' 'resource' 'exists' 'is-type' 'is-state' 'get-nodes' ;;
         'status resources') printf '%s\n' 'node=' ;;
-        'stonith') printf '%s\n' 'cleanup' 'config' 'confirm' 'create' 'defaults' 'delete' 'describe' 'description' 'disable' 'enable' 'failcount' 'fence' 'history' 'level' 'list' 'meta' 'op' 'refresh' 'sbd' 'status' 'test' 'update' 'update-scsi-devices' 'verify' ;;
+        'stonith') printf '%s\n' 'cleanup' 'config' 'confirm' 'create' 'defaults' 'delete' 'describe' 'description' 'disable' 'enable' 'failcount' 'fence' 'history' 'level' 'list' 'meta' 'op' 'refresh' 'sbd' 'status' 'test' 'update' 'update-scsi-devices' 'verify' 'watchdog' ;;
         'stonith cleanup') printf '%s\n' 'node=' 'operation=' 'interval=' ;;
         'stonith create') printf '%s\n' 'op' 'meta' ;;
         'stonith defaults') printf '%s\n' 'config' 'set' 'update' ;;
@@ -190,6 +190,7 @@ _pcsx_words() {
         'stonith test') printf '%s\n' 'node=' ;;
         'stonith update') printf '%s\n' 'op' 'meta' ;;
         'stonith update-scsi-devices') printf '%s\n' 'set' 'add' 'delete' 'remove' ;;
+        'stonith watchdog') printf '%s\n' 'disable' 'enable' 'status' ;;
         'store') printf '%s\n' 'delete' 'get' 'list' 'set' 'watch' ;;
         'tag') printf '%s\n' 'config' 'create' 'delete' 'update' ;;
         'tag update') printf '%s\n' 'add' 'remove' 'delete' ;;
@@ -230,7 +231,7 @@ _pcsx_options() {
         'cluster force-new') printf '%s\n' '--accept-loss' '--yes' ;;
         'cluster import') printf '%s\n' '--corosync_conf=' ;;
         'cluster rejoin') printf '%s\n' '--yes' ;;
-        'cluster setup') printf '%s\n' '--corosync_conf=' '--overwrite' '--no-cluster-uuid' '--no-keys-sync' '--start' '--enable' '--keep' '--profile=' '--failure-timeout=' '--cipher=' '--name=' ;;
+        'cluster setup') printf '%s\n' '--corosync_conf=' '--overwrite' '--no-cluster-uuid' '--no-keys-sync' '--start' '--enable' '--keep' '--fencing=' '--profile=' '--failure-timeout=' '--cipher=' '--name=' ;;
         'cluster start') printf '%s\n' '--all' ;;
         'cluster stop') printf '%s\n' '--all' ;;
         'cluster takeover') printf '%s\n' '--corosync_conf=' '--yes' '--accept-actions' ;;
@@ -361,6 +362,7 @@ _pcsx_options() {
         'stonith sbd status') printf '%s\n' '--full' ;;
         'stonith status') printf '%s\n' '--hide-inactive' '--full' ;;
         'stonith update') printf '%s\n' '--agent-validation' ;;
+        'stonith watchdog enable') printf '%s\n' '--softdog' ;;
         'store watch') printf '%s\n' '--revision=' ;;
         'tag') printf '%s\n' '--output-format=' ;;
         'tag config') printf '%s\n' '--output-format=' ;;
@@ -1087,6 +1089,10 @@ _pcsx_is() {
         'stonith update') printf '%s\n' open ;;
         'stonith update-scsi-devices') printf '%s\n' open ;;
         'stonith verify') printf '%s\n' open ;;
+        'stonith watchdog') printf '%s\n' open ;;
+        'stonith watchdog disable') printf '%s\n' open ;;
+        'stonith watchdog enable') printf '%s\n' open ;;
+        'stonith watchdog status') printf '%s\n' open ;;
         'store') printf '%s\n' closed ;;
         'store delete') printf '%s\n' open ;;
         'store get') printf '%s\n' open ;;

@@ -320,7 +320,7 @@ function __pcsx_words
         case 'status resources'
             printf '%s\n' 'node='
         case 'stonith'
-            printf '%s\n' 'cleanup	Clear failures, so that the cluster tries to start a resource again.' 'config	Show how fence devices are configured, as text, as commands or as JSON.' 'confirm	Confirm that a lost node is powered off, so that its resources start elsewhere.' 'create	Create a fence device.' 'defaults	Show and set default values for all resources.' 'delete	Delete resources, together with their members and the constraints that refer to them.' 'describe	Show the parameters of a fence agent.' 'description	Show or set the description of an element.' 'disable	Stop resources and keep them stopped.' 'enable	Allow the cluster to start resources.' 'failcount	Show and clear the fail counts of resources.' 'fence	Fence a node now, by rebooting it or powering it off.' 'history	Show which nodes have been fenced.' 'level	Configure the order in which devices fence a node.' 'list	List the installed fence agents with their descriptions.' 'meta	Set meta attributes of a resource, group or clone; an empty value removes an attribute.' 'op	Add and delete resource operations, and set their defaults.' 'refresh	Delete a resource\'s operation history, and probe it again.' 'sbd	Configure SBD, which fences nodes by using shared disks and watchdogs.' 'status	Show which fence devices are running, and on which nodes.' 'test	Check that every node can query every fence device, without fencing any node.' 'update	Update the parameters, operations and meta attributes of a fence device.' 'update-scsi-devices	Change the disks of a SCSI fence device.' 'verify	Check that every device and node that a fencing level refers to exists.'
+            printf '%s\n' 'cleanup	Clear failures, so that the cluster tries to start a resource again.' 'config	Show how fence devices are configured, as text, as commands or as JSON.' 'confirm	Confirm that a lost node is powered off, so that its resources start elsewhere.' 'create	Create a fence device.' 'defaults	Show and set default values for all resources.' 'delete	Delete resources, together with their members and the constraints that refer to them.' 'describe	Show the parameters of a fence agent.' 'description	Show or set the description of an element.' 'disable	Stop resources and keep them stopped.' 'enable	Allow the cluster to start resources.' 'failcount	Show and clear the fail counts of resources.' 'fence	Fence a node now, by rebooting it or powering it off.' 'history	Show which nodes have been fenced.' 'level	Configure the order in which devices fence a node.' 'list	List the installed fence agents with their descriptions.' 'meta	Set meta attributes of a resource, group or clone; an empty value removes an attribute.' 'op	Add and delete resource operations, and set their defaults.' 'refresh	Delete a resource\'s operation history, and probe it again.' 'sbd	Configure SBD, which fences nodes by using shared disks and watchdogs.' 'status	Show which fence devices are running, and on which nodes.' 'test	Check that every node can query every fence device, without fencing any node.' 'update	Update the parameters, operations and meta attributes of a fence device.' 'update-scsi-devices	Change the disks of a SCSI fence device.' 'verify	Check that every device and node that a fencing level refers to exists.' 'watchdog	Fence nodes with their own watchdogs, without a BMC.'
         case 'stonith cleanup'
             printf '%s\n' 'node=' 'operation=' 'interval='
         case 'stonith create'
@@ -379,6 +379,8 @@ function __pcsx_words
             printf '%s\n' 'op' 'meta'
         case 'stonith update-scsi-devices'
             printf '%s\n' 'set' 'add' 'delete' 'remove'
+        case 'stonith watchdog'
+            printf '%s\n' 'disable	Stop using watchdogs for fencing, and disarm them.' 'enable	Find and arm the watchdog of each node, and use it for fencing.' 'status	Show each node\'s watchdog, and whether it is used for fencing.'
         case 'store'
             printf '%s\n' 'delete	Remove a key.' 'get	Show the value of one key.' 'list	List keys with their types and values, optionally only those that begin with PREFIX.' 'set	Set a key.' 'watch	Show the keys that begin with PREFIX, and then follow changes until you press Ctrl-C.'
         case 'tag'
@@ -455,7 +457,7 @@ function __pcsx_options
         case 'cluster rejoin'
             printf '%s\n' '--yes	Do not ask for confirmation.'
         case 'cluster setup'
-            printf '%s\n' '--corosync_conf=	Write the configuration to this corosync.conf, without changing any node.' '--overwrite	Replace an existing corosync.conf.' '--no-cluster-uuid	Do not write a UUID into corosync.conf.' '--no-keys-sync	Accepted for compatibility with pcs. Nodes always get new keys.' '--start	Accepted for compatibility with pcs. The cluster always starts.' '--enable	Start the daemon at boot on all nodes.' '--keep	Do not roll back the nodes if setup fails.' '--profile=	The timing profile for failure detection: fast, standard, vm or wan.' '--failure-timeout=	How long a node can miss heartbeats before it is considered lost, such as 30s in a cloud.' '--cipher=	The cipher suite: default or fips. If any node is in FIPS mode, fips is selected automatically.' '--name=	Accepted for compatibility; has no effect.'
+            printf '%s\n' '--corosync_conf=	Write the configuration to this corosync.conf, without changing any node.' '--overwrite	Replace an existing corosync.conf.' '--no-cluster-uuid	Do not write a UUID into corosync.conf.' '--no-keys-sync	Accepted for compatibility with pcs. Nodes always get new keys.' '--start	Accepted for compatibility with pcs. The cluster always starts.' '--enable	Start the daemon at boot on all nodes.' '--keep	Do not roll back the nodes if setup fails.' '--fencing=	How a lost node is fenced: watchdog, softdog (a software watchdog where there is no other) or none. Omit it if you will create fence devices.' '--profile=	The timing profile for failure detection: fast, standard, vm or wan.' '--failure-timeout=	How long a node can miss heartbeats before it is considered lost, such as 30s in a cloud.' '--cipher=	The cipher suite: default or fips. If any node is in FIPS mode, fips is selected automatically.' '--name=	Accepted for compatibility; has no effect.'
         case 'cluster start'
             printf '%s\n' '--all	Start all nodes.'
         case 'cluster stop'
@@ -716,6 +718,8 @@ function __pcsx_options
             printf '%s\n' '--hide-inactive	Hide resources that are not running.' '--full	Accepted for compatibility; has no effect.'
         case 'stonith update'
             printf '%s\n' '--agent-validation	Have the agent validate the parameters.'
+        case 'stonith watchdog enable'
+            printf '%s\n' '--softdog	Use the kernel\'s software watchdog on nodes that have no other.'
         case 'store watch'
             printf '%s\n' '--revision=	Show changes after revision R.'
         case 'tag'
@@ -2157,6 +2161,14 @@ function __pcsx_is
         case 'stonith update-scsi-devices'
             printf '%s\n' open
         case 'stonith verify'
+            printf '%s\n' open
+        case 'stonith watchdog'
+            printf '%s\n' open
+        case 'stonith watchdog disable'
+            printf '%s\n' open
+        case 'stonith watchdog enable'
+            printf '%s\n' open
+        case 'stonith watchdog status'
             printf '%s\n' open
         case 'store'
             printf '%s\n' closed

@@ -57,7 +57,7 @@ def check_watchdog_device(change: PendingChange) -> Iterator[Finding]:
     is_new = agent in agents_of(change.new) and agent not in agents_of(change.base)
     if is_new and not cluster_options(change.new).watchdog_timeout_ms:
         text = f"{WATCHDOG_AGENT} arms no watchdog, and fences nothing. Run: {ENABLE_COMMAND}"
-        yield Finding.warning("fencing-missing", WATCHDOG_AGENT, text)
+        yield Finding.warning("watchdog-unused", WATCHDOG_AGENT, text)
 
 
 def has_services(cib: Cib) -> bool:

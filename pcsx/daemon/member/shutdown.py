@@ -534,13 +534,13 @@ class Shutdown(MemberPart):
         guards = watchdog_policy.next_commands(now, quorate=self._cluster_state.quorum.quorate)
         effects: list[Effect] = [SendToHeart(guard) for guard in guards]
         name, value = watchdog_policy.attribute
-        if (previous := self._local.attributes.get(name, "")) != value:
+        if self._local.attributes.get(name, "") != value:
             self._local.set(((name, value),))
             watchdog_policy.on_attribute_sent(value)
             if self._cluster_state.view is not None:
                 changed = messages.AttributesChanged(self._cluster_state.me, ((name, value),))
                 # Its delivery here ends the previous promise, so all others must have it by then.
-                multicast = port.Multicast(messages.encode(changed), safe=bool(previous))
+                multicast = port.Multicast(messages.encode(changed), safe=True)
                 effects += self._member_port.step_ring(multicast, now)
         return effects
 

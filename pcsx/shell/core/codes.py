@@ -401,6 +401,8 @@ time out.
 watchdog: The machine does not have a watchdog, so only a fence device can stop it if it hangs.
 watchdog-missing: A node has no watchdog that could fence it. To see what each node has, run pcsx \
 stonith watchdog status.
+watchdog-unused: A fence_watchdog device only limits watchdog fencing to some nodes. To turn that \
+on, run pcsx stonith watchdog enable.
 watchdog-busy: Only one program can use a watchdog, and another one has opened it.
 watchdog-needs-witness: When the link between two nodes fails, both lose quorum. A witness gives \
 quorum to one of them, so that only the other is reset.

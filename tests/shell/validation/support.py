@@ -14,6 +14,7 @@ from tests.shell.support import AGENTS, Ran, Shell
 from tests.shell.test_change_check import Cluster
 
 MORE_AGENTS = {
+    "stonith:fence_watchdog": {**AGENTS["stonith:fence_test"], "parameters": {}},
     "stonith:fence_ipmilan": AGENTS["stonith:fence_test"],
     "ocf:pacemaker:remote": {"parameters": {"server": {"type": "string"}}},
     "ocf:pcsx:vm": {"parameters": {"definition": {"type": "string"}}},
