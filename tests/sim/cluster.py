@@ -25,7 +25,7 @@ from pcsx.cib import Cib
 from pcsx.cib.new_cluster import first_document
 from pcsx.cib.patch import diff
 from pcsx.cib.replica import Replica
-from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch, check_watchdog
+from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch
 from pcsx.common.group_wire import pack_reply, read_reply
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
@@ -47,6 +47,7 @@ from pcsx.protocol import HEADER, GroupSend
 from pcsx.readiness.partial_forecast import update_forecast
 from pcsx.readiness.reports import empty_report
 from pcsx.readiness.start_checks import RoundResult
+from pcsx.readiness.watchdogs import check_watchdog
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.port import Note, Persist, Snapshot

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from typing import Final
 
-from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch, check_watchdog
+from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch
 from pcsx.common.lean import dataclass
 from pcsx.common.releases import WATCHDOG_SEARCH
 from pcsx.daemon.joining.managers import refusal
@@ -21,6 +21,7 @@ from pcsx.daemon.ports.dialogue import LocalEndpoint
 from pcsx.daemon.ports.suite_report import decode_keys, encode_keys
 from pcsx.errors import Failed, Finding
 from pcsx.protocol import ClusterSetup
+from pcsx.readiness.watchdogs import check_watchdog
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import MAX_NODES, PROFILES, Address
 from pcsx.ring.feature_levels import FEATURES, Range

@@ -119,7 +119,7 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     is_new = not (run.flag("idempotent") and is_set_up(run, wanted))
     if is_new:
         if search and len(wanted.nodes) == 2:
-            from pcsx.shell.nodes.watchdogs import NEEDS_WITNESS
+            from pcsx.shell.procedures.watchdogs import NEEDS_WITNESS
 
             hint = f"Run the setup without --fencing. {NEEDS_WITNESS.hint}"
             run.judge([replace(NEEDS_WITNESS, hint=hint)])

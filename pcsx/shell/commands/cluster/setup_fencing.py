@@ -10,10 +10,10 @@ from pcsx.common.fencing_hardware import (
     ENABLE_COMMAND,
     FencingHardware,
     WatchdogSearch,
-    check_watchdog,
 )
 from pcsx.errors import PcsxError
 from pcsx.protocol import GetStatus
+from pcsx.readiness.watchdogs import check_watchdog
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 
@@ -47,22 +47,18 @@ def current_method(run: Run) -> str:
 
 def apply_fencing(run: Run) -> None:
     """Configure the running cluster as `--fencing` says."""
-    from pcsx.cib.edit.properties import set_properties
-    from pcsx.shell.change.temporary import commit_step
-    from pcsx.shell.nodes.watchdogs import disable_watchdog_fencing, enable_watchdog_fencing
+    from pcsx.shell.procedures.watchdogs import disable_fencing, enable_watchdog_fencing
 
     current = current_method(run)
     if search := requested_search(run):
         enable_watchdog_fencing(run, search)
     elif current != "none" and run.acts("turn fencing off"):
-        if current:
-            disable_watchdog_fencing(run)
-        commit_step(run, lambda cib: set_properties(cib, {"stonith-enabled": "false"}))
+        disable_fencing(run)
 
 
 def print_choices(run: Run) -> None:
     """Say what a new cluster still needs in order to fail over."""
-    from pcsx.shell.nodes.watchdogs import read_hardware
+    from pcsx.shell.procedures.watchdogs import read_hardware
 
     with suppress(PcsxError):  # the setup has succeeded, with or without this advice
         nodes = run.source.call(GetStatus())["nodes"]

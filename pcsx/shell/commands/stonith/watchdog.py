@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from pcsx.change.intent import Intent
-from pcsx.common.fencing_hardware import ENABLE_COMMAND, WatchdogSearch, check_watchdog
+from pcsx.common.fencing_hardware import ENABLE_COMMAND, WatchdogSearch
+from pcsx.readiness.watchdogs import check_watchdog
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
@@ -34,7 +35,7 @@ def enable(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith watchdog enable
     """
-    from pcsx.shell.nodes.watchdogs import enable_watchdog_fencing
+    from pcsx.shell.procedures.watchdogs import enable_watchdog_fencing
 
     run.live_only("it arms the watchdogs of the nodes")
     search = WatchdogSearch.SOFTDOG if run.flag("softdog") else WatchdogSearch.HARDWARE
@@ -51,7 +52,7 @@ def disable(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith watchdog disable
     """
-    from pcsx.shell.nodes.watchdogs import disable_watchdog_fencing
+    from pcsx.shell.procedures.watchdogs import disable_watchdog_fencing
 
     run.live_only("it disarms the watchdogs of the nodes")
     disable_watchdog_fencing(run)
@@ -66,7 +67,7 @@ def status(run: Run, words: list[str]) -> None:
     """
     from pcsx.cib.cluster_options import cluster_options
     from pcsx.protocol import GetStatus
-    from pcsx.shell.nodes.watchdogs import read_hardware
+    from pcsx.shell.procedures.watchdogs import read_hardware
 
     run.live_only("it queries the nodes")
     options, nodes = cluster_options(run.cib()), run.source.call(GetStatus())["nodes"]

@@ -23,11 +23,11 @@ from pcsx.common.fencing_hardware import (
     SOFTDOG_LIMITS,
     FencingHardware,
     WatchdogSearch,
-    check_watchdog,
 )
 from pcsx.common.releases import WATCHDOG_SEARCH
 from pcsx.errors import Failed, Finding, PcsxError
 from pcsx.protocol import GetHardware, GetStatus, RingStatus
+from pcsx.readiness.watchdogs import check_watchdog
 from pcsx.shell.change.temporary import commit_step, interruptible, retry
 from pcsx.text.listing import listed
 
@@ -106,6 +106,13 @@ def disable_watchdog_fencing(run: Run) -> None:
     if ends_fencing:
         text = "there is no fence device, so fencing is now off, and a service can run twice"
         run.warn(text, code="fencing-missing")
+
+
+def disable_fencing(run: Run) -> None:
+    """Turn off all fencing, and leave no watchdog armed for it."""
+    if cluster_options(run.cib()).watchdog_search:
+        disable_watchdog_fencing(run)
+    _set_options(run, {_ENABLED: "false"})
 
 
 def _check_nodes(
