@@ -41,7 +41,11 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
     elif not fencing["required"]:
         text = "Fencing is off, so a node failure can corrupt data."
         if status["cluster"].get("freezes_alone"):
-            text = "Fencing is off, so services will not fail over between the two nodes."
+            text = (
+                "Fencing is off, so services will not fail over between the two nodes. Add a fence "
+                "device or a witness (pcsx quorum witness add), or set requires=nothing on "
+                "services that can safely run twice."
+            )
         # Enabling fencing without a device would end all starts and recovery.
         can_fence = fencing["devices"] or (armed and watchdog_timeout_ms)
         yield new_problem(kinds.FENCING_OFF if can_fence else kinds.NO_FENCING, text)

@@ -39,7 +39,7 @@ NOT_RUN = {
     "in test_compat": ("compat",),
     "in test_dry_run": ("booth", "cib", "dr", "config restore", "configure save", "report"),
     "need other machines or programs": (
-        "stonith sbd",
+        "stonith sbd", "stonith watchdog",
         "cluster accept", "cluster config", "cluster join", "cluster node add-guest",
         "cluster node add-remote", "cluster node delete-guest", "cluster node delete-remote",
         "cluster setup", "cluster takeover", "cluster link remove", "install-unit", "lock release",
