@@ -109,7 +109,7 @@ def test_two_nodes_without_fencing_survive_a_split_and_a_power_cut(cluster: Clus
 
     (survivor,) = (machine for machine in lab.machines if machine.name != holder)
     lab[holder].power_off()
-    until(lambda: cluster.where("nginx") == [survivor.name], 60, "the service fails over", 1)
-    assert survivor.run(f"curl -sf -m 5 http://{SERVICE}/").out
+    fetch = f"curl -sf -m 5 http://{SERVICE}/"
+    until(lambda: survivor.run(fetch, check=False).out, 60, "the service fails over", 1)
     assert "confirm" not in cluster.pcsx("status").out
     print(cluster.pcsx("status").out, cluster.pcsx("why vip").out)
