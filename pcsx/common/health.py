@@ -66,7 +66,7 @@ class ReplicaState(TypedDict, total=False):
     is_asynchronous: bool
     """Whether writes never wait for it, so that it counts towards `needs` only as the primary."""
     members: int
-    """How many instances commit together with it, itself included, if all of them accept writes."""
+    """How many instances commit together with it, itself included. Only primaries report it."""
     is_vital: bool
     """Whether the others would lose the service's own quorum if this instance crashed now."""
     is_excluded: bool

@@ -10,6 +10,7 @@ import pytest
 from pcsx.agents.bundled.adapters.drbd import observe
 from pcsx.agents.bundled.adapters.instance import ObservedInstance
 from pcsx.common.health import AgentHealth
+from pcsx.status.replica_problems import replica_problems
 
 HANDSHAKE = "[ 51.2] drbd r0: Handshake successful: Agreed network protocol version 101\n"
 SPLIT = "[ 51.3] block drbd0: helper command: /sbin/drbdadm split-brain minor-0\n"
@@ -95,6 +96,27 @@ def test_a_resource_that_is_down_or_in_another_role_does_not_serve(ask):
     for role, promoted in (("Primary", False), ("Secondary", True)):
         events = drbd8(role, "UpToDate", "Connected", "Secondary", "UpToDate")
         assert ask(events, promoted=promoted).replica["serves"] is False
+
+
+@pytest.mark.parametrize(
+    ("second_role", "link", "is_split"),
+    [
+        ("Primary", "Connecting Unknown DUnknown", True),
+        ("Primary", "Connected Primary UpToDate", False),
+        ("Secondary", "Connecting Unknown DUnknown", False),
+    ],
+)
+def test_two_primaries_without_a_link_are_split(ask, second_role, link, is_split):
+    instances = [
+        {
+            "id": "r0", "nodes": [node], "pending": "",
+            "role": "Promoted" if role == "Primary" else "Unpromoted",
+            "replica": ask(drbd8(role, "UpToDate", *link.split())).replica,
+        }
+        for node, role in (("n1", "Primary"), ("n2", second_role))
+    ]  # fmt: skip
+    kinds = [problem["kind"] for problem in replica_problems(instances)]
+    assert ("replicas-split" in kinds) == is_split
 
 
 def test_one_stale_volume_is_enough(ask):

@@ -11,7 +11,7 @@ import subprocess
 from typing import Final, NamedTuple
 
 from pcsx.agents.bundled.adapters.instance import ObservedInstance
-from pcsx.common.health import AgentHealth, warning
+from pcsx.common.health import AgentHealth, ReplicaState, warning
 
 _Fields = dict[str, str]
 _DISK_PROBLEMS: Final = {
@@ -103,13 +103,16 @@ def observe(instance: ObservedInstance) -> AgentHealth:
     health = problems if problems.text else AgentHealth(summary)
     if obstacle:
         health = health.plus(AgentHealth(severity="critical"))
-    return health.with_replica({
+    state: ReplicaState = {
         "serves": not obstacle,
         "is_current": mirror.is_in_step and mirror.has_data and not mirror.stale_disk,
         "is_vital": _is_vital(instance, mirror),
         # A node that is diskless by design can be promoted, but is no standby for a lost disk.
         "is_excluded": any(device.get("client") == "yes" for device in mirror.devices),
-    })  # fmt: skip
+    }
+    if mirror.is_primary:  # two primaries without a link each look healthy, but have diverged
+        state["members"] = 1 + len(mirror.connected)
+    return health.with_replica(state)
 
 
 def _run(instance: ObservedInstance, *words: str) -> str:
