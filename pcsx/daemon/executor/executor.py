@@ -948,6 +948,7 @@ class Executor:
         self._mark_idle(order.resource, resource)
         self._active.pop(order.resource, None)
         self._devices.pop(order.resource, None)
+        self._roles.forget(order.resource)
         untracked = self.untrack(order.resource)
         started = self._started.get(order.resource)
         is_handed_over = started is not None and is_successor(order.agent, started.agent)

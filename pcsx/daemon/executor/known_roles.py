@@ -37,6 +37,12 @@ class KnownRoles:
         """Return whether the last operation that shows the role of *resource* left it promoted."""
         return resource in self._promoted
 
+    def forget(self, resource: str) -> None:
+        """Forget *resource*, whose history was deleted, unless it may still be promoted."""
+        if resource in self._unpromoted:
+            self._unpromoted.remove(resource)
+            self._ever_promoted.discard(resource)
+
     def update(self, order: ActionOrder, outcome: Outcome) -> Outcome:
         """Update the role from the *outcome* of *order*, and return the outcome.
 

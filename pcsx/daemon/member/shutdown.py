@@ -131,6 +131,7 @@ class Shutdown(MemberPart):
         """Read how resources are stopped without quorum, if other nodes rely on that."""
         state = self._cluster_state
         self._takeover.set_timers(state.config)
+        self._takeover.forget_deleted(state.ledger.removals.gone, state.node_table.nodes.values())
         if not state.fencing or state.options.no_quorum_policy is QuorumPolicy.FENCE:
             self.rules = self._stop_rules(cib)
             self._takeover.set_stop_rules(self.rules)

@@ -184,6 +184,7 @@ class ReadinessChecks(MemberPart):
 
     def _on_cib_changed(self, _news: object, now: Now) -> list[Effect]:
         state = self._cluster_state
+        self.runs.forget_deleted(state.ledger.replica.cib, state.ledger.removals.gone)
         self.runs.forget_if_updating(state.ledger.replica.cib, str(state.name))
         return self.check_soon(now)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.checks import FAILS, HOLDS, RESULT_PREFIX
+from pcsx.cib.checks import FAILS, HOLDS, RESULT_PREFIX, configured
 from pcsx.cib.edit.procedures import RUNNING, turns
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.state.node_states import PENDING, failed
@@ -56,6 +56,15 @@ class ServiceRuns:
         """
         if self._runs and any((turn.node, turn.phase) == (node, RUNNING) for turn in turns(cib)):
             self._runs.clear()
+
+    def forget_deleted(self, cib: Cib, deleted: set[str]) -> None:
+        """Forget the *deleted* resources, and the health checks that *cib* no longer has."""
+        for table in (self._runs, self._reached_s):
+            for id in deleted.intersection(table):
+                del table[id]
+        if self._passed_s:
+            for name in self._passed_s.keys() - {check.attribute for check in configured(cib)}:
+                del self._passed_s[name]
 
     def record_health(self, attributes: Pairs, wall_s: int) -> bool:
         """Store the health check results in *attributes*; return whether there were any."""

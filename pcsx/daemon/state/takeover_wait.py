@@ -8,6 +8,7 @@ configuration changes, so `Takeover` assumes the worst configuration that it may
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from pcsx.cib.stop_time import StopRules, worst_of
@@ -84,6 +85,14 @@ class Takeover:
         """Record how long a stop of *resource* took."""
         base = resource.partition(":")[0]
         self._longest_stop_ms[base] = max(took_ms, self._longest_stop_ms.get(base, 0))
+
+    def forget_deleted(self, deleted: set[str], nodes: Iterable[NodeStatusTable]) -> None:
+        """Forget the stop durations of the *deleted* resources that none of the *nodes* has."""
+        if unused := deleted.intersection(self._longest_stop_ms):
+            # A node that is cut off still has to stop the resource, and the wait must cover that.
+            unused -= {id.partition(":")[0] for node in nodes for id in node.history.resources}
+        for id in unused:
+            del self._longest_stop_ms[id]
 
     def wait_for(self, node: int, node_state: NodeStatusTable | None, *, beat_ms: int) -> Wait:
         """Return how long to wait for *node*. *node_state* is the last status that it sent.

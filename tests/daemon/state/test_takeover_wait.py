@@ -116,3 +116,13 @@ def test_only_an_armed_watchdog_that_bites_on_loss_of_quorum_stands_in_for_fenci
     if found is not None:
         assert found >= 3000 + max(wanted_ms, 10_000)
     assert watchdog_wait_ms(None, wanted_ms=wanted_ms, keep_ms=3000) is None
+
+
+def test_stop_duration_of_a_deleted_resource_counts_while_a_node_still_has_it():
+    takeover, node_state = Takeover(), started("a")
+    takeover.set_stop_rules(LIKELY)
+    takeover.record_stop("a", 2000)
+    takeover.forget_deleted({"a"}, [node_state])
+    assert takeover.stop_ms(2, node_state) == 6000
+    takeover.forget_deleted({"a"}, [started("b")])
+    assert takeover.stop_ms(2, node_state) == 1000
