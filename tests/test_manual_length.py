@@ -9,8 +9,6 @@ DOCS = Path(__file__).parents[1] / "docs"
 TASK_FOLDERS = ("start", "configure", "operate", "services", "migrate")
 GENERATED_PAGES = ("reference/commands.md", "reference/options.md")
 TASK_PAGE_MAX = 1_500
-LONGER_PAGES = {"migrate/pacemaker.md": 1_835}
-"""Pages that are still over the limit, and must not grow."""
 TASK_PAGES_MAX = 40_000
 REFERENCE_MAX = 16_994
 """The hand-written reference of 0.5.0, plus 5,000 words."""
@@ -26,7 +24,7 @@ def count_words(*folders: str) -> dict[str, int]:
 
 def test_each_task_page_is_within_the_limit():
     for page, count in count_words(*TASK_FOLDERS).items():
-        assert count <= LONGER_PAGES.get(page, TASK_PAGE_MAX), page
+        assert count <= TASK_PAGE_MAX, page
 
 
 def test_task_pages_together_are_within_the_limit():

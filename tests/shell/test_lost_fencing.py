@@ -45,8 +45,12 @@ LOST = {
     "ipmilan": (old(device("ipmilan")), "", "a device that uses fence_ipmilan"),
     "template": (old(device("rhcs/nut", tag="template")), "", "pcsx stonith list"),
     "meatware": (old(device("meatware")), "", "cluster-glue plugin"),
-    "sbd": (old(options=option("have-watchdog", "true")), "", "pcsx.toml"),
-    "diskless": (old(options=option("stonith-watchdog-timeout", "10s")), "", "pcsx.toml"),
+    "sbd": (old(options=option("have-watchdog", "true")), "", "pcsx stonith watchdog enable"),
+    "diskless": (
+        old(options=option("stonith-watchdog-timeout", "10s")),
+        "",
+        "pcsx stonith watchdog enable",
+    ),
     "qdevice": (old(), QDEVICE, "pcsx quorum witness add"),
 }
 
@@ -90,7 +94,7 @@ def test_dry_run_without_a_daemon_says_what_it_left_out(take_over):
 
 def test_takeover_cannot_be_forced_while_sbd_runs(take_over):
     ran = take_over(old(), "", "--force", runs_sbd=True)
-    assert ran.status == 1 and "pcs stonith sbd disable" in ran.err
+    assert ran.status == 1 and "systemctl disable sbd" in ran.err
 
 
 def test_sbd_with_a_disk_is_taken_over_if_it_runs(take_over, monkeypatch):

@@ -6,7 +6,7 @@ not use a device on a node where its location score is negative or missing.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -64,20 +64,15 @@ class PacemakerFencing:
         """Return how certain it is that one of the members *executors* can fence *target*."""
         devices = {d.id: self._describe(d, target, executors) for d in self.devices}
         levels = self._config.levels_for(target)
-        covering = [(id,) for id, device in devices.items() if device.covers_target is not False]
-        facts = FencingFacts(
-            target, executors, levels or covering, devices, are_levels_pending=False,
-            has_watchdog=False, is_reported_as_uncovered=False, evidence={}, basis="", history=(),
-            shared_switch=next((why for nodes, why in self._shared.items() if target in nodes), ""),
-        )  # fmt: skip
-        grader = FenceGrader(facts)
+        shared = next((why for nodes, why in self._shared.items() if target in nodes), "")
+        grader = grader_for(target, executors, levels, devices, shared)
         assessment, usable = grader.assess(), grader.usable_levels
         if assessment.grade is not Grade.FAILS:
             disk_devices = [id for id in usable[0] if devices[id].is_sbd]
             return self._assess_disks(disk_devices[0]) if disk_devices else NOT_QUERIED
         # The fencer falls back on the watchdog only if no device claims the node.
-        tries_watchdog = any("watchdog" in level for level in levels) or not (levels or covering)
-        if self._options.have_watchdog and (tries_watchdog or not (levels or usable)):
+        tries_watchdog = any("watchdog" in level for level in levels) or not (levels or usable)
+        if self._options.have_watchdog and tries_watchdog:
             return self._assess_watchdog(target, assessment)
         return assessment
 
@@ -114,6 +109,23 @@ class PacemakerFencing:
             why = f"stonith-watchdog-timeout does not exceed SBD_WATCHDOG_TIMEOUT ({watchdog_s} s)"
             return Assessment(Grade.SUSPECT, why, command)
         return NOT_QUERIED
+
+
+def grader_for(
+    target: str,
+    executors: Sequence[str],
+    levels: Sequence[tuple[str, ...]],
+    devices: Mapping[str, FenceDeviceFacts],
+    shared_switch: str = "",
+) -> FenceGrader:
+    """Return a grader that has only the configuration, and no result of any device."""
+    covering = [(id,) for id, device in devices.items() if device.covers_target is not False]
+    facts = FencingFacts(
+        target, executors, levels or covering, devices, are_levels_pending=False,
+        has_watchdog=False, is_reported_as_uncovered=False, evidence={}, basis="", history=(),
+        shared_switch=shared_switch,
+    )  # fmt: skip
+    return FenceGrader(facts)
 
 
 def _registered_devices(work: WorkingSet) -> Iterator[Device]:

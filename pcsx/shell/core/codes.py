@@ -519,8 +519,8 @@ takeover-failed: A resource has failed in Pacemaker. Clear the failure in Pacema
 takeover, or use --force to take over the resource in its current state.
 fence-device-unusable: A fence device cannot work, because a node is not running an SBD reader, or \
 because the agent is not installed or not supported. Start the readers, or replace the device.
-quorum-device-lost: A quorum device works only with Corosync. Remove it before the takeover, and \
-add a witness instead with pcsx quorum witness add.
+quorum-device-lost: A quorum device works only with Corosync. Follow the steps in the message \
+to replace it with a witness.
 sbd-lost: SBD fencing would stop working, either because its disks are in use or because diskless \
 SBD depends on Corosync. Disable SBD first.
 keepalived-running: keepalived manages the same virtual IP, so two nodes can have it at once. Stop \
@@ -531,6 +531,8 @@ pacemaker-lacks: The cluster uses something that only pcsx provides, such as its
 health checks. Remove or replace it before you go back to Pacemaker.
 takeover-action: The next cluster manager would stop, move or start a service. Remove the cause, \
 or allow the actions with --accept-actions. --force does not allow them.
+takeover-failover: pcsx would not recover from the loss of a node as Pacemaker does. Follow the \
+steps in the message, or use --force to accept that.
 takeover-service: systemd could not stop or start Pacemaker or Corosync on a node. Fix the unit \
 there, and run the command again.
 takeover-unit: A systemd unit depends on the cluster manager that is being replaced, so it would \

@@ -34,6 +34,8 @@ class Context:
     nodes: tuple[SetupNode, ...]
     failure_timeout_ms: int = 0
     """What replaces Corosync's token timeout; 0 if the default will do."""
+    corosync_conf: str = ""
+    """The text of that file."""
 
     @property
     def client(self) -> Client:

@@ -83,7 +83,7 @@ def _check_own_daemons(cib: Cib) -> Iterator[Finding]:
 def _check_options(cib: Cib) -> Iterator[Finding]:
     if cluster_options(cib).watchdog_timeout_ms and not sbd_devices(cib):
         text = "the cluster relies on watchdog fencing, for which Pacemaker would need sbd"
-        hint = "Add a fence device, and run: pcsx property unset stonith-watchdog-timeout"
+        hint = "Add a fence device, and run: pcsx stonith watchdog disable"
         yield _refusal("stonith-watchdog-timeout", text, hint)
     names = {pair.get("name", "") for pair in cib.tree.iterfind("configuration//nvpair")}
     for name in sorted(names - FACTS_OF_PCSX):

@@ -14,21 +14,15 @@ from typing import Final
 from pcsx.cib.attributes import property_of
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
+from pcsx.cib.fencing import devices_of
+from pcsx.cib.members import members_of
 from pcsx.cib.takeover import TakeoverRow
 from pcsx.cib.unsupported_agents import NO_READER, reader_reports, sbd_devices, unusable_findings
 from pcsx.errors import Finding
+from pcsx.shell.takeover import instructions
 
 QUORUM_DEVICE: Final = "quorum.device"
 """The name of a corosync.conf's quorum device in the takeover report (`TakeoverRow.what`)."""
-
-_ARM_WATCHDOGS: Final = 'set watchdog = "/dev/watchdog" in /etc/pcsx/pcsx.toml on each node'
-_ENABLE_WATCHDOG_FENCING: Final = "pcsx property set stonith-watchdog-timeout=-1"
-_DISABLE_SBD_HINT: Final = (
-    "Add another fence device to Pacemaker. Then unset stonith-watchdog-timeout and disable "
-    "sbd.service on all nodes (pcs stonith sbd disable does both). Finally, restart Corosync on "
-    f"all nodes. To use the watchdogs after the takeover, {_ARM_WATCHDOGS}, and run: "
-    f"{_ENABLE_WATCHDOG_FENCING}"
-)
 
 
 def lost_devices(cib: Cib, installed: Collection[str] | None) -> Iterator[Finding]:
@@ -81,7 +75,10 @@ def running_sbd(cib: Cib, *, runs_here: bool) -> Iterator[Finding]:
             "could reset the nodes during the takeover"
         )
         force = "" if runs_here else "sbd-lost"
-        yield Finding.error("sbd-lost", "sbd", text, hint=_DISABLE_SBD_HINT, force=force)
+        hint = instructions.for_diskless_sbd(
+            has_devices=bool(devices_of(cib).devices), is_pair=len(members_of(cib)) == 2
+        )
+        yield Finding.error("sbd-lost", "sbd", text, hint=hint, force=force)
 
 
 def missing_readers(cib: Cib, running: Cib | None) -> Iterator[Finding]:
@@ -104,8 +101,8 @@ def imported_sbd(cib: Cib) -> Iterator[Finding]:
             "Corosync"
         )
         hint = (
-            f"pcsx can feed the watchdogs itself. To enable this, {_ARM_WATCHDOGS}, restart the "
-            "daemons, and repeat the import. A two-node cluster also needs a witness or a fence "
+            "pcsx can feed the watchdogs itself. To enable this, run pcsx stonith watchdog "
+            "enable, and repeat the import. A two-node cluster also needs a witness or a fence "
             "device. If you are importing into a file, use --force."
         )
         yield _error("sbd-lost", "sbd", text, hint)
@@ -118,19 +115,12 @@ def lost_quorum_device(rows: Iterable[TakeoverRow], *, is_running: bool) -> Iter
     """
     if any(row.what == QUORUM_DEVICE for row in rows):
         text = "the quorum device would stop voting, because it works only with Corosync"
-        witness = (
-            "run pcsx witness on the quorum device's host, and then run the following on this "
-            "node: pcsx quorum witness add TOKEN"
-        )
         hint = (
-            "Before the takeover, run pcs quorum device remove (with crmsh, crm cluster remove "
-            f"--qdevice). Afterwards, {witness}"
-            if is_running
-            else (
-                f"To replace it with a witness, {witness}. Then repeat the import. If you are "
-                "importing into a file, use --force."
-            )
+            "To replace it with a witness, run pcsx witness on the quorum device's host, and then "
+            "run the following on this node: pcsx quorum witness add TOKEN. Then repeat the "
+            "import. If you are importing into a file, use --force."
         )
+        hint = instructions.QUORUM_DEVICE if is_running else hint
         yield _error("quorum-device-lost", QUORUM_DEVICE, text, hint)
 
 

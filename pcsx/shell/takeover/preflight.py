@@ -21,6 +21,7 @@ from pcsx.protocol import NodeInfo
 from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.takeover import compare, fencing, pacemaker, units
 from pcsx.shell.takeover.context import ACCEPT_ACTIONS, Context, service_error
+from pcsx.shell.takeover.failover import check_failover
 from pcsx.shell.takeover.prediction import as_probed
 from pcsx.values import parse_bool
 
@@ -70,6 +71,7 @@ def check_cluster(
         [
             *compare.compare_locations(before, after),
             *check_actions(context, compare.disruptive_actions(predicted)),
+            *check_failover(old, predicted, context.corosync_conf),
             *(check_services(context, old) if asks_daemons else _check_own_units(old)),
         ]
     )

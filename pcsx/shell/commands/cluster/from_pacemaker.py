@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed
 from pcsx.shell.core.asking import yes
+from pcsx.shell.core.files import read_text
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.values import parse_bool
@@ -47,8 +48,8 @@ def take_over(run: Run, words: list[str]) -> None:
 
     `takeover back` hands the services back to Pacemaker with the current configuration, during a
     takeover or at any time after it. In both directions, --dry-run only runs the checks, and --yes
-    skips the confirmation. --force accepts the loss of unsupported settings, but only
-    --accept-actions allows a service to be disturbed.
+    skips the confirmation. --force accepts the loss of unsupported settings and a worse
+    failover, but only --accept-actions allows a service to be disturbed.
 
     \b
     Example: check first, then take over
@@ -121,7 +122,11 @@ def _check(run: Run, progress: TakeoverProgress, *, shows_report: bool) -> Conte
 
     cib = pacemaker.configuration()
     timeout_ms = file_timeout_ms(read_corosync_conf(_corosync_conf(run)))
-    context = replace(_context(run, progress, cib), failure_timeout_ms=timeout_ms)
+    context = replace(
+        _context(run, progress, cib),
+        failure_timeout_ms=timeout_ms,
+        corosync_conf=read_text(_corosync_conf(run)),
+    )
     ring, _ = ring_rows(_corosync_conf(run), dict(members_of(cib)))
     installed = installed_agents(run)
     if shows_report:
