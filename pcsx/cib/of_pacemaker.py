@@ -8,6 +8,7 @@ from typing import Final
 from lxml import etree
 
 from pcsx.cib.document import Cib
+from pcsx.cib.status import AS_PACEMAKER
 from pcsx.errors import Failed
 from pcsx.text.redact import redacted, without_values
 
@@ -48,7 +49,7 @@ def private_parameters(cib: Cib) -> set[str]:
 
 
 def for_predictions(cib: Cib) -> Cib:
-    """Return *cib* with values as Pacemaker reads them, and no secret in any exit reason."""
+    """Return *cib* to be scheduled as by Pacemaker, with no secret in any exit reason."""
 
     def unreadable_timeouts(tree: etree._Element) -> list[etree._Element]:
         pairs = tree.iterfind("configuration//nvpair[@name='failure-timeout']")
@@ -68,4 +69,7 @@ def for_predictions(cib: Cib) -> Cib:
             reason = without_values(entry.get("exit-reason", "").encode(), secrets).decode()
             entry.set("exit-reason", redacted(reason, private))
 
-    return cib.edited(change) if unreadable_timeouts(cib.tree) or with_reasons(cib.tree) else cib
+    is_clean = not (unreadable_timeouts(cib.tree) or with_reasons(cib.tree))
+    return (cib if is_clean else cib.edited(change)).with_root(
+        lambda root: root.set(AS_PACEMAKER, "1")
+    )

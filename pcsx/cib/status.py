@@ -65,6 +65,9 @@ It has no reasons, because they can quote parameters that the reader is not allo
 REPLICA = "#replica:"
 """Prefix of the transient attribute with the `ReplicaState` of a primitive, as JSON."""
 
+AS_PACEMAKER = "pcsx-as-pacemaker"
+"""An attribute of a CIB that is scheduled only to predict what Pacemaker would do."""
+
 REMOVALS = "pcsx_removals"
 """The element of the status section that describes removed resources (`removals.py`).
 

@@ -975,6 +975,8 @@ class WorkingSet:
     notes: list[Note] = field(default_factory=list)
     """The reasons for decisions, in the order of the decisions (`pe.reasons`)."""
     notices: list[str] = field(default_factory=list)
+    as_pacemaker: bool = False
+    """Whether to choose as Pacemaker does, where pcsx deliberately differs."""
     sanitized: bool = False
     """The CIB hides private parameters, so it is enough if the digest of the others matches."""
     deferred_checks: list[tuple[Primitive, Node, objects.HistoryOperation, bool]] = field(

@@ -202,6 +202,8 @@ class _LossPlanner:
         """Return the services that stay down after the loss of the node *lost*."""
         if all(resource.is_fence_device for resource in lost.running) and not self._has_displaced:
             return []
+        if self._is_first_plan_enough(lost) and not self._plan_recovery(lost, is_fenced=False):
+            return []
         causes = self._plan_recovery(lost, is_fenced=True)
         # The DC plans before fencing, and again afterwards if anything else has changed. The two
         # plans may choose different nodes, and either one can end up being executed.
@@ -212,6 +214,16 @@ class _LossPlanner:
             DownService(service=service, resource=id, why=why, next=command, lacks_memory=is_memory)
             for service, (id, why, command, is_memory) in [*causes.items()][:DOWN_MAX]
         ]
+
+    def _is_first_plan_enough(self, lost: Node) -> bool:
+        """Return whether a plan from before the fencing of *lost* settles it, if all recovers.
+
+        Pacemaker usually fences and recovers in that one transition.
+        """
+        is_tight = self._unfit or self.work.options.placement_strategy != "default"
+        # That plan would count an unmanaged resource as still running on the lost node.
+        is_plain = not lost.is_pcmk_remote and all(rsc.managed for rsc in lost.running)
+        return self.work.as_pacemaker and is_plain and not is_tight
 
     def _plan_recovery(self, lost: Node, *, is_fenced: bool) -> dict[str, Cause]:
         """Return why each service stays down, by the plan before or after the fencing of *lost*."""
@@ -235,13 +247,16 @@ class _LossPlanner:
                 resource = _find_failing_resource(after, service, [id for id, _ in bans])
                 # The reason stays empty here; `verdict` takes it from the nodes' start checks.
                 causes.setdefault(service, Cause(resource, "", ""))
-        if is_fenced:
+        if is_fenced or self.work.as_pacemaker:
             for part, instance in _list_parts(after):
                 node = _planned_node(part, instance) if part.is_promoted else ""
                 if node and lost.name in self._running.get(part, ()):
                     self.successors.setdefault(part.service, {})[lost.name] = node
-        # The plan before the fencing comes last, because it is the one that usually runs.
-        self.moves[lost.name] = [*dict.fromkeys(self._list_moves(after))]
+        # Where both plans move a service, the one before the fencing usually runs.
+        known, planned = self.moves.get(lost.name, []), [*dict.fromkeys(self._list_moves(after))]
+        first, second = (known, planned) if is_fenced else (planned, known)
+        services = {move.service for move in first}
+        self.moves[lost.name] = first + [move for move in second if move.service not in services]
         return causes
 
     def _list_moves(self, after: WorkingSet) -> Iterator[PlannedMove]:

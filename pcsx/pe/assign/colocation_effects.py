@@ -223,9 +223,10 @@ def _apply_clone_primary(
         elif colocation.dependent_role == Role.PROMOTED:
             _prioritize_by_clone(dependent, clone, colocation)
         return
-    _forbid_promotion_without_primary(dependent, clone.children, colocation)
+    if not work.as_pacemaker:
+        _forbid_promotion_without_primary(dependent, clone.children, colocation)
     # To stay apart, an instance must avoid all instances, not only the one it would pair with.
-    if _interleaves(colocation.dependent, clone.clone_node_max) and colocation.score > NEVER:
+    if _interleaves(colocation.dependent, clone.clone_node_max) and _may_pair(work, colocation):
         match = _find_compatible_instance(work, dependent, clone.children, Role.UNKNOWN)
         if match is not None:
             apply_primary_to_dependent(work, dependent, match, colocation)
@@ -343,6 +344,10 @@ def _forbid_promotion_without_primary(
         role_resource(dependent).promotion_priority = NEVER
 
 
+def _may_pair(work: WorkingSet, colocation: Colocation) -> bool:
+    return colocation.score > NEVER or work.as_pacemaker
+
+
 def _interleaves(dependent: Resource, per_node_max: int) -> bool:
     match dependent:
         case Clone():
@@ -408,8 +413,9 @@ def _apply_bundle_primary(
     if not bundle.is_assigned:
         return
     containers = [replica.container for replica in bundle.replicas]
-    _forbid_promotion_without_primary(dependent, containers, colocation)
-    if isinstance(colocation.dependent, Clone | Bundle) and colocation.score > NEVER:
+    if not work.as_pacemaker:
+        _forbid_promotion_without_primary(dependent, containers, colocation)
+    if isinstance(colocation.dependent, Clone | Bundle) and _may_pair(work, colocation):
         match = _find_compatible_instance(work, dependent, containers, Role.UNKNOWN)
         if match is not None:
             apply_primary_to_dependent(work, dependent, match, colocation)

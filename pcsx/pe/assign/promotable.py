@@ -175,12 +175,17 @@ def _sort_for_promotion(work: WorkingSet, clone: Clone) -> None:
         for instance in clone.children:
             instance.promotion_priority = _final_priority(clone, instance)
     compare = compare_instances(work, clone)
-    compare_replicas = compare_instances(work, clone, oldest_first=True)
+    compare_replicas = compare_instances(work, clone, oldest_first=not work.as_pacemaker)
+
+    def role_of(instance: Resource) -> Role:
+        if work.as_pacemaker:
+            return max((rsc.role for rsc in instance.primitives()), default=Role.UNKNOWN)
+        return _role_on_assigned_node(instance)
 
     def compare_promotion(left: Resource, right: Resource) -> int:
         return (
             right.promotion_priority - left.promotion_priority
-            or _role_on_assigned_node(right) - _role_on_assigned_node(left)
+            or role_of(right) - role_of(left)
             or (compare if left.role == Role.PROMOTED else compare_replicas)(left, right)
         )
 

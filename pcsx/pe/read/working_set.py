@@ -13,6 +13,7 @@ from pcsx.cib.objects import (
     OrderConstraint,
     TicketConstraint,
 )
+from pcsx.cib.status import AS_PACEMAKER
 from pcsx.cib.upgrade import upgraded
 from pcsx.pe.constraints import colocation, location, ordering, tickets
 from pcsx.pe.model import WorkingSet
@@ -41,6 +42,7 @@ def read(
     work.sanitized = sanitized
     context = RuleContext(now=wall, turns=work.rule_changes_s)
     attributes = document.attributes
+    work.as_pacemaker = AS_PACEMAKER in attributes
     work.quorate = truth_of(attributes.get("have-quorum"))
     work.quorum_panic = bool(integer_of(attributes.get("no-quorum-panic")))
     work.dc_id = attributes.get("dc-uuid", "")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
 
@@ -43,6 +43,8 @@ class StackFacts(NamedTuple):
     sbd: SbdDaemonConfig | None = None
     reports: Mapping[str, StartReport] = {}
     """The start checks of the nodes that could be examined."""
+    missing_fence_agents: Collection[tuple[str, str]] = ()
+    """Each fence agent that such a node lacks, with that node."""
 
 
 class PacemakerForecast(NamedTuple):
@@ -90,7 +92,9 @@ class _Analysis:
         self.online = [n.name for n in plans.work.nodes if n.online and not n.is_pcmk_remote]
         self.stranded: dict[str, list[str]] = {}
         self._votes = stack.votes or assumed_votes(self._members)
-        self._fencing = PacemakerFencing(plans.work, plans.forecast["failed_devices"], stack.sbd)
+        self._fencing = PacemakerFencing(
+            plans.work, plans.forecast["failed_devices"], stack.sbd, stack.missing_fence_agents
+        )
 
     def analyse(self, node: Node) -> LossFacts:
         others = [name for name in self.online if name != node.name]

@@ -35,9 +35,14 @@ class PacemakerFencing:
     """The fencing of the cluster *work*. The *broken* devices cannot start on any node."""
 
     def __init__(
-        self, work: WorkingSet, broken: Collection[str], sbd: SbdDaemonConfig | None
+        self,
+        work: WorkingSet,
+        broken: Collection[str],
+        sbd: SbdDaemonConfig | None,
+        missing_agents: Collection[tuple[str, str]],
     ) -> None:
         self._options, self._broken, self._sbd = work.options, broken, sbd
+        self._missing_agents = missing_agents
         self.devices = tuple(_registered_devices(work))
         self._config = replace(devices_of(work.cib.cib, work.wall), devices=self.devices)
         self._failed_starts = {
@@ -81,10 +86,13 @@ class PacemakerFencing:
         if configured_host_check(device) == "static-list":
             covers_target = target.lower() in map(str.lower, static_names(device))
         users = {(device.id, node) for node in executors if node not in device.banned}
+        unusable = "it only detects a kernel crash" if device.agent in _CRASH_DETECTORS else ""
+        if users and all((device.agent, node) in self._missing_agents for _, node in users):
+            unusable = f"{device.agent} is not installed on {min(users)[1]}"
         return FenceDeviceFacts(
             covers_target,
             device.banned,
-            unusable="it only detects a kernel crash" if device.agent in _CRASH_DETECTORS else "",
+            unusable,
             is_broken=device.id in self._broken or users <= self._failed_starts,
             is_sbd=device.is_sbd,
             may_report_power=True,
@@ -94,6 +102,9 @@ class PacemakerFencing:
     def _assess_disks(self, device: str) -> Assessment:
         if self._sbd is not None and not self._sbd.disks:
             why = f"{device} fences through a disk, but SBD_DEVICE is not set"
+            return Assessment(Grade.SUSPECT, why, _SBD_COMMAND)
+        if self._sbd is not None and not self._options.have_watchdog:
+            why = f"{device} needs sbd, which Pacemaker has not found running (have-watchdog)"
             return Assessment(Grade.SUSPECT, why, _SBD_COMMAND)
         return NOT_QUERIED
 

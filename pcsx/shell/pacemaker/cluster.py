@@ -69,7 +69,7 @@ class PacemakerCluster:
 
     def _with_local_facts(self, stack: StackFacts) -> StackFacts:
         from pcsx.shell.pacemaker.local import current_votes
-        from pcsx.shell.pacemaker.machine import check_this_node
+        from pcsx.shell.pacemaker.machine import check_this_node, find_missing_fence_agents
 
         work, votes, name = working_set(self.cib, self.wall), stack.votes, self.evidence.node
         # The file may have been edited but not loaded, and does not show if the device is voting.
@@ -84,4 +84,5 @@ class PacemakerCluster:
             )
         # To other users, a file that they may not read would seem to be missing.
         reports = {} if os.geteuid() else {name: check_this_node(work, name)}
-        return StackFacts(votes, stack.sbd, reports)
+        missing = [(agent, name) for agent in find_missing_fence_agents(work)]
+        return StackFacts(votes, stack.sbd, reports, missing)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -84,9 +85,11 @@ def actions_of(state: RecordedState) -> list[TimelineEntry]:
     """Return what the scheduler decides in *state*."""
     active = {node.name: {rsc.id for rsc in node.running} for node in state.work.nodes}
     remark = "planned" if state.number is None else state.origin.rpartition("/")[2]
+    # A clone's instances are numbered anew in each input.
+    texts = (re.sub(r":\d+\b", "", line.text) for line in lines_of(state.plan.transition, active))
     return [
-        replace(action_entry(state.wall, state.number or 0, line.text), who=state.dc, remark=remark)
-        for line in lines_of(state.plan.transition, active)
+        replace(action_entry(state.wall, state.number or 0, text), who=state.dc, remark=remark)
+        for text in texts
     ]
 
 
@@ -117,7 +120,7 @@ def _change_entries(older: RecordedState, newer: RecordedState) -> Iterator[Time
     text = "; ".join(edits[:_CHANGES_MAX])
     if len(edits) > _CHANGES_MAX:
         text += f"; {len(edits) - _CHANGES_MAX} more lines"
-    if subjects:
+    elif subjects:
         text += " in " + ", ".join(" ".join(s.split()[:2]).rstrip(":") for s in subjects[:3])
     root, at = newer.cib.tree, newer.wall
     if newer.number is None:  # the change may be much older than this copy of the CIB

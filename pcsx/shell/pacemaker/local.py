@@ -14,12 +14,12 @@ from pcsx.cib.document import Cib
 from pcsx.cib.of_pacemaker import is_from_pcsx
 from pcsx.cib.upgrade import upgrade_if_old
 from pcsx.errors import Failed, NoCluster
+from pcsx.sbd.settings import FILES as SBD_CONFIGS
 from pcsx.shell.pacemaker.evidence import Evidence, StoredFile
 from pcsx.shell.pacemaker.reports import list_directory
 from pcsx.shell.takeover import pacemaker
 
 INPUTS: Final = "/var/lib/pacemaker/pengine"
-SBD_CONFIGS: Final = ("/etc/sysconfig/sbd", "/etc/default/sbd")
 _RIGHTS_HINT: Final = "Run the command as root, or as a member of the group haclient."
 
 
@@ -48,7 +48,7 @@ def read_evidence() -> Evidence:
     return Evidence(cib, f"node {node}", corosync_conf, sbd_config, _list_inputs, node)
 
 
-def _first_text(*paths: str) -> str:
+def _first_text(*paths: str | Path) -> str:
     for path in paths:
         with suppress(OSError):
             return Path(path).read_text("utf-8", "replace")

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Final
 
 from pcsx.agents.find import InstalledAgents
-from pcsx.agents.invoke import Host
+from pcsx.agents.invoke import Host, unit_of
 from pcsx.agents.names import AgentName
 from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.errors import PcsxError
@@ -29,7 +29,6 @@ from pcsx.values import is_secret
 _QUERIES: Final = ("addresses", "module", "mount-unit", "routes", "unit", "unit-start", "user")
 _AGENTS: Final = (*ADDRESS_AGENTS, "Filesystem", "apache", "nginx", "nfsserver", "nfsnotify")
 """The agents whose checks need no other query, and hold under any cluster manager."""
-_UNIT_TYPES: Final = (".service", ".socket", ".mount", ".timer", ".path")
 
 
 def check_this_node(work: WorkingSet, name: str) -> StartReport:
@@ -51,13 +50,19 @@ def check_this_node(work: WorkingSet, name: str) -> StartReport:
     return report
 
 
+def find_missing_fence_agents(work: WorkingSet) -> set[str]:
+    """Return the agents of the fence devices in *work* that this machine does not have."""
+    devices = (rsc for top in work.resources for rsc in top.primitives() if rsc.is_fence_device)
+    names = {rsc.agent[2] for rsc in devices if rsc.agent[2].startswith("fence_")}
+    return {name for name in names if not os.path.exists(f"{Host().fence_dir}/{name}")}
+
+
 def _check_resource(
     check: StartCheck, node: MachineFacts, installed: InstalledAgents
 ) -> Iterator[CheckRemark]:
     agent, excuses = AgentName(*check.agent), ExcuseFinder(check, node)
     if agent.standard == "systemd" and "unit" not in check.skipped:
-        has_suffix = agent.type.endswith(_UNIT_TYPES)
-        unit = UnitNeeds(node, agent.type if has_suffix else f"{agent.type}.service")
+        unit = UnitNeeds(node, unit_of(agent.type))
         with_mounts = replace(check, mounts=(*check.mounts, *unit.pending_mounts))
         excuses = ExcuseFinder(with_mounts, node, unit.own_directories)
         yield from (classify_unmet(need, excuses) for need in unit.unmet(is_clone=check.is_clone))

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
+from pcsx.cib.of_pacemaker import for_predictions, pacemaker_version
 from pcsx.cib.patch import diff
 from pcsx.common.lean import dataclass
 from pcsx.shell.crm.printing import show
@@ -164,6 +165,8 @@ def plan(old: Cib, new: Cib, wall: datetime) -> list[PlanStep]:
     """
     from pcsx.readiness.known_faults import without_outdated_faults
 
+    if pacemaker_version(old):
+        old, new = for_predictions(old), for_predictions(new)
     before, after = planned(old, wall), planned(without_outdated_faults(old, new), wall)
     return [step for step in after if step not in before]
 

@@ -11,6 +11,7 @@ from pcsx.shell.takeover import pacemaker
 from tests.shell.pacemaker.cibs import (
     DATABASE,
     HOME,
+    NODES,
     WEB,
     corosync_conf,
     device,
@@ -41,6 +42,7 @@ LOSSES = {
     "glue-plugin": (True, {"resources": WEB + device("", agent="ibmhmc")}),
     "sbd": (True, {"resources": WEB + device("", agent="external/sbd")}),
     "sbd-without-disk": (None, {"resources": WEB + device("", agent="fence_sbd")}, "", "SBD_X=1"),
+    "sbd-stopped": (None, {"resources": WEB + device("", agent="fence_sbd")}, "", "SBD_DEVICE=/d"),
     "diskless": (True, DISKLESS),
     "diskless-unset": (False, {"resources": WEB, "options": "have-watchdog=true"}),
     "diskless-slow": (None, DISKLESS, "", 'SBD_WATCHDOG_TIMEOUT="15"'),
@@ -94,6 +96,18 @@ def test_transition_in_progress_is_not_blamed_on_a_loss(shell):
     assert losses[-1]["moves"] == []
 
 
+def test_tie_between_replicas_is_broken_as_by_pacemaker(shell):
+    """pcsx itself would promote n2, whose replica was started first."""
+    cib = stored(resources=device() + DATABASE, constraints="")
+    for number, (node, score) in enumerate((("n3", 10), ("n2", 5), ("n1", 5))):
+        events = {"nodes_up": (node,), "attributes": (f"master-db={score}@{node}",)}
+        cib = replay(cib, 1_700_000_000 + number, nodes_down=NODES[: 2 - number], **events)[1]
+    cib = cib.edited(lambda root: root[1].extend(sorted(root[1], key=lambda e: e.get("id"))))
+    shell.path.write_bytes(cib.to_bytes())
+    (move,) = shell("cluster check --json").json["data"]["losses"][-1]["moves"]
+    assert move["node"] == "n1"
+
+
 @pytest.mark.parametrize(("timeout", "survives"), [("1d", False), ("24h", True)])
 def test_failure_expires_only_in_units_that_pacemaker_knows(shell, timeout, survives):
     cib = running(PAIR, resources=device() + service("web", f"failure-timeout={timeout}"))
@@ -136,6 +150,11 @@ def answers(monkeypatch, tmp_path):
     monkeypatch.setattr("subprocess.Popen", None)
     monkeypatch.delenv("PCSX_AGENT_METADATA")
     return answers
+
+
+def test_fence_agent_that_this_node_lacks_is_noticed(shell, answers):
+    answers["crm_node --name"] = "n1\n"
+    assert "fence_test is not installed on n1" in shell.bare("--pacemaker", "cluster", "check").out
 
 
 def test_quorum_device_that_is_not_voting_is_noticed(shell, answers):
