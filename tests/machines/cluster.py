@@ -118,7 +118,7 @@ class Cluster:
         )
 
     def found(self, *, redis: bool = True) -> None:
-        """Run README.md's commands on the first machine, and set up a database on two of them."""
+        """Create the manual's first cluster, and set up a database on two of its machines."""
         for command in readme.cluster_commands():
             self.run(command)
             if command.startswith("pcsx cluster setup"):
@@ -127,7 +127,7 @@ class Cluster:
 
     def found_by_the_manual(self) -> None:
         """Run every command of the page of the first cluster, until its web page answers."""
-        self.found_by(readme.page("start/first-cluster"))
+        self.found_by(readme.bmc_tutorial())
 
     def found_by(self, commands: list[tuple[str, str]]) -> None:
         """Run *commands*, each with the machines that run it, until the web page answers.

@@ -20,8 +20,9 @@ def _here(line: str) -> str:
 
 
 def command(part: str) -> str:
-    """Return the first command that has *part* in it."""
+    """Return the first command of the README or the installation page that has *part* in it."""
     lines = [line for block in _BLOCKS for line in block.splitlines()] + _INLINE
+    lines += [line for _, line in page("start/install")]
     found = [line for line in lines if part in line]
     assert found, f"README.md has no command with {part!r}"
     return _here(found[0])
@@ -40,7 +41,16 @@ def page(name: str) -> list[tuple[str, str]]:
     ]
 
 
+def bmc_tutorial() -> list[tuple[str, str]]:
+    """Return the commands of the first cluster in its variant with BMCs and nginx."""
+    return [
+        (where, line.removesuffix(" --fencing watchdog"))
+        for where, line in page("start/first-cluster")
+        if not line.startswith("pcsx recipe app")
+    ]
+
+
 def cluster_commands() -> list[str]:
-    """Return the commands that found a cluster and make its resources, in order."""
-    block = next(block for block in _BLOCKS if "pcsx cluster setup" in block)
-    return [_here(line) for line in block.splitlines() if line.startswith("pcsx ")]
+    """Return the commands that create that cluster and its resources, in order."""
+    creating = ("pcsx cluster setup", "pcsx stonith create", "pcsx resource create")
+    return [line for _, line in bmc_tutorial() if line.startswith(creating)]

@@ -1,4 +1,4 @@
-"""README's commands make a cluster of machines without DNS, and no node's address is typed."""
+"""The manual's commands create a cluster without DNS, and no node's address is typed."""
 
 from __future__ import annotations
 
@@ -14,13 +14,8 @@ from tests.machines.rig import Machines, until
 pytestmark = pytest.mark.live
 
 
-def test_readme_makes_a_cluster_and_the_manual_makes_it_again_and_removes_it(deb: Path):
-    commands = [
-        ("each", readme.command("apt install nginx")),
-        ("each", readme.command("systemctl disable --now nginx")),
-        ("others", readme.command("pcsx cluster accept")),
-        *(("", line) for line in readme.cluster_commands()),
-    ]
+def test_manual_creates_a_cluster_twice_and_removes_it(deb: Path):
+    commands = readme.bmc_tutorial()
     with Machines(3, "readme", light=True) as machines:
         typed = re.findall(r"[\d.]+", " ".join(line for _, line in commands))
         assert not set(typed) & set(map(machines.address, machines.nodes))

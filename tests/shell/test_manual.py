@@ -97,15 +97,15 @@ def test_commands_in_the_text_are_accepted(page: Path):
 
 
 def test_readme_has_the_commands_of_the_manual():
-    """So the manual's first cluster, which tests/machines makes word for word, is also README's."""
+    """The tests of the manual's commands then cover those of the README too."""
     manual = "".join(
         (DOCS / page).read_text() for page in ("start/install.md", "start/first-cluster.md")
     )
     readme = (DOCS.parent / "README.md").read_text()
     blocks = re.findall(r"^```\n(.*?)^```", readme, re.S | re.M)
-    install = next(at for at, block in enumerate(blocks) if "make deb" in block)
+    install = next(at for at, block in enumerate(blocks) if "make onefile" in block)
     lines = [line for line in "".join(blocks[install:]).splitlines() if line != "make test"]
-    assert len(lines) == 12 and [line for line in lines if line not in manual] == []
+    assert len(lines) == 7 and [line for line in lines if line not in manual] == []
 
 
 def test_code_blocks_are_closed():
