@@ -50,7 +50,7 @@ def _holders(lab: Lab) -> list[Machine]:
     return [machine for machine in lab.machines if machine.holds(SERVICE)]
 
 
-def _downtime_s(lab: Lab, act: Callable[[Machine], object]) -> float:
+def downtime_s(lab: Lab, act: Callable[[Machine], object]) -> float:
     """Return for how long the address is unreachable after *act* on the machine that has it."""
     (holder,) = _holders(lab)
     probe = lab.probe(SERVICE)
@@ -62,7 +62,9 @@ def _downtime_s(lab: Lab, act: Callable[[Machine], object]) -> float:
     return probe.stop().outage_s(began)
 
 
-def _keepalived(version: int, interval_s: float, runs: int) -> Times:
+def measure_keepalived(version: int, interval_s: float, runs: int, nodes: int = 3) -> Times:
+    """Return keepalived's downtimes after a power failure and a switchover."""
+
     def start(machine: Machine) -> None:
         machine.power_on()
         text = KEEPALIVED_CONF.format(
@@ -76,13 +78,13 @@ def _keepalived(version: int, interval_s: float, runs: int) -> Times:
         machine.run("kill $(cat /run/k.pid)")
 
     times: Times = defaultdict(list)
-    with Lab(3) as lab:
+    with Lab(nodes) as lab:
         for machine in lab.machines:
             start(machine)
         for what, act in [(POWER, Machine.power_off), (SWITCHOVER, stop)] * runs:
             time.sleep(2 + 4 * interval_s)  # until a newcomer has heard the master
             (holder,) = _holders(lab)
-            times[what].append(_downtime_s(lab, act))
+            times[what].append(downtime_s(lab, act))
             start(holder)
     return times
 
@@ -118,7 +120,7 @@ def _pcsx(profile: str, runs: int) -> Times:
             times[f"{what}: until fencing"].append(loss.asked_s)
             come_back(cluster, victim)
             time.sleep(REBOOT_S)
-        times[SWITCHOVER] = [_downtime_s(lab, move_from) for _ in range(runs)]
+        times[SWITCHOVER] = [downtime_s(lab, move_from) for _ in range(runs)]
     return times
 
 
@@ -126,7 +128,7 @@ def compare(runs: int) -> None:
     """Measure both products, and print the downtimes."""
     rows: list[Row] = []
     for profile, version, interval_s, goal in SETTINGS:
-        ours, theirs = _pcsx(profile, runs), _keepalived(version, interval_s, runs)
+        ours, theirs = _pcsx(profile, runs), measure_keepalived(version, interval_s, runs)
         peer = f"keepalived, VRRPv{version} at {interval_s:g} s"
         for what in (POWER, POWER_DC):
             rows.append((f"{profile}: {what}", ours[what], peer, theirs[POWER], goal))

@@ -12,11 +12,12 @@ OUTAGE: Final = "/run/database-is-down"
 """While this file exists, the program exits."""
 RECIPE: Final = f"recipe app shop command={PROGRAM} ip={SERVICE} port=8080"
 SOURCE: Final = f"""#!/usr/bin/python3 -IS
-import os, select, socket, sys
+import os, select, socket, sys, time
 if os.path.exists("{OUTAGE}"):
     sys.exit("cannot reach the database")
 server = socket.create_server(("", int(os.environ.get("PORT", 8080))))
 facts = dict(pid=os.getpid(), uid=os.getuid(), cwd=os.getcwd(), arguments=sys.argv[1:])
+facts["started"] = time.time()
 while not os.path.exists("{OUTAGE}"):
     if select.select([server], [], [], 0.5)[0]:
         with server.accept()[0] as client:
