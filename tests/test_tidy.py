@@ -37,6 +37,7 @@ LAYERS = {
     "pcsx.text.saved_text": 1,
     "pcsx.text.split_brain": 1,
     "pcsx.text.typed_json": 1,
+    "pcsx.common.applications": 1,
     "pcsx.common.health": 1,
     "pcsx.common.problem_kinds": 1,
     "pcsx.common.problems": 1,

@@ -62,6 +62,7 @@ def test_update_moves_the_health_check_and_a_repeat_restarts_nothing(cluster: Cl
 def test_program_that_exits_is_explained_and_retried(cluster: Cluster):
     def is_explained(command: str) -> bool:
         text = cluster.pcsx(command).out
+        print(text)
         parts = ("exit status 1", "will try again at", "cannot reach the database")
         return all(part in text for part in parts)
 
@@ -95,6 +96,15 @@ def test_agent_works_without_the_daemon(cluster: Cluster):
     actions = ("stop", "start", "monitor", "stop", "monitor")
     codes = [cluster.anyone.run(f"{agent} {action}", check=False).status for action in actions]
     assert codes == [0, 0, 0, 0, 7]
+
+
+def test_wait_reports_an_early_exit_and_a_correction_takes_effect(cluster: Cluster):
+    command = shlex.quote("sh -c 'echo no licence; sleep 2; exit 3'")
+    ran = cluster.pcsx(f"recipe app job command={command} --wait", check=False)
+    print(ran)
+    until(lambda: "will try again" in cluster.pcsx("status").out, 90, "it is down", 5)
+    print(cluster.pcsx("recipe app job command='sleep 999' --update --wait"))
+    assert ran.status and "no licence" in ran.out + ran.err
 
 
 def test_existing_unit_is_run(cluster: Cluster):

@@ -102,7 +102,8 @@ def test_readme_has_the_commands_of_the_manual():
         (DOCS / page).read_text() for page in ("start/install.md", "start/first-cluster.md")
     )
     readme = (DOCS.parent / "README.md").read_text()
-    blocks = re.findall(r"^```\n(.*?)^```", readme, re.S | re.M)
+    fenced = re.findall(r"^```(\w*)\n(.*?)^```", readme, re.S | re.M)
+    blocks = [block for language, block in fenced if not language]
     install = next(at for at, block in enumerate(blocks) if "make onefile" in block)
     lines = [line for line in "".join(blocks[install:]).splitlines() if line != "make test"]
     assert len(lines) == 7 and [line for line in lines if line not in manual] == []

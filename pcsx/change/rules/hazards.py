@@ -7,9 +7,10 @@ from typing import Final
 
 from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.cib.document import Cib
-from pcsx.cib.edit.read import node_names
+from pcsx.cib.edit.read import every_parameter, node_names
 from pcsx.cib.fencing import Device
 from pcsx.cib.resource_structure import promotables
+from pcsx.common.applications import STOP_TIMEOUT
 from pcsx.errors import Finding
 from pcsx.values import parse_bool, parse_duration_ms
 
@@ -26,7 +27,7 @@ def hazards(cib: Cib) -> Iterator[Finding]:
     """Yield a warning for each hazardous setting in *cib*."""
     for subject, text in (
         *_short_timeouts(cib), *_fence_settings(cib), *_node_flags(cib), *_rule_typos(cib),
-        *_impossible_orders(cib), *_system_mounts(cib), *_late_exports(cib),
+        *_impossible_orders(cib), *_system_mounts(cib), *_late_exports(cib), *_late_kills(cib),
     ):  # fmt: skip
         yield Finding.warning("hazard", subject, text)
 
@@ -53,6 +54,18 @@ def _short_timeouts(cib: Cib) -> Iterator[tuple[str, str]]:
         name, timeout = pair.get("name", ""), pair.get("value")
         if name in ("stonith-timeout", "fencing-timeout") and is_short(timeout):
             yield name, f"no fence device can respond within {name}={timeout}, so fencing will fail"
+
+
+def _late_kills(cib: Cib) -> Iterator[tuple[str, str]]:
+    path = "configuration/resources//primitive[@provider='pcsx'][@type='app']"
+    for app in cib.tree.iterfind(path):
+        from pcsx.cib.stop_time import stop_rules_of
+
+        id = app.get("id", "")
+        kill_after = every_parameter(cib, id).get("stop_timeout") or STOP_TIMEOUT
+        if (parse_duration_ms(kill_after) or 0) >= dict(stop_rules_of(cib).limits)[id]:
+            result = "a slow stop will cause the node to be fenced"
+            yield id, f"the stop of {id} times out before stop_timeout={kill_after}, so {result}"
 
 
 def _fence_settings(cib: Cib) -> Iterator[tuple[str, str]]:

@@ -7,7 +7,7 @@ read than the logs.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -28,10 +28,15 @@ _ENTRY: Final = re.compile(r"\d{4}-\S+ \S+ (?!systemd\[1\]:)\S+: +(\S.*)")
 def last_output_lines(run: Run, work: WorkingSet, ids: Iterable[str]) -> list[str]:
     """Return a line for each of the units *ids* that has failed and is running nowhere."""
     down = {id for id in ids if not any(rsc.active for rsc in work.by_base_id.get(id, ()))}
+    return output_of_failed(run, work, down)
+
+
+def output_of_failed(run: Run, work: WorkingSet, ids: Collection[str]) -> list[str]:
+    """Return a line for each of the units *ids* that has failed, from where it failed last."""
     newest = {
         failure.rsc.base_id: failure
         for failure in sorted(work.failures, key=lambda failure: failure.operation.changed_s)
-        if failure.rsc.base_id in down and not failure.rsc.active and failure.node.online
+        if failure.rsc.base_id in ids and failure.node.online
         if unit_of_resource(failure.rsc.agent, failure.rsc.base_id)
     }
     lines = []

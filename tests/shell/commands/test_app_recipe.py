@@ -89,6 +89,11 @@ def test_shell_syntax_gets_a_warning_unless_it_is_quoted(shell: Shell):
     assert "no shell" not in shell("recipe app b", "command=sh -c 'a $B > c'").err
 
 
+def test_stop_operation_outlasts_the_programs_time_to_exit(shell: Shell):
+    assert "times out" not in shell("recipe app shop command=/a stop_timeout=5min").err
+    assert "times out" in shell("configure set shop-server.stop_timeout 6min --force").err
+
+
 def test_password_in_the_command_is_hidden(shell: Shell):
     word = "command=/a --password hunter2"
     assert shell("recipe app shop", word).status == 0

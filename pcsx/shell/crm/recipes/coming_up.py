@@ -7,11 +7,15 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Iterator
+from contextlib import suppress
 from typing import Final
 
-from pcsx.errors import Failed, TimedOut
+from pcsx.agents.invoke import unit_of_resource
+from pcsx.common.health import STABLE_S
+from pcsx.errors import Failed, PcsxError, TimedOut
 from pcsx.pe.model import Clone, Primitive, Role
 from pcsx.protocol import GetStatus, WaitIdle
+from pcsx.shell.agents.last_output import output_of_failed
 from pcsx.shell.change.waiting import wait_for_wanted
 from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
@@ -37,6 +41,16 @@ class ComingUp:
 
     def wait(self) -> None:
         """Return when the service is up; raise `Failed` or `TimedOut` if it does not come up."""
+        try:
+            self._wait_until_up()
+        except PcsxError:
+            with suppress(PcsxError):  # it must not replace the error
+                work = read_now(self._run.source.cib())
+                for line in output_of_failed(self._run, work, self._ids):
+                    self._run.note(line)
+            raise
+
+    def _wait_until_up(self) -> None:
         while not (self._poll() and not self._unpromoted()) and not self._fail_count:
             self._pause_or_time_out(self._unpromoted() or ["the service is still starting"])
         wait_for_wanted(self._run, time.monotonic() - self._started_at_s)
@@ -48,8 +62,21 @@ class ComingUp:
             if self._fail_count > earlier_fail_count:
                 raise Failed("\n".join(["the service has failed", *pending]), "pcsx status")
             if not pending:
-                return
+                break
             self._pause_or_time_out(pending)
+        if self._run.changed and any(
+            unit_of_resource(rsc.agent, rsc.id) for rsc in self._instances
+        ):
+            self._require_stable()
+
+    def _require_stable(self) -> None:
+        """Keep watching, because a unit's start succeeds before its program has done anything."""
+        until_s, fail_count = time.monotonic() + STABLE_S, self._fail_count
+        while time.monotonic() < until_s:
+            time.sleep(POLL_INTERVAL_S)
+            self._poll()
+            if self._fail_count > fail_count:
+                raise Failed("the service has exited just after its start", "pcsx status")
 
     def _poll(self) -> bool:
         """Read the state and print what changed; return whether the cluster is idle."""
