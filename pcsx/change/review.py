@@ -50,6 +50,7 @@ SAFETY: Final = (
     ChangeRule(fence_devices.check_recovery, needs_cluster=True),
     ChangeRule(fence_devices.check_watchdog_device, needs_cluster=True),
     ChangeRule(duplicates.check_declarations, Strictness.UNLESS_IMPORTED_OR_FOREIGN),
+    ChangeRule(fence_devices.check_takeover_wait, needs_cluster=True),
     ChangeRule(exports.check_exports, Strictness.UNLESS_IMPORTED_OR_FOREIGN),
     ChangeRule(virtual_ips.check_configured_addresses, Strictness.UNLESS_IMPORTED),
     ChangeRule(virtual_ips.check_node_addresses, needs_cluster=True),

@@ -149,7 +149,7 @@ FENCED = f"{A}\n{BMC('n1')}\n{BMC('n2').replace('101', '102')}\nproperty stonith
         ("stonith delete n2-bmc", "W"),
         ("stonith update n2-bmc pcmk_host_list=n1", "W"),
         ("stonith update n2-bmc password=x", "."),
-        ("property set stonith-enabled=false", "."),  # the witness decides
+        ("property set stonith-enabled=false unfenced-takeover=proven", "."),  # the witness decides
     ],
 )
 def test_change_that_ends_recovery_warns(trial_of, line: str, verdict: str):

@@ -60,6 +60,18 @@ def check_watchdog_device(change: PendingChange) -> Iterator[Finding]:
         yield Finding.warning("watchdog-unused", WATCHDOG_AGENT, text)
 
 
+def check_takeover_wait(change: PendingChange) -> Iterator[Finding]:
+    """Warn if *change* disables fencing, and leaves only an estimated wait in its place."""
+    before, after = cluster_options(change.base), cluster_options(change.new)
+    if before.fencing_enabled and not after.fencing_enabled and after.unfenced_takeover == "likely":
+        text = (
+            "without fencing, the wait for a lost node is an estimate, so a service that stops "
+            "slowly can run twice. To wait for the stop timeouts, run: pcsx property set "
+            "unfenced-takeover=proven"
+        )
+        yield Finding.warning("fencing-missing", "cluster", text)
+
+
 def has_services(cib: Cib) -> bool:
     """Return whether *cib* has a resource that is not a fence device."""
     path = "configuration/resources//*[self::bundle or self::primitive[not(@class='stonith')]]"
