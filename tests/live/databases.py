@@ -154,14 +154,14 @@ class LabDatabase:
 class LabPostgresql(LabDatabase):
     recipe, program, port = "postgresql", f"{BINDIR}/postgres", 5432
     write, read, block = "INSERT INTO t VALUES ({})", "TABLE t", "SELECT pg_sleep(3600)"
-    refuse = "ALTER SYSTEM SET default_transaction_read_only = on"
-    accept = "ALTER SYSTEM RESET default_transaction_read_only"
+    refuse = "ALTER SYSTEM SET default_transaction_read_only = on; SELECT pg_reload_conf()"
+    accept = "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf()"
     account, sockets = "postgres", "/run/postgresql"
     unsupported = "wal_level = minimal"
 
     def client(self, host: str, statement: str) -> list[str]:
         login = f"host={host} port={self.port} user=app password={PASSWORD} dbname=postgres"
-        return [f"{BINDIR}/psql", "-XAtqc", statement, login]
+        return [f"{BINDIR}/psql", "-XAtq", *(f"-c{part}" for part in statement.split(";")), login]
 
     def run_program(self, machine: Machine, words: str) -> str:
         account = f"--reuid={self.account} --regid={self.account} --clear-groups"

@@ -75,6 +75,23 @@ def test_setting_that_refuses_clients_is_critical_but_no_failure(node, name, val
     until(lambda: "critical" not in node.health(), 60, "it is healthy again")
 
 
+@pytest.mark.parametrize(
+    ("default", "owner", "value", "serves"),
+    [
+        ("on", "ROLE app", "on", False),
+        ("on", "ROLE app", "off", True),
+        ("off", "DATABASE postgres", "on", True),
+    ],
+)
+def test_server_is_read_only_unless_some_client_can_write(node, default, owner, value, serves):
+    node.create_database()
+    node.bring_up()
+    node.sql("CREATE ROLE app", f"ALTER {owner} SET default_transaction_read_only = {value}")
+    configure(node, "default_transaction_read_only", default)
+    node.health()
+    assert node.replica_state()["serves"] is serves
+
+
 def test_replica_that_would_refuse_clients_is_the_last_choice(node: PostgresqlNode):
     node.create_database("session_preload_libraries = missing")
     node.must("start")
