@@ -46,7 +46,7 @@ class AgentForks:
         self._start, self._reap = start, reap
         self._installed = _identify_file(_SERVER)
         self._link: socket.socket | None = None
-        self._pid = 0
+        self._pid, self._is_disabled = 0, False
         self._started_with: object = None
 
     def call(
@@ -59,11 +59,11 @@ class AgentForks:
         python, argv = invocation.argv[:3], invocation.argv[3:]
         if len(argv) != 2 or argv[0] not in MODULES or argv[1] == "meta-data":
             return None  # metadata is read in another locale, which would replace the server
-        if not group or invocation.stdin:
+        if self._is_disabled or not group or invocation.stdin:
             return None
         # After an upgrade of the package, the server would mix the modules of two releases.
         if _identify_file(_SERVER) != self._installed:
-            self.retire()
+            self.disable()
             return None
         own = {name: value for name, value in invocation.env if name.startswith("OCF_")}
         shared = {name: value for name, value in invocation.env if name not in own}
@@ -93,6 +93,11 @@ class AgentForks:
                 self._pid = self._start((*python, _SERVER), environment, far_end.fileno())
             self._started_with = started_with
         return self._link
+
+    def disable(self) -> None:
+        """Take no more calls until the daemon restarts."""
+        self._is_disabled = True
+        self.retire()
 
     def retire(self) -> None:
         """Let the server exit once its calls have finished. The next call starts another."""

@@ -459,8 +459,8 @@ class Children:
 
     def _on_fork_exit(self, child: _Child, control: socket.socket) -> None:
         status = control.recv(16)
-        if not status:
-            self._forks.retire()
+        if not status:  # if the next server died too, the stop would fail and get the node fenced
+            self._forks.disable()
         # Without a status, the server has died. Its fork must not run on beside the next operation.
         if child.timed_out or not status:
             self._signal(child, signal.SIGKILL)

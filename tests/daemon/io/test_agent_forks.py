@@ -92,6 +92,10 @@ def test_fork_does_not_outlive_its_server(daemon):
 
     exit = daemon.call(f"print(os.getpid(), flush=True); os.kill({server}, 9); time.sleep(60)")
     assert exit.signal == signal.SIGKILL and wait_gone(int(exit.stdout))
+    assert int(daemon.call(PARENT).stdout) == os.getpid()
+
+
+def test_death_of_an_idle_server_fails_no_call(daemon):
     os.kill(server := daemon.find_server(), signal.SIGKILL)
     assert wait_gone(server) and daemon.call("").code == 0
 
