@@ -1,22 +1,26 @@
-"""Refuse fence devices that would power off the wrong node, and warn when fencing is lost."""
+"""Refuse fence devices that would power off the wrong node, and warn when fencing is lost.
+
+The code that reads devices is slow to load, so each rule imports it only once it is needed.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from pcsx.change.facts import PendingChange
 from pcsx.cib.agents import agents_of
 from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import node_names
-from pcsx.cib.fence_reach import static_names
-from pcsx.cib.fencing import WATCHDOG_AGENT, Devices, devices_of
 from pcsx.cib.members import members_of
 from pcsx.cib.remote import implied_nodes
 from pcsx.common.fencing_hardware import ENABLE_COMMAND
 from pcsx.errors import Finding
-from pcsx.readiness.shared_switches import find_shared_switches
 from pcsx.text.listing import listed
+
+if TYPE_CHECKING:
+    from pcsx.cib.fencing import Devices
 
 
 def check_recovery(change: PendingChange) -> Iterator[Finding]:
@@ -24,6 +28,8 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
 
     This is no error, because scripts often enable fencing before they create a device.
     """
+    from pcsx.cib.fencing import devices_of
+
     base, new = change.base, change.new
     before, after = devices_of(base), devices_of(new)
     is_same = before == after and cluster_options(base) == cluster_options(new)
@@ -53,6 +59,8 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
 
 def check_watchdog_device(change: PendingChange) -> Iterator[Finding]:
     """Warn about a new `fence_watchdog` device, which only selects among armed watchdogs."""
+    from pcsx.cib.fencing import WATCHDOG_AGENT
+
     agent = ("stonith", "", WATCHDOG_AGENT)
     is_new = agent in agents_of(change.new) and agent not in agents_of(change.base)
     if is_new and not cluster_options(change.new).watchdog_timeout_ms:
@@ -93,6 +101,8 @@ def _lacks_devices(fencing: Devices) -> bool:
 
 
 def _unfenceable(fencing: Devices, nodes: list[str]) -> set[str]:
+    from pcsx.cib.fence_reach import static_names
+
     # A device without a list of hosts may be able to fence any node.
     covered = {node for device in fencing.devices for node in static_names(device) or nodes}
     covered |= {node for node in nodes if fencing.watchdog_ms(node)}
@@ -116,4 +126,9 @@ def check_shared_switches(new: Cib, old: Cib | None = None) -> Iterator[Finding]
 
 
 def _shared_switches(cib: Cib) -> dict[frozenset[str], str]:
+    if cib.tree.find("configuration/resources//*[@class='stonith']") is None:
+        return {}
+    from pcsx.cib.fencing import devices_of
+    from pcsx.readiness.shared_switches import find_shared_switches
+
     return find_shared_switches(devices_of(cib), {*node_names(cib), *implied_nodes(cib)})

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import every_parameter, node_names
-from pcsx.cib.fencing import Device
 from pcsx.cib.resource_structure import promotables
 from pcsx.common.applications import STOP_TIMEOUT
 from pcsx.errors import Finding
 from pcsx.values import parse_bool, parse_duration_ms
+
+if TYPE_CHECKING:
+    from pcsx.cib.fencing import Device
 
 _TIMEOUT_MIN_MS: Final = 1000
 _NON_FENCING_ACTIONS: Final = ("on", "monitor", "status", "list", "metadata")

@@ -11,7 +11,6 @@ from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import every_parameter, node_names
 from pcsx.cib.elements import RESOURCES
-from pcsx.cib.evaluate import integer_of
 from pcsx.cib.options import META
 from pcsx.cib.remote import implied_nodes
 from pcsx.cib.virtual_ips import virtual_ips
@@ -76,6 +75,8 @@ def _endpoints(texts: Iterable[str]) -> set[str]:
 def find_mistakes(cib: Cib) -> Iterator[Finding]:
     """Yield all warnings for *cib*."""
     for pair in cib.tree.iterfind(".//utilization/nvpair"):
+        from pcsx.cib.evaluate import integer_of  # slow to load
+
         if integer_of(value := pair.get("value")) is None:
             name = pair.get("name", "")
             text = f"the utilization value {name}={value} is not an integer, and is treated as 0"
