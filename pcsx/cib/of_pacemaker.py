@@ -51,25 +51,22 @@ def private_parameters(cib: Cib) -> set[str]:
 def for_predictions(cib: Cib) -> Cib:
     """Return *cib* to be scheduled as by Pacemaker, with no secret in any exit reason."""
 
-    def unreadable_timeouts(tree: etree._Element) -> list[etree._Element]:
-        pairs = tree.iterfind("configuration//nvpair[@name='failure-timeout']")
-        return [pair for pair in pairs if _DAYS_OR_WEEKS.fullmatch(pair.get("value", ""))]
-
-    def with_reasons(tree: etree._Element) -> list[etree._Element]:
-        return [entry for entry in tree.iter("lrm_rsc_op") if entry.get("exit-reason")]
-
     def change(tree: etree._Element) -> None:
-        from pcsx.cib.secrets import secrets_of  # rarely needed, and `simulate` must start fast
+        tree.set(AS_PACEMAKER, "1")
+        for pair in tree.iterfind("configuration//nvpair[@name='failure-timeout']"):
+            if _DAYS_OR_WEEKS.fullmatch(pair.get("value", "")):
+                pair.set("value", "0")  # Pacemaker knows neither unit, so the failures never expire
+        if entries := [entry for entry in tree.iter("lrm_rsc_op") if entry.get("exit-reason")]:
+            _hide_secrets(entries, cib)
 
-        for pair in unreadable_timeouts(tree):
-            pair.set("value", "0")  # Pacemaker knows neither unit, so the failures never expire
-        private = private_parameters(cib) - {"user"}  # listed for every agent that has one
-        secrets = secrets_of(cib, private)
-        for entry in with_reasons(tree):
-            reason = without_values(entry.get("exit-reason", "").encode(), secrets).decode()
-            entry.set("exit-reason", redacted(reason, private))
+    return cib.edited(change)
 
-    is_clean = not (unreadable_timeouts(cib.tree) or with_reasons(cib.tree))
-    return (cib if is_clean else cib.edited(change)).with_root(
-        lambda root: root.set(AS_PACEMAKER, "1")
-    )
+
+def _hide_secrets(entries: list[etree._Element], cib: Cib) -> None:
+    from pcsx.cib.secrets import secrets_of  # rarely needed, and `simulate` must start fast
+
+    private = private_parameters(cib) - {"user"}  # listed for every agent that has one
+    secrets = secrets_of(cib, private)
+    for entry in entries:
+        reason = without_values(entry.get("exit-reason", "").encode(), secrets).decode()
+        entry.set("exit-reason", redacted(reason, private))

@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Collection, Iterator
+from copy import copy
 from datetime import datetime
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import Final
 
 from pcsx.cib.document import Cib
@@ -86,9 +87,14 @@ class RecordedStates:
         self.present = RecordedState(cluster.cib, cluster.wall, cluster.evidence.origin)
         self.inputs = SchedulerInputs(cluster.evidence.list_inputs())
         self._damaged: set[SchedulerInput] = set()
+        self.load = lru_cache(maxsize=4)(self._load)
 
-    def load(self, stored: SchedulerInput) -> RecordedState | None:
+    def _load(self, stored: SchedulerInput) -> RecordedState | None:
         """Return the state in *stored*, or None if it has none."""
+        if self.present.origin == stored.file.path:  # files without a newer CIB
+            same = copy(self.present)
+            same.origin, same.number = stored.file.path, stored.number
+            return same
         cib = None if stored in self._damaged else stored.parse_or_warn(self._run.warn)
         if cib is None or not has_status(cib):
             self._damaged.add(stored)
@@ -111,9 +117,10 @@ class RecordedStates:
 
     def before(self, state: RecordedState) -> RecordedState | None:
         """Return the state that precedes *state*."""
-        older = (s for s in self.search(state.wall) if s is not self.present)
-        position = state.wall, state.cib.version
-        return next((s for s in older if (s.wall, s.cib.version) < position), None)
+        time_s, version = int(state.wall.timestamp()), state.cib.version
+        position = time_s, version.admin_epoch, version.epoch, version.num_updates
+        older = (s for s in self.inputs.newest_first(time_s) if s.position < position)
+        return next(filter(None, map(self.load, older)), None)
 
     def _select(
         self, until: datetime | None, patterns: Collection[bytes]

@@ -11,17 +11,20 @@ import os
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from functools import cached_property, lru_cache
 from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.upgrade import upgrade_if_old
 from pcsx.errors import PcsxError
+from pcsx.shell.core.compression import decompressed
 from pcsx.shell.core.files import xml_of
 from pcsx.shell.pacemaker.evidence import StoredFile
 
 INPUT_NAME: Final = re.compile(r"(pe-(?:input|warn|error))-(\d{1,9})(?:\.(?:bz2|raw|xml))?")
 _NUMBERS: Final = re.compile(rb"""\s([\w-]+)=["'](\d{1,10})["']""")
+_HEAD_BYTES: Final = 4096
 _TIME_S_MAX: Final = 10**10
 
 
@@ -49,7 +52,10 @@ class SchedulerInput:
     @cached_property
     def position(self) -> tuple[int, ...]:
         """Its Unix time, followed by the CIB's version, which orders those of one second."""
-        root = re.search(rb"<cib\s[^>]*", self.xml[:8192])
+        root = None
+        with suppress(PcsxError):  # `parse` reports it
+            head = decompressed(self.file.read(), self.file.path, _HEAD_BYTES)
+            root = re.search(rb"<cib\s[^>]*", head[:_HEAD_BYTES])
         numbers = dict(_NUMBERS.findall(root[0] if root else b""))
         time_s = int(numbers.get(b"execution-date", min(_TIME_S_MAX, max(0, self.file.modified_s))))
         counters = (b"admin_epoch", b"epoch", b"num_updates")
