@@ -11,10 +11,12 @@ from pcsx.cib.document import Cib
 from pcsx.cib.status import AS_PACEMAKER
 from pcsx.errors import Failed
 from pcsx.text.redact import redacted, without_values
+from pcsx.values import count_of
 
 NO_STATUS: Final = "this CIB has no status section, so the state of the cluster is unknown"
 NO_STATUS_HINT: Final = "To save a CIB with its status, run on a node: cibadmin -Q > FILE"
 _PROPERTY: Final = "configuration/crm_config//nvpair[@name='{}']"
+_PER_OPERATION_COUNTS: Final = (3, 0, 13)
 _DAYS_OR_WEEKS: Final = re.compile(r"\s*\d+\s*[dw]\w*\s*", re.IGNORECASE)
 
 
@@ -56,10 +58,20 @@ def for_predictions(cib: Cib) -> Cib:
         for pair in tree.iterfind("configuration//nvpair[@name='failure-timeout']"):
             if _DAYS_OR_WEEKS.fullmatch(pair.get("value", "")):
                 pair.set("value", "0")  # Pacemaker knows neither unit, so the failures never expire
+        _upgrade_fail_counts(tree)
         if entries := [entry for entry in tree.iter("lrm_rsc_op") if entry.get("exit-reason")]:
             _hide_secrets(entries, cib)
 
     return cib.edited(change)
+
+
+def _upgrade_fail_counts(tree: etree._Element) -> None:
+    """Add an operation to the fail counts of a Pacemaker that counted them for each resource."""
+    if tuple(map(count_of, tree.get("crm_feature_set", "4").split("."))) < _PER_OPERATION_COUNTS:
+        for pair in tree.iterfind("status/node_state/transient_attributes//nvpair"):
+            name = pair.get("name", "")
+            if name.startswith(("fail-count-", "last-failure-")) and "#" not in name:
+                pair.set("name", f"{name}#monitor_0")
 
 
 def _hide_secrets(entries: list[etree._Element], cib: Cib) -> None:

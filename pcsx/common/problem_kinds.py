@@ -122,6 +122,8 @@ REMOTE_OFFLINE = _kind("remote-offline", "node-offline", "warning", "pcsx why {n
     "A remote node is not connected.")
 NODE_STOPPED = _kind("node-stopped", "node-offline", "warning", "pcsx cluster start {node}",
     "A node has left the cluster cleanly.")
+NODE_STALE = _kind("node-stale", "node-offline", "warning", "crm_node --list",
+    "Pacemaker remembers a node that is not in corosync.conf.")
 NODE_STANDBY = _kind("node-standby", "node-standby", "warning", "pcsx node unstandby {node}",
     "A node is voting, but does not run resources.")
 NODE_MAINTENANCE = _kind("node-maintenance", "maintenance", "warning",
@@ -218,6 +220,8 @@ MIGRATION_FAILED = _kind("migration-failed", "migration", "warning",
 NO_GUEST_MEMORY = _kind("no-guest-memory", "migration", "warning",
     "pcsx why {resource}\npcsx node unstandby {node}",
     "A guest cannot leave its host, because no other host has enough memory.")
+ACTIONS_PENDING = _kind("actions-pending", "waiting", "warning", "pcsx simulate --run",
+    "Pacemaker has not finished its transition. The forecast assumes that it succeeds.")
 WAITING = _kind("waiting", "waiting", "warning", "pcsx status --watch",
     "The cluster is waiting, for example for a slow operation.")
 DOWN_WHILE_WAITING = _kind("down-while-waiting", "waiting", "critical", "pcsx status --watch",

@@ -186,6 +186,13 @@ def _apply_pacemaker(status: Status, work: WorkingSet, pacemaker: PacemakerFacts
     status["manager"], status["source"] = "pacemaker", "cluster" if pacemaker.is_running else "file"
     status["fence_limits"]["unusable"] = []  # only pcsx cannot use these devices
     status["cluster"]["fencing"]["has_sbd"] = work.options.have_watchdog
+    if forecast := pacemaker.forecast:
+        status["pending_actions"] = forecast.pending_actions
+        status["stale_nodes"] = forecast.stale_nodes
+    members = [node.online for node in work.nodes if not node.is_pcmk_remote]
+    if not work.quorate and 2 * sum(members) > len(members):
+        reason = "most nodes are online, so check the expected votes and wait_for_all"
+        status["cluster"]["quorum_reason"] = reason
     # Between the two steps of a live migration, Pacemaker records a resource on both nodes.
     for leaf in leaves(status["resources"]):
         rsc = work.by_id.get(leaf["id"])
@@ -239,7 +246,9 @@ def _waits(cluster: DaemonCluster) -> list[DcWait]:
 
 def _device_count(work: WorkingSet) -> int:
     return sum(
-        primitive.agent[0] == "stonith" for top in work.resources for primitive in top.primitives()
+        primitive.agent[0] == "stonith" and not primitive.removed
+        for top in work.resources
+        for primitive in top.primitives()
     )
 
 

@@ -465,6 +465,10 @@ class Status(TypedDict):
     source: Literal["cluster", "file"]
     manager: NotRequired[Literal["pacemaker"]]
     """Present if Pacemaker manages the cluster."""
+    pending_actions: NotRequired[list[str]]
+    """What Pacemaker is about to do, as text. Failover readiness is for the state after that."""
+    stale_nodes: NotRequired[list[str]]
+    """The nodes in Pacemaker's CIB that corosync.conf does not list."""
     observed: bool
     """False for a configuration without any node state."""
     at: str

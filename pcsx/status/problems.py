@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from pcsx.cib.of_pacemaker import NO_STATUS
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.beside_pacemaker import describe_conflict
 from pcsx.common.problems import Problem, new_problem, order_by_cause
@@ -28,6 +27,7 @@ from pcsx.status.guest_status import migration_problem
 from pcsx.status.holds import hold_problems
 from pcsx.status.model import AlertFault, Status, leaves
 from pcsx.status.node_problems import node_problems
+from pcsx.status.pacemaker_problems import pacemaker_problems
 from pcsx.status.replica_problems import replica_problems
 from pcsx.status.resource_problems import (
     active_resource_problems,
@@ -56,14 +56,12 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     yield from address_problems(status)
     may_start = cluster["quorate"] or cluster.get("ignores_quorum")
     # A file that was written by hand has no DC, and says nothing about quorum.
-    is_real = (
-        status["source"] == "cluster"
-        or "manager" in status
-        or (status["observed"] and cluster["dc"])
+    is_real = status["source"] == "cluster" or (
+        status["observed"] and ("manager" in status or cluster["dc"])
     )
-    if "manager" in status and not status["observed"]:
-        yield new_problem(kinds.NO_STATUS, f"T{NO_STATUS[1:]}.")
-    elif not may_start and is_real:
+    if "manager" in status:
+        yield from pacemaker_problems(status)
+    if not may_start and is_real:
         reason = cluster.get("quorum_reason") or "too few nodes are online"
         text = f"No quorum: {reason}."
         if "manager" in status and (stopped := stopped_resources(status)):
@@ -93,6 +91,8 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     yield from turn_problems(status)
     updated = {turn["node"] for turn in status["rolling"]}
     for node in status["nodes"] if status["observed"] else ():
+        if node["name"] in status.get("stale_nodes", ()) and not node["unclean"]:
+            continue
         is_standby = node["standby"] and node["name"] not in updated
         yield from node_problems({**node, "standby": is_standby}, status)
     yield from blocked_lock_problems(status)

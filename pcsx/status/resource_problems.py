@@ -15,6 +15,7 @@ from pcsx.text.listing import listed
 _NOT_RUNNING: Final = 7
 """The exit code of a monitor operation that finds its resource stopped."""
 
+_NODES_MAX: Final = 4
 _CHECK_TASKS: Final = ("monitor", REPORTED)
 
 
@@ -130,7 +131,9 @@ def failure_problems(status: Status) -> Iterator[Problem]:
         conjunction = " and" if _was_found_stopped(_newest(failed)) else "; it"
         nodes = dict.fromkeys(failure["node"] for failure in failed)
         kind = kinds.FAILED_OPERATION
-        if healthy_nodes:
+        if healthy_nodes and any(rsc["failed"] and rsc["nodes"] for rsc in instances):
+            text = f"{description}{conjunction} has not been recovered there yet."
+        elif healthy_nodes:
             text = f"{description}{conjunction} {_describe_recovery(failed, healthy_nodes)}"
         elif any(instance["nodes"] for instance in instances):
             text = f"{description}{conjunction} has not been recovered yet."
@@ -139,6 +142,8 @@ def failure_problems(status: Status) -> Iterator[Problem]:
             continue  # `stopped_resource_problems` reports this failure as the reason
         else:
             kind, text = kinds.FAILED_AND_STOPPED, f"{description}."
+            if not instances and "manager" in status:
+                text += " It is no longer configured."
         yield new_problem(kind, text, nodes=nodes, resources=[id])
 
 
@@ -186,4 +191,5 @@ def _describe_recovery(failed: Sequence[StatusFailure], where: Sequence[str]) ->
             if failed[-1]["task"] in _CHECK_TASKS
             else "is now running there."
         )
-    return f"is now running on {', '.join(where)}."
+    nodes = ", ".join(where) if len(where) <= _NODES_MAX else f"{len(where)} other nodes"
+    return f"is now running on {nodes}."

@@ -47,7 +47,8 @@ class FailoverRegression(NamedTuple):
 
 def find_regressions(theirs: PacemakerForecast, probed: Cib) -> Iterator[FailoverRegression]:
     """Compare Pacemaker's forecast with that for the CIB *probed*, which pcsx would have."""
-    ours = plan_losses(*settle(probed, theirs.plans.work.wall)).forecast
+    settled, work, _ = settle(probed, theirs.plans.work.wall)
+    ours = plan_losses(settled, work).forecast
     duplicable = duplicable_resources(probed)
     for id, node in members_of(probed):
         if node in theirs.stranded:

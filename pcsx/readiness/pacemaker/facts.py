@@ -55,11 +55,15 @@ class PacemakerForecast(NamedTuple):
     plans: DetailedForecast
     stranded: Mapping[str, list[str]]
     """The services that an obstacle would leave down, by the node that is lost."""
+    pending_actions: list[str]
+    """What Pacemaker is about to do. The forecast starts from their result."""
+    stale_nodes: list[str]
+    """The offline nodes that corosync.conf does not list."""
 
 
 def predict_failovers(cib: Cib, wall: datetime, stack: StackFacts) -> PacemakerForecast:
     """Return the failover readiness of the Pacemaker cluster whose CIB, with status, is *cib*."""
-    settled, work = settle(cib, wall)
+    settled, work, pending = settle(cib, wall)
     plans = plan_losses(settled, work, find_failing_starts(stack.reports))
     analysis = _Analysis(plans, stack)
     hosts = (node for node in plans.work.nodes if node.name in plans.forecast["down"])
@@ -79,8 +83,12 @@ def predict_failovers(cib: Cib, wall: datetime, stack: StackFacts) -> PacemakerF
     are_all_safe = all(node["survives"] for node in readiness["nodes"])
     if readiness["state"] == "whole" and are_all_safe and readiness["answer"] != "will-fail":
         readiness["text"] = "tolerates 1 node failure (simulated)"
+        if not readiness["services"]:
+            readiness["text"] = "no service to fail over"
         readiness["answer"], readiness["why"] = "unverified", "no agent or fence device was run"
-    return PacemakerForecast(readiness, facts, plans, analysis.stranded)
+    return PacemakerForecast(
+        readiness, facts, plans, analysis.stranded, pending, analysis.stale_nodes
+    )
 
 
 class _Analysis:
@@ -90,6 +98,11 @@ class _Analysis:
         self._plans, self._stack, self._work = plans, stack, plans.work
         self._members = [node.name for node in plans.work.nodes if not node.is_pcmk_remote]
         self.online = [n.name for n in plans.work.nodes if n.online and not n.is_pcmk_remote]
+        known = stack.votes.votes.keys() if stack.votes else set[str]()
+        # Names that do not match even for the online nodes prove nothing.
+        is_comparable = bool(self.online) and known >= {*self.online}
+        self.stale_nodes = [name for name in self._members if is_comparable and name not in known]
+        self._members = [name for name in self._members if name not in self.stale_nodes]
         self.stranded: dict[str, list[str]] = {}
         self._votes = stack.votes or assumed_votes(self._members)
         self._fencing = PacemakerFencing(
@@ -139,6 +152,8 @@ class _Analysis:
         )
         if votes.has_device and not votes.device_votes:
             return Obstacle(f"{why}; the quorum device is not voting", _QUORUM_COMMAND)
+        if len(self._members) == votes.expected == 2 and not votes.tie_breakers:
+            why += "; corosync.conf has neither two_node nor a quorum device"
         # The status already warns of a node that is offline.
         return Obstacle(why, _QUORUM_COMMAND if self.online == self._members else "")
 
@@ -151,8 +166,11 @@ class _Analysis:
         for service, successors in self._plans.forecast["successors"].items():
             node = successors.get(lost)
             if node and node not in _hosts_of(self._work, service):
-                why = f"{service} is not running on {node}, so its agent might not promote it there"
-                yield Assessment(Grade.EXCUSED, why)
+                why = (
+                    f"no running replica of {service} can be promoted, and a new one on {node} "
+                    "might not get a promotion score"
+                )
+                yield Assessment(Grade.SUSPECT, why, f"pcsx why {service}")
 
     def list_unchecked(self) -> Iterator[str]:
         work, stack = self._work, self._stack

@@ -11,7 +11,7 @@ import io
 import os
 import sys
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import click
 
@@ -22,6 +22,9 @@ from pcsx.shell.core.compression import is_directory_or_packed
 from pcsx.shell.core.context import ROLLBACK_S, Admit, CommandContext
 from pcsx.shell.core.run import Run, Verifier
 from pcsx.shell.core.words import split_leading
+
+if TYPE_CHECKING:
+    from pcsx.cib.document import Cib
 
 _SYNTAX_ERROR_CODES: Final = frozenset(
     ("unknown-command", "usage", "operation-name", "operation-option")
@@ -139,6 +142,8 @@ def _run_and_finish(run: Run, work: Callable[[Run], object]) -> int:
     run.begin_verification = begin_verification
     try:
         _run_with_retries(run, work)
+        if run.flag("dry-run") and run.changed and run.wanted.before and not run.is_live:
+            _preview_failovers(run, run.wanted.before)
         if run.wait_s is not None or run.verification:
             from pcsx.shell.change.waiting import wait_for_wanted
 
@@ -161,6 +166,15 @@ def _run_and_finish(run: Run, work: Callable[[Run], object]) -> int:
     except Exception as bug:  # print one line instead of a traceback
         return report_bug(bug, run)
     return run.finish(None)
+
+
+def _preview_failovers(run: Run, before: Cib) -> None:
+    from pcsx.cib.of_pacemaker import pacemaker_version
+
+    if run.is_read_only or pacemaker_version(before):
+        from pcsx.shell.pacemaker.check import warn_of_new_risks
+
+        warn_of_new_risks(run, before)
 
 
 def _run_with_retries(run: Run, work: Callable[[Run], object]) -> None:

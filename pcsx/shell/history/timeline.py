@@ -274,6 +274,6 @@ def _failures(
             text = f"{name} was found stopped on {node}"
         else:
             text = f"{operation.task} of {name} failed on {node}: {reason}"
-        at = datetime.fromtimestamp(operation.changed_s, UTC) if operation.changed_s else wall
+        at = datetime.fromtimestamp(operation.changed_s, UTC) if operation.changed_s > 0 else wall
         entry = TimelineEntry(at, EventKind.FAILURE, redacted(text), about=frozenset((name, node)))
         yield (name, node, operation.task, operation.changed_s), entry

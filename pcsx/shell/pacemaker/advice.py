@@ -40,6 +40,13 @@ _COMMANDS: Final = (
     ("stonith create NAME AGENT", "", "crm configure primitive NAME stonith:AGENT params"),
     ("stonith history @", r"pcs stonith history show \1", r"stonith_admin --history \1"),
     ("stonith sbd status", "", "systemctl status sbd"),
+    ("stonith watchdog enable", "pcs stonith sbd enable", "crm cluster init sbd -S"),
+    # This follows the advice to create a device, when fencing is off.
+    (
+        "stonith watchdog status",
+        "pcs property set stonith-enabled=true",
+        "crm configure property stonith-enabled=true",
+    ),
     ("ticket @ @", r"crm_ticket --ticket \2 --\1", r"crm_ticket --ticket \2 --\1"),
 )
 

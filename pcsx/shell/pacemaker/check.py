@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from pcsx.cib.of_pacemaker import require_status
+from pcsx.cib.document import Cib
+from pcsx.cib.of_pacemaker import has_status, require_status
 from pcsx.common import problem_kinds as kinds
-from pcsx.readiness.forecast import PlannedMove
-from pcsx.readiness.model import NodeLoss
+from pcsx.readiness.forecast import NEEDS_FAILOVER, PlannedMove
+from pcsx.readiness.model import LossForecast, NodeLoss, Readiness
 from pcsx.readiness.verdict import assess_readiness
 from pcsx.shell.core.files import read_text
 from pcsx.shell.core.run import Run
 from pcsx.shell.foreign.corosync_nodes import read_corosync_conf
 from pcsx.shell.output.status import signs, summary_line
-from pcsx.shell.pacemaker.cluster import PacemakerCluster
+from pcsx.shell.pacemaker.cluster import PacemakerCluster, find_pacemaker
 from pcsx.text.listing import listed
 
 
@@ -23,20 +24,29 @@ def check_failovers(run: Run, cluster: PacemakerCluster) -> None:
     if path := run.option("corosync_conf"):
         read_corosync_conf(path)  # refuses any other file
         cluster = PacemakerCluster(cluster.evidence._replace(corosync_conf=read_text(path)))
-    status, (readiness, facts, plans, stranded) = cluster.read_status()[0], cluster.forecast
+    status, (readiness, facts, plans, stranded, *_) = cluster.read_status()[0], cluster.forecast
     # What is down already is listed once, among the problems, and not again for each node.
     assert facts["forecast"] is not None
     losses = assess_readiness({**facts, "forecast": {**facts["forecast"], "stopped": {}}})["nodes"]
-    lines, rows = [summary_line(status), ""], []
+    rows = []
     for loss in losses:
         moves = plans.moves.get(loss["name"], [])
         if loss["name"] in stranded:
             moves, loss["down"] = [], stranded[loss["name"]]
-            loss["why"] += f". This affects {listed(loss['down']) or 'no service at present'}"
-        recovered = [move for move in moves if move.service not in loss["down"]]
-        lines += _describe_loss(loss, recovered)
-        rows.append({**loss, "moves": [move._asdict() for move in recovered]})
-    if problems := [p for p in status["problems"] if p["kind"] != kinds.FAILOVER_AT_RISK.name]:
+            loss["why"] += f". This affects {listed(loss['down'])}" if loss["down"] else ""
+        rows.append((loss, [move for move in moves if move.service not in loss["down"]]))
+    lines = [summary_line(status), ""]
+    for problem in status["problems"]:
+        if problem["kind"] == kinds.ACTIONS_PENDING.name:
+            lines += [f"{signs()['warning']} {problem['text']} After that:", ""]
+    lines += _describe_losses(rows)
+    are_all_usable = all(node.available for node in plans.work.nodes)
+    pinned = _pinned_services(readiness, plans.forecast) if are_all_usable else []
+    if pinned := [id for id in pinned if id not in status.get("held_by_moves", ())]:
+        command = f"pcsx resource meta {pinned[0]} {NEEDS_FAILOVER}=false"
+        lines += [f"  If {pinned[0]} needs no failover, run: {command}"]
+    shown = (kinds.FAILOVER_AT_RISK.name, kinds.ACTIONS_PENDING.name)
+    if problems := [problem for problem in status["problems"] if problem["kind"] not in shown]:
         lines.append("")
     for problem in problems:
         lines.append(f"{signs()[problem['severity']]} {problem['text']}")
@@ -44,9 +54,41 @@ def check_failovers(run: Run, cluster: PacemakerCluster) -> None:
     if readiness["unknown"]:
         lines += ["", "Not checked:", *(f"  {text}" for text in readiness["unknown"])]
     run.print("\n".join(lines))
-    run.give({"losses": rows, "problems": status["problems"], "unknown": readiness["unknown"]})
+    data = [{**loss, "moves": [move._asdict() for move in moves]} for loss, moves in rows]
+    run.give({"losses": data, "problems": status["problems"], "unknown": readiness["unknown"]})
     is_critical = any(problem["severity"] == "critical" for problem in problems)
     run.exit_status = int(is_critical or any(loss["survives"] is False for loss in losses))
+
+
+def warn_of_new_risks(run: Run, before: Cib) -> None:
+    """Warn of each failover that worked with *before*, but would not after the dry run's change."""
+    if (cluster := find_pacemaker(run)) is None or not has_status(before):
+        return
+    old, new = (PacemakerCluster(cluster.evidence._replace(cib=cib)) for cib in (before, run.cib()))
+    for loss in new.forecast.readiness["nodes"]:
+        is_at_risk = loss["survives"] is False and not new.forecast.plans.forecast["stopped"]
+        if is_at_risk and any(
+            n["survives"] for n in old.forecast.readiness["nodes"] if n["name"] == loss["name"]
+        ):
+            text = f"if {loss['name']} fails after this change, {loss['why']}"
+            run.warn(text, code="reserve", subject=loss["name"])
+
+
+def _pinned_services(readiness: Readiness, forecast: LossForecast) -> list[str]:
+    """Return the services that would stay down, and that no other node is set up to run."""
+    down = {entry["service"] for entries in forecast["down"].values() for entry in entries}
+    alone = (row["service"] for row in readiness["services"] if not row["standbys"])
+    return [service for service in alone if service in down]
+
+
+def _describe_losses(rows: Sequence[tuple[NodeLoss, list[PlannedMove]]]) -> Iterator[str]:
+    """Describe each loss. Those that fail in the same way share their lines."""
+    alike: dict[object, list[tuple[NodeLoss, list[PlannedMove]]]] = {}
+    for loss, moves in rows:
+        alike.setdefault((loss["why"] or loss["name"], *moves), []).append((loss, moves))
+    for group in alike.values():
+        names, (first, moves) = listed([loss["name"] for loss, _ in group], "or"), group[0]
+        yield from _describe_loss({**first, "name": names}, moves)
 
 
 def _describe_loss(loss: NodeLoss, moves: Sequence[PlannedMove]) -> Iterator[str]:
@@ -61,7 +103,7 @@ def _describe_loss(loss: NodeLoss, moves: Sequence[PlannedMove]) -> Iterator[str
     if loss["next"]:
         yield f"    {loss['next']}"
     if recovery:
-        yield f"  {'Otherwise' if loss['survives'] is None else 'Meanwhile'}, {recovery}."
+        yield f"  {'At best' if loss['survives'] is None else 'Meanwhile'}, {recovery}."
 
 
 def _describe_moves(moves: Sequence[PlannedMove]) -> Iterator[str]:

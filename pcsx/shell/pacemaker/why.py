@@ -74,7 +74,10 @@ class PacemakerQuestion:
         latest = self._latest()
         ids = _primitive_ids(latest, name)
         lines = [*self._describe_unexplained_start(latest, ids)]
-        state, source, target = self._find_move(latest, name, ids)
+        for states in self._searches_for_move(latest, name, ids):
+            state, source, target = self._find_move(latest, name, states)
+            if state is not None or not source:
+                break
         if state is None:
             lines = lines or [f"The stored scheduler inputs show no move of {name}."]
             lines += ["Its last known state:", *latest.plan.of_resource(name, on, advise=False)]
@@ -87,8 +90,19 @@ class PacemakerQuestion:
         lines += state.plan.of_resource(name, on, advise=False)
         self._answer(state, lines, source=source, target=target)
 
-    def _find_move(
+    def _searches_for_move(
         self, latest: RecordedState, name: str, ids: set[str]
+    ) -> Iterator[Iterator[RecordedState]]:
+        """Yield the states up to the last start of *name*, and all states if a clock was wrong."""
+        patterns, hosts = history_patterns(ids), _hosts(latest.work, name)
+        starts_s = [s for (_, id, node), s in latest.starts.items() if id in ids and node in hosts]
+        if starts_s and not self._only and hosts == _planned_hosts(latest, name):
+            until = datetime.fromtimestamp(max(starts_s) + _CLOCK_SKEW_S, UTC)
+            yield self._states.search(min(until, latest.wall), patterns)
+        yield self._search(patterns)
+
+    def _find_move(
+        self, latest: RecordedState, name: str, states: Iterator[RecordedState]
     ) -> tuple[RecordedState | None, list[str], list[str]]:
         """Return the state in which the last move was decided, with its source and target.
 
@@ -96,7 +110,7 @@ class PacemakerQuestion:
         is in the last input that has it on its old node, unless that node vanished without fencing.
         """
         target, start = _planned_hosts(latest, name), None
-        for state in self._search(history_patterns(ids)):
+        for state in states:
             hosts = _hosts(state.work, name)
             target = target or hosts
             if not hosts:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from pcsx.errors import Failed
@@ -38,6 +40,7 @@ LOSSES = {
     "upper-case": (True, {"resources": WEB + device("pcmk_host_list=N1,N2,N3")}),
     "negative-score": (False, {"constraints": HOME + location("power", -1, "n1", "n2")}),
     "disabled-device": (False, {"resources": WEB + device(meta="target-role=Stopped")}),
+    "no-device": (True, {"resources": WEB, "options": "stonith-enabled=false"}),
     "kdump": (False, {"resources": WEB + device(agent="fence_kdump")}),
     "glue-plugin": (True, {"resources": WEB + device("", agent="ibmhmc")}),
     "sbd": (True, {"resources": WEB + device("", agent="external/sbd")}),
@@ -76,6 +79,7 @@ def test_loss_is_predicted_by_pacemakers_rules(shell, name):
     loss = result["data"]["losses"][-1]
     assert (loss["survives"], bool(loss["moves"])) == (survives, survives is not False)
     assert all(problem["severity"] == "warning" for problem in result["data"]["problems"])
+    assert not re.search(r"pcsx (?!-f)", result["text"])
     assert survives or result["data"]["problems"]
 
 
@@ -94,6 +98,39 @@ def test_transition_in_progress_is_not_blamed_on_a_loss(shell):
     losses = shell("cluster check --json").json["data"]["losses"]
     assert [loss["survives"] for loss in losses] == [True] * 3
     assert losses[-1]["moves"] == []
+    assert "about to move web (n3 -> " in shell("cluster check").out.partition("If n1")[0]
+
+
+def test_fail_count_of_pacemaker_1_is_honoured(shell):
+    cib = replay(running(PAIR), attributes=("fail-count-web=INFINITY@n1",))[1]
+    shell.path.write_bytes(cib.edited(lambda root: root.set("crm_feature_set", "3.0.9")).to_bytes())
+    assert "web has failed on n1" in shell("cluster check").out
+
+
+def test_promotion_without_a_score_is_a_warning(shell):
+    database = DATABASE.replace("<nvpair", '<nvpair id="max" name="clone-max" value="1"/><nvpair')
+    cib = running(resources=device() + database, constraints=location("db-clone", 9, "n3"))
+    shell.path.write_bytes(replay(cib, attributes=("master-db=5@n3",))[1].to_bytes())
+    assert "no running replica" in shell("status --check").out
+
+
+def test_failed_instance_is_not_called_recovered(shell):
+    cib = running(resources=device() + DATABASE, constraints="")
+    shell.path.write_bytes(replay(cib, operations=("db_monitor_1000@n2=1",))[0].to_bytes())
+    assert "not been recovered there" in shell("status").out
+
+
+def test_node_that_corosync_lacks_is_not_to_be_started(shell):
+    shell.path.write_bytes(replay(running(), nodes_down=("n2",))[1].to_bytes())
+    shell.path.with_name("corosync.conf").write_text(corosync_conf("two_node: 1", PAIR))
+    status = shell.bare("-f", str(shell.path.parent), "status", "--json").json["data"]
+    assert [problem["kind"] for problem in status["problems"]] == ["node-stale"]
+
+
+def test_dry_run_warns_of_a_failover_that_it_would_end(shell):
+    shell.path.write_bytes(running().to_bytes())
+    assert "n3 fails after this change" in shell("--dry-run stonith disable power --force").err
+    assert not shell("--dry-run resource meta web priority=1").err
 
 
 def test_tie_between_replicas_is_broken_as_by_pacemaker(shell):
@@ -126,6 +163,7 @@ def test_lost_quorum_is_critical_unless_it_is_ignored(shell, policy, status):
 def test_cib_without_status_is_not_judged(shell):
     shell.path.write_bytes(stored().to_bytes())
     assert shell("status --check").status == 3
+    assert [p["kind"] for p in shell("status --json").json["data"]["problems"]] == ["no-status"]
     for line in ("status", "why", "why web", "cluster check", "--dry-run node standby n1"):
         ran = shell(line)
         assert "no status section" in ran.out + ran.err, line

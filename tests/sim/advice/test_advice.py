@@ -17,6 +17,7 @@ from tests.sim.planning import Planning
 
 READING_FORMS = {
     "cibadmin -Q > FILE",
+    "crm_node --list",
     "df /var/lib/pcsx",
     "findmnt -l | grep noexec",
     "pcsx node attribute {node}",
