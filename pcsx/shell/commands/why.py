@@ -26,7 +26,7 @@ INTENT = Intent.READS
 LONE_NODE: Final = (
     "Without quorum, a node of a two-node cluster keeps its own resources running but does not "
     "start any others, because its partner might be running them. This applies regardless of "
-    "no-quorum-policy. See pcsx quorum explain."
+    "no-quorum-policy, but not to services with requires=nothing. See pcsx quorum explain."
 )
 ALL_RESOURCES: Final = "*"
 """The value of `--failed` without a resource, which selects all resources."""

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.cluster import Cluster
-from tests.sim.configurations import BALANCER, DB, POWER
+from tests.sim.configurations import BALANCER, CLONE, DB, POWER
 from tests.sim.fencing.test_watchdog import cut_off, place_of
+from tests.sim.provisioning import append_to
 
 FAILOVER_MS = 3600
 """What keepalived needs with its defaults."""
@@ -80,3 +81,22 @@ def test_failover_does_not_wait_for_a_broken_fence_device(count):
     cluster.power_off(1)
     cluster.until(lambda: bool(cluster.active("proxy")), 5000)
     assert not cluster.active("db")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [2, 3])
+def test_service_follows_a_declared_clone(count):
+    cluster = running(count, BALANCER + CLONE)
+
+    def depend_on_clone(tree):
+        meta = '<nvpair id="all-r" name="requires" value="nothing"/>'
+        append_to(tree, ".//clone", f'<meta_attributes id="all-meta">{meta}</meta_attributes>')
+        for constraint in (
+            '<rsc_order id="after" first="all" then="balancer"/>',
+            '<rsc_colocation id="with" rsc="balancer" with-rsc="all" score="INFINITY"/>',
+        ):
+            append_to(tree, "configuration/constraints", constraint)
+
+    cluster.edit(depend_on_clone)
+    cluster.power_off(1)
+    cluster.until(lambda: bool(cluster.active("proxy")), 5000)
