@@ -37,6 +37,8 @@ from pcsx.values import count_of
 
 TRIALS_MAX: Final = 8
 """The maximum number of trial placements in one scheduler run."""
+MOVE_PAUSE_S: Final = 15
+"""The longest that a failure on one node delays the retry on another, if a virtual IP moves."""
 
 
 class _Retry(NamedTuple):
@@ -76,27 +78,32 @@ def retry_failed_starts(work: WorkingSet, place: PlaceResources) -> None:
 
 def _possible_retries(work: WorkingSet) -> Iterator[_Retry]:
     """Yield the retries of the resources that have no healthy instance, and no node for one."""
-    records: dict[str, dict[Node, int]] = {}
+    records: dict[str, dict[Node, StartFailures]] = {}
     for node in work.nodes:
         for attribute, value in node.attrs.items() if node.available else ():
             if attribute.startswith(START_FAILURES) and (failures := StartFailures.parse(value)):
                 name = attribute.removeprefix(START_FAILURES)
                 if _failed_operations(node, name):
-                    records.setdefault(name, {})[node] = failures.retry_s
+                    records.setdefault(name, {})[node] = failures
     instances: dict[str, list[Primitive]] = {}
     for top in work.resources if records else ():
         for rsc in top.primitives():
             instances.setdefault(history_name(rsc), []).append(rsc)
-    for name, due_by_node in records.items():
+    for name, by_node in records.items():
         if name not in instances or not all(_may_retry(work, rsc) for rsc in instances[name]):
             continue
         rsc = max(instances[name], key=lambda instance: bool(instance.active))
+        due_by_node = {node: record.retry_s for node, record in by_node.items()}
         if rsc.anonymous_clone is not None:
             yield _Retry(rsc, tuple(due_by_node), min(due_by_node.values()))
             continue
+        earliest_s = 0
+        if _virtual_ips_of(rsc):  # or it would move from node to node without a break
+            latest = max(by_node.values(), key=lambda record: record.last_s)
+            earliest_s = min(latest.retry_s, latest.last_s + MOVE_PAUSE_S)
         # One node at a time, or the next failure would take a running group to the next node.
-        for node, due_s in due_by_node.items():
-            yield _Retry(rsc, (node,), due_s)
+        for node, due_s in sorted(due_by_node.items(), key=lambda item: item[1]):
+            yield _Retry(rsc, (node,), max(due_s, earliest_s))
 
 
 def _may_retry(work: WorkingSet, rsc: Primitive) -> bool:

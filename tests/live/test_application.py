@@ -62,19 +62,18 @@ def test_update_moves_the_health_check_and_a_repeat_restarts_nothing(cluster: Cl
 def test_program_that_exits_is_explained_and_retried(cluster: Cluster):
     def is_explained(command: str) -> bool:
         text = cluster.pcsx(command).out
-        print(text)
         parts = ("exit status 1", "will try again at", "cannot reach the database")
         return all(part in text for part in parts)
 
     shop.set_outage(cluster, is_down=True)
     try:
-        until(lambda: is_explained("status"), 60, "the status explains it", 7)
-        until(lambda: is_explained("why shop"), 30, "why explains it", 7)
+        until(lambda: is_explained("status"), 120, "the status explains it", 3)
+        until(lambda: is_explained("why shop"), 60, "why explains it", 3)
         assert "cannot reach the database" in cluster.pcsx("logs shop").out
     finally:
         shop.set_outage(cluster, is_down=False)
     until(lambda: fetch(cluster), 60, "it serves again", 1)
-    print(cluster.pcsx("status").out, cluster.pcsx("history --all").out)
+    assert "pcsx-checker" not in cluster.pcsx("history --all").out
 
 
 def test_deletion_leaves_no_process_and_no_unit(cluster: Cluster):
@@ -101,9 +100,8 @@ def test_agent_works_without_the_daemon(cluster: Cluster):
 def test_wait_reports_an_early_exit_and_a_correction_takes_effect(cluster: Cluster):
     command = shlex.quote("sh -c 'echo no licence; sleep 2; exit 3'")
     ran = cluster.pcsx(f"recipe app job command={command} --wait", check=False)
-    print(ran)
     until(lambda: "will try again" in cluster.pcsx("status").out, 90, "it is down", 5)
-    print(cluster.pcsx("recipe app job command='sleep 999' --update --wait"))
+    cluster.pcsx("recipe app job command='sleep 999' --update --wait")
     assert ran.status and "no licence" in ran.out + ran.err
 
 

@@ -25,5 +25,5 @@ def test_last_output_is_shown_only_for_a_unit_that_is_down(monkeypatch):
     assert last_output_lines(Mock(), work, ["shop"]) == [
         "Last output of shop on n1: error: cannot reach the database"
     ]
-    work.by_base_id = {"shop": [Mock(active=["n2"])]}
+    work.by_base_id = {"shop": [Mock(active=["n2"], failed=False)]}
     assert last_output_lines(Mock(), work, ["shop"]) == []

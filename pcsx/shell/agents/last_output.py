@@ -27,7 +27,9 @@ _ENTRY: Final = re.compile(r"\d{4}-\S+ \S+ (?!systemd\[1\]:)\S+: +(\S.*)")
 
 def last_output_lines(run: Run, work: WorkingSet, ids: Iterable[str]) -> list[str]:
     """Return a line for each of the units *ids* that has failed and is running nowhere."""
-    down = {id for id in ids if not any(rsc.active for rsc in work.by_base_id.get(id, ()))}
+    down = {
+        id for id in ids if all(rsc.failed or not rsc.active for rsc in work.by_base_id.get(id, ()))
+    }
     return output_of_failed(run, work, down)
 
 

@@ -68,11 +68,13 @@ def screen(value: Status, *, signs: Mapping[str, str], width: int = 0) -> list[s
 
 def failed_units(value: Status) -> list[str]:
     """Return the systemd units that are not running because they have failed."""
+    failed = {failure["resource"] for failure in value["failures"]}
     return [
-        leaf["id"].partition(":")[0]
+        id
         for leaf in _leaves(value["resources"])
-        if leaf.get("why_code") == "failed"
-        and leaf["agent"].startswith(("systemd:", "service:", "ocf:pcsx:app"))
+        if (id := leaf["id"].partition(":")[0]) in failed and not leaf["disabled"]
+        if leaf["failed"] or not leaf["nodes"]
+        if leaf["agent"].startswith(("systemd:", "service:", "ocf:pcsx:app"))
     ]
 
 

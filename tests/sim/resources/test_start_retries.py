@@ -206,6 +206,13 @@ def test_only_a_virtual_ip_moves_for_a_retry_on_another_node(agent, moves):
     assert bool(cluster.active("web")) == moves == (cluster.active("first") != [cluster.broken])
 
 
+def test_retries_with_a_virtual_ip_take_turns_and_pause():
+    vip = '<primitive id="vip" class="ocf" provider="pcsx" type="virtual-ip"/>'
+    cluster = Outage(f'<group id="site">{vip}{WEB}</group>').begin(12_000)
+    assert all(len(cluster.times("start web", node)) > 1 for node in ("n1", "n2", "n3"))
+    assert all(later - ms > 1000 for ms, later in pairwise(cluster.times("start web")[2:]))
+
+
 def debug_start(cluster: Outage) -> None:
     with patch.object(cluster.judge, "spawned"):  # it expects an order for each start
         cluster.ask(1, RunAgent("ocf:pcsx:dummy", "start", "web", (), (), 20_000, "n3"))
