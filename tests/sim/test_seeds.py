@@ -14,7 +14,7 @@ from tests.sim.swarm.scenario import Scenario
 
 pytestmark = pytest.mark.gate
 
-SEEDS = [pytest.param(seed, marks=pytest.mark.slow if seed > 30 else ()) for seed in range(1, 301)]
+SEEDS = [pytest.param(seed, marks=pytest.mark.slow if seed > 20 else ()) for seed in range(1, 301)]
 NEW_FROM = 100_000_000
 BATCH = 10
 PACKAGE = Path(__file__).parents[2] / "pcsx"
