@@ -63,7 +63,7 @@ class MessageDispatch:
         member.
         """
         node, effects = forwarded.node, list[Effect]()
-        if node not in self.cluster_state.ledger.remotes.by_id:
+        if not self.cluster_state.may_be_remote(node):
             return []
         for payload in forwarded.messages:
             message = messages.decode(payload)

@@ -55,7 +55,7 @@ class RemoteReports(MemberPart):
         cluster_state, node, why = self._cluster_state, gone.node, gone.why
         # `attended` has the member that last relayed each remote node's full status.
         connected_member = cluster_state.attended.get(node, sender)
-        is_known = node in cluster_state.ledger.remotes.by_id
+        is_known = cluster_state.may_be_remote(node)
         node_state = cluster_state.node_table.nodes.get(node)
         is_connected_elsewhere = (
             connected_member != sender and connected_member in cluster_state.members
@@ -87,9 +87,15 @@ class RemoteReports(MemberPart):
         """Clear the failures of a remote node that responds again, so that it is reconnected."""
         node_state = self._cluster_state.node_table.nodes.get(back.node)
         remote = self._cluster_state.ledger.remotes.by_id.get(back.node)
-        if node_state is None or remote is None or node_state.present:
+        if (
+            node_state is None
+            or node_state.present
+            or not self._cluster_state.may_be_remote(back.node)
+        ):
             return []
         self._state_writer.remote_back(back.node)
+        if remote is None:  # this member is still catching up with the log
+            return []
         cleaned = self._member_port.apply_local_effects(
             self._local.clean(remote.name, refresh=False), now
         )

@@ -347,10 +347,10 @@ class StateWriter:
         Their state is kept, and new members get it with that of lost nodes.
         """
         state = self.cluster_state
-        for id in state.ledger.remotes.by_id:
-            node_state, host = state.node_table.nodes.get(id), state.attended.get(id)
+        for id, node_state in state.node_table.nodes.items():
+            host = state.attended.get(id)
             is_lost = host not in state.members or host in left
-            if node_state is not None and node_state.present and is_lost:
+            if state.may_be_remote(id) and node_state.present and is_lost:
                 # `HEARD`: only the connection is gone, and the node itself is not known to be lost.
                 node_state.present, node_state.why = False, ReachReason.HEARD
                 self._assume_arrivals(id)

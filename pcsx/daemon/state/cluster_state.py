@@ -62,7 +62,7 @@ from pcsx.daemon.state.left_running import covers, is_record
 from pcsx.daemon.state.node_states import LEFT_OUT, LOG, RUNS_PACEMAKER, WATCHDOG, NodeTable
 from pcsx.daemon.state.open_orders import OpenOrders
 from pcsx.daemon.state.owed_notifications import OwedNotifications
-from pcsx.daemon.state.remote_registry import RemoteEntry
+from pcsx.daemon.state.remote_registry import REMOTES_FROM, RemoteEntry
 from pcsx.daemon.state.removal_log import LoggedRemoval
 from pcsx.daemon.state.removed_guests import with_containers
 from pcsx.daemon.state.replicas import replica_attributes, with_attributes
@@ -177,6 +177,14 @@ class ClusterState:
     def knows(self, id: int) -> bool:
         """Return whether *id* is a cluster node or a remote node of this cluster."""
         return id in self.ledger.remotes.by_id or any(node.id == id for node in self.config.nodes)
+
+    def may_be_remote(self, id: int) -> bool:
+        """Return whether *id* is a remote node, or is added by a log entry that is yet to come.
+
+        A node's status is sent once in each view. A member that dropped it while catching up with
+        the log would not know what is running there, even as the DC.
+        """
+        return id in self.ledger.remotes.by_id or id - REMOTES_FROM > self.ledger.index
 
     def former_name(self, id: int) -> str:
         """Return the name of a removed node, or "" if it is unknown."""

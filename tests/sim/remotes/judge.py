@@ -58,9 +58,16 @@ class RemoteJudge:
             for other in self._cluster.members():
                 member = other.node.member if other.node is not None else None
                 assert member is not None
-                known = member.cluster_state.node_table.nodes[machine.number]
+                known = member.cluster_state.node_table.nodes.get(machine.number)
+                if known is None:
+                    return f"{other.name} has no status of {machine.name}"
                 held = {each.key: (each.call, each.rc) for each in known.history.records()}
-                if held != own or known.attributes != node.local.attributes:
+                if held != own or _untimed(known.attributes) != _untimed(node.local.attributes):
                     text = f"{other.name} of {machine.name}: {held} {known.attributes}"
                     return f"{text}, not {own} {node.local.attributes}"
         return ""
+
+
+def _untimed(attributes: dict[str, str]) -> dict[str, str]:
+    """Return *attributes* without the times of failures, which each node takes from its clock."""
+    return {name: "" if "last-failure-" in name else value for name, value in attributes.items()}

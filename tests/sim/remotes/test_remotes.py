@@ -34,6 +34,20 @@ def test_a_remote_node_is_added_and_runs_resources():
     assert made.online("n4") and not made.judge.fencings
 
 
+def test_member_that_catches_up_with_the_log_learns_the_status_of_a_remote_node():
+    made = RemoteCluster(1, 3, resources=RESOURCES)
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    made.terminate(3)
+    made.run(1000)
+    made.add_remote()
+    made.until(lambda: made.online("n4") and made.at_rest(), 5000)
+    made.machines[3].disk.slow_ms = 100
+    made.boot(3)
+    made.until(made.at_rest, 20_000)
+    made.remote_judge.at_rest()
+
+
 def boot_of(made: RemoteCluster, name: str) -> int:
     remote = next(machine for machine in made.machines.values() if machine.name == name)
     assert remote.node is not None
