@@ -48,7 +48,7 @@ SELECT pg_current_wal_flush_lsn(),
     WHEN current_setting('default_transaction_read_only')::bool AND NOT EXISTS (
         SELECT FROM pg_db_role_setting, unnest(setconfig) AS setting
         WHERE setting ~* '^default_transaction_read_only=(of|f|n|0)')
-        -- What is set for this session's own role or database says nothing about the clients'.
+        -- What is set for the agent's own role or database says nothing about the clients'.
         AND (SELECT source !~ 'user|database' FROM pg_settings
             WHERE name = 'default_transaction_read_only') THEN 'read-only' END
 FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()"""
