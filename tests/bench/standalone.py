@@ -23,7 +23,9 @@ def main(binary: Path) -> None:
     """Measure and print."""
     print(f"size: {binary.stat().st_size / 1e6:.1f} MB (goal: at most 70)")
     with tempfile.TemporaryDirectory(prefix="pcsx-installed-") as place, Lab(1) as lab:
-        programs = (str(binary.resolve()), install(Path(place)))
+        link = Path(place, "pcsx")  # the fast paths depend on the name that it is installed under
+        link.symlink_to(binary.resolve())
+        programs = (str(link), install(Path(place)))
         cluster = Cluster(lab)
         cluster.form()
         cluster.pcsx("property set stonith-enabled=false")
