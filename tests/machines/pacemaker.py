@@ -44,11 +44,9 @@ class PacemakerSite:
 
     def __init__(self, machines: Machines) -> None:
         self.machines, self.nodes, self._conf = machines, (), ""
-        shared = machines.place / ".shared"  # only light machines have it
-        for folder in [shared] if shared.exists() else map(machines.folder, machines.nodes):
-            shutil.copytree(ROOT / "pcsx", folder / "pcsx", dirs_exist_ok=True)
-        source = "/shared/pcsx" if shared.exists() else "/host/pcsx"
-        machines.everywhere(f"ln -sfn {source} /usr/lib/python3/dist-packages/pcsx")
+        for name in ("pcsx", "contrib", "completions", "man"):
+            shutil.copytree(ROOT / name, machines.place / ".shared" / name, dirs_exist_ok=True)
+        machines.everywhere("echo /shared >/usr/lib/python3/dist-packages/pcsx.pth")
         machines.everywhere("systemctl disable sbd")
         for path, text in FILES.items():
             self.write(path, text)

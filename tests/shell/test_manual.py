@@ -18,6 +18,7 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.shell.core.words import split_leading
 from pcsx.shell.crm.recipes.catalog import RECIPES
 from tests.shell.demo_cluster import DemoCluster, demo
 from tests.shell.support import Shell, shell
@@ -86,7 +87,7 @@ def run_on_a_file(page: Path, shell: Shell) -> None:
 @names
 def test_commands_for_machines_are_accepted(page: Path):
     for words in commands(page, "machines"):
-        assert not wrong_with(words), " ".join(words)
+        assert not wrong_with(split_leading(words)[1] or words), " ".join(words)
 
 
 @names

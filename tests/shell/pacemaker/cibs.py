@@ -61,14 +61,14 @@ def configuration(resources=FENCED_WEB, constraints=HOME, options="", nodes=NODE
     )
 
 
-def corosync_conf(quorum="", nodes=NODES, votes="111", totem="") -> str:
+def corosync_conf(quorum="", nodes=NODES, votes="111") -> str:
     entries = "".join(
         f"node {{\nname: {name}\nnodeid: {name[1:]}\nring0_addr: 10.77.0.{name[1:]}\n"
         f"quorum_votes: {count}\n}}\n"
         for name, count in zip(nodes, votes, strict=False)
     )
     return (
-        f"totem {{\nversion: 2\ncluster_name: prod\n{totem}\n}}\nnodelist {{\n{entries}}}\n"
+        f"totem {{\nversion: 2\ncluster_name: prod\n}}\nnodelist {{\n{entries}}}\n"
         f"quorum {{\nprovider: corosync_votequorum\n{quorum}\n}}\n"
     )
 
