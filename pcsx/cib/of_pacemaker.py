@@ -16,6 +16,8 @@ from pcsx.values import count_of
 NO_STATUS: Final = "this CIB has no status section, so the state of the cluster is unknown"
 NO_STATUS_HINT: Final = "To save a CIB with its status, run on a node: cibadmin -Q > FILE"
 _PROPERTY: Final = "configuration/crm_config//nvpair[@name='{}']"
+_RENAMED_FENCING: Final = (3, 0, 2)
+"""The release that accepts `fencing-*` for the options `stonith-*`."""
 _PER_OPERATION_COUNTS: Final = (3, 0, 13)
 _DAYS_OR_WEEKS: Final = re.compile(r"\s*\d+\s*[dw]\w*\s*", re.IGNORECASE)
 
@@ -48,6 +50,25 @@ def private_parameters(cib: Cib) -> set[str]:
     """Return the parameters that agents declare private, as the operation history lists them."""
     operations = cib.tree.iterfind("status//lrm_rsc_op[@op-secure-params]")
     return {name for entry in operations for name in entry.get("op-secure-params", "").split()}
+
+
+def unknown_options(cib: Cib) -> list[str]:
+    """Return the options in *cib* that are newer than its Pacemaker, which ignores them."""
+    if tuple(map(count_of, (pacemaker_version(cib) or "9").split("."))) >= _RENAMED_FENCING:
+        return []
+    names = (pair.get("name", "") for pair in cib.tree.iterfind("configuration/crm_config//nvpair"))
+    return [name for name in names if name.startswith("fencing-")]
+
+
+def without_unknown_options(cib: Cib) -> Cib:
+    """Return *cib* without its `unknown_options`."""
+
+    def change(tree: etree._Element) -> None:
+        for block in tree.iterfind("configuration/crm_config/*"):
+            block[:] = [child for child in block if child.get("name") not in names]
+
+    names = unknown_options(cib)
+    return cib.edited(change) if names else cib
 
 
 def for_predictions(cib: Cib) -> Cib:

@@ -264,6 +264,12 @@ class _LossPlanner:
             node = _planned_node(part, instance)
             if node and part in self._running and node not in self._running[part]:
                 yield PlannedMove(part.service, node, part.is_promoted)
+        # The service in a bundle stays on its bundle node when the container moves.
+        for bundle in (top for top in after.resources if isinstance(top, Bundle)):
+            for container in (replica.container for replica in bundle.replicas):
+                before, host = self.work.by_id.get(container.id), container.assigned
+                if before and before.active and host and host.name != before.active[0].name:
+                    yield PlannedMove(bundle.id, host.name, is_promotion=False)
 
     def _plan_failed_starts(
         self, cib_after_loss: Cib, after: WorkingSet, lost: Node

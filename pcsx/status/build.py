@@ -193,6 +193,11 @@ def _apply_pacemaker(status: Status, work: WorkingSet, pacemaker: PacemakerFacts
     if not work.quorate and 2 * sum(members) > len(members):
         reason = "most nodes are online, so check the expected votes and wait_for_all"
         status["cluster"]["quorum_reason"] = reason
+    # A bundle is up while one replica is, like a clone.
+    for bundle in (top for top in work.resources if isinstance(top, Bundle)):
+        if any((replica.child or replica.container).active for replica in bundle.replicas):
+            idle = (rsc for rsc in bundle.primitives() if not (rsc.active or rsc.promotable))
+            status["not_meant_to_run"] += sorted({rsc.base_id for rsc in idle})
     # Between the two steps of a live migration, Pacemaker records a resource on both nodes.
     for leaf in leaves(status["resources"]):
         rsc = work.by_id.get(leaf["id"])

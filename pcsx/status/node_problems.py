@@ -85,6 +85,9 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[Problem]:
         yield problem(kinds.NODE_STOPPED, f"Node {name} is offline.")
     elif node["standby"]:
         yield problem(kinds.NODE_STANDBY, f"Node {name} is in standby.")
+    elif node["maintenance"] and node["type"] == "guest" and "manager" in status:
+        text = f"Node {name}, or the resource that provides it, is in maintenance or unmanaged."
+        yield {**problem(kinds.NODE_MAINTENANCE, text), "next": "pcsx status --full"}
     elif node["maintenance"]:
         yield problem(kinds.NODE_MAINTENANCE, f"Node {name} is in maintenance.")
     if node["health"]:

@@ -35,6 +35,8 @@ def _resource_problems(resource: StatusPrimitive, status: Status) -> Iterator[Pr
         text = (
             f"{id} is running, but is no longer configured. {_describe_removal(resource, status)}"
         )
+        if any(not instance["orphan"] for instance in _instances(status, id.partition(":")[0])):
+            text = f"A surplus instance of {id} is running. {_describe_removal(resource, status)}"
         yield new_problem(kinds.ORPHAN, text, nodes=nodes, resources=[id])
     elif resource["blocked"]:
         yield new_problem(

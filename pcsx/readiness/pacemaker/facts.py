@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.cib.document import Cib
-from pcsx.cib.of_pacemaker import pacemaker_version
+from pcsx.cib.of_pacemaker import pacemaker_version, unknown_options
 from pcsx.pe.model import Node, WorkingSet
 from pcsx.readiness.assessment import Assessment, Grade
 from pcsx.readiness.decoding import EDITION
@@ -123,7 +123,8 @@ class _Analysis:
             self.stranded.setdefault(node.name, services_only_on(self._plans, node.name))
         return LossFacts(
             name=node.name, remote=node.is_pcmk_remote, obstacle=obstacle, fencing=fencing,
-            is_unfenceable=is_unfenceable, doubts=[*self._doubt_promotions(node.name)],
+            is_unfenceable=is_unfenceable,
+            doubts=[*self._doubt_options(), *self._doubt_promotions(node.name)],
             fence_ways=[], faulty_devices=[],
         )  # fmt: skip
 
@@ -160,6 +161,13 @@ class _Analysis:
     def _strand_all(self, lost: Node) -> None:
         groups = self._plans.forecast["takeovers"]
         self.stranded[lost.name] = [service for group in groups for service in group["services"]]
+
+    def _doubt_options(self) -> Iterator[Assessment]:
+        cib = self._work.cib.cib
+        if "fencing-enabled" in unknown_options(cib) and not self._work.options.fencing_enabled:
+            version = pacemaker_version(cib)
+            why = f"Pacemaker {version} ignores fencing-enabled, and reads only stonith-enabled"
+            yield Assessment(Grade.SUSPECT, why, "pcsx cluster verify")
 
     def _doubt_promotions(self, lost: str) -> Iterator[Assessment]:
         """Yield a doubt for each promotion of an instance that has no promotion score yet."""

@@ -23,7 +23,6 @@ from pcsx.errors import Usage
 from pcsx.pe.emit import graph_xml
 from pcsx.pe.injections import InjectedEvents
 from pcsx.pe.transcript import ReplayPlan, ReplayResult, play
-from pcsx.shell.core.called import is_called
 from pcsx.shell.core.compression import is_directory_or_packed
 from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.core.run import Run
@@ -163,8 +162,9 @@ def command(**options: Any) -> None:
     cib = _read_cib(invocation, options)
     # A saved CIB keeps its secrets, and what is only printed does not.
     is_saved = options["save_input"] or options["save_output"] or options["in_place"]
-    is_pacemaker = invocation.is_read_only or pacemaker_version(cib)
-    if is_pacemaker and not (is_saved or is_called("crm_simulate")):
+    # -x keeps its released results, because regression tests compare them.
+    is_pacemaker = invocation.is_read_only or (invocation.option("f") and pacemaker_version(cib))
+    if is_pacemaker and not is_saved:
         cib = for_predictions(cib)
     is_file = options["xml_pipe"] or options["xml_file"] is not None or invocation.file is not None
     plan = plan_of(cib, options, is_file=is_file)

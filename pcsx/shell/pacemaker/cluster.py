@@ -8,7 +8,13 @@ from functools import cached_property
 
 from pcsx.cib.document import Cib
 from pcsx.cib.members import members_of
-from pcsx.cib.of_pacemaker import for_predictions, has_status, is_from_pcsx, pacemaker_version
+from pcsx.cib.of_pacemaker import (
+    for_predictions,
+    has_status,
+    is_from_pcsx,
+    pacemaker_version,
+    without_unknown_options,
+)
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.readiness.pacemaker.facts import PacemakerForecast, StackFacts, predict_failovers
@@ -50,6 +56,8 @@ class PacemakerCluster:
 
     def __init__(self, evidence: Evidence) -> None:
         self.evidence, self.cib = evidence, for_predictions(evidence.cib)
+        if evidence.node:  # a file may have been converted for a later release
+            self.cib = without_unknown_options(self.cib)
         self.wall = datetime.now(UTC) if evidence.node else time_of_cib(self.cib)
 
     def read_status(self) -> tuple[Status, WorkingSet]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import deque
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
@@ -63,6 +64,16 @@ class PacemakerQuestion:
             return state
         raise Failed("no scheduler input is that old", self._states.describe_other_nodes())
 
+    def _latest_with(self, name: str) -> RecordedState:
+        """Return the last state with the resource *name*, which may have been deleted since."""
+        latest = self._latest()
+        if name and not primitives_of(latest.work, name):
+            for state in self._search((re.escape(f'id="{name}"').encode(),)):
+                if primitives_of(state.work, name):
+                    self._until = state.wall
+                    return state
+        return latest
+
     def explain_resource(self, name: str, on: str) -> None:
         """Explain where the resource *name* is running."""
         state = self._latest()
@@ -71,7 +82,7 @@ class PacemakerQuestion:
 
     def explain_move(self, name: str, on: str) -> None:
         """Explain the last move of the resource *name*, or of its primary."""
-        latest = self._latest()
+        latest = self._latest_with(name)
         ids = _primitive_ids(latest, name)
         lines = [*self._describe_unexplained_start(latest, ids)]
         for states in self._searches_for_move(latest, name, ids):
@@ -171,7 +182,7 @@ class PacemakerQuestion:
 
     def explain_failures(self, name: str, on: str) -> None:
         """Show the last failures of the resource *name*, or of any, and Pacemaker's response."""
-        latest = self._latest()
+        latest = self._latest_with(name)
         ids = _primitive_ids(latest, name) if name else None
 
         def failures_in(state: RecordedState) -> list[TimelineEntry]:

@@ -41,6 +41,7 @@ LOSSES = {
     "negative-score": (False, {"constraints": HOME + location("power", -1, "n1", "n2")}),
     "disabled-device": (False, {"resources": WEB + device(meta="target-role=Stopped")}),
     "no-device": (True, {"resources": WEB, "options": "stonith-enabled=false"}),
+    "newer-option": (None, {"resources": WEB, "options": "fencing-enabled=false"}),
     "kdump": (False, {"resources": WEB + device(agent="fence_kdump")}),
     "glue-plugin": (True, {"resources": WEB + device("", agent="ibmhmc")}),
     "sbd": (True, {"resources": WEB + device("", agent="external/sbd")}),
@@ -105,6 +106,19 @@ def test_fail_count_of_pacemaker_1_is_honoured(shell):
     cib = replay(running(PAIR), attributes=("fail-count-web=INFINITY@n1",))[1]
     shell.path.write_bytes(cib.edited(lambda root: root.set("crm_feature_set", "3.0.9")).to_bytes())
     assert "web has failed on n1" in shell("cluster check").out
+
+
+def test_bundle_is_judged_as_a_whole(shell):
+    bundle = '<bundle id="box"><podman image="i" replicas="%d"/><network control-port="3121"/>'
+    bundle += f"{WEB}</bundle>"
+    shell.path.write_bytes(
+        replay(running(resources=device() + bundle % 4, constraints=""))[1].to_bytes()
+    )
+    assert shell("status --check").status < 2
+    shell.path.write_bytes(
+        replay(running(resources=device() + bundle % 1, constraints=""))[1].to_bytes()
+    )
+    assert "box moves to" in shell("cluster check").out
 
 
 def test_promotion_without_a_score_is_a_warning(shell):

@@ -66,6 +66,14 @@ def test_move_after_a_node_loss_is_found(shell, options):
     assert (shell("why --fenced n3 --json").json["data"].get("input") == str(loss)) != bool(options)
 
 
+def test_move_of_a_deleted_resource_is_found(shell):
+    dc = record(shell)
+    move = dc.happen(attributes=("standby=on@n3",))
+    dc.cib = running(resources=device(), constraints="")
+    dc.happen()
+    assert shell("why --moved web --json").json["data"]["input"] == str(move)
+
+
 def test_switchover_counts_as_a_move(shell):
     dc = record(shell, resources=device() + WEB + DATABASE)
     dc.happen(attributes=("master-db=5@n1",))
