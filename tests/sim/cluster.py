@@ -1012,6 +1012,9 @@ class Cluster(Provisioning):
                 return
         else:
             exit = self._run_agent(call)
+            # The daemon may start a guest's services elsewhere as soon as it has this result.
+            if call.resource in self.guests and not self.active(call.resource):
+                self.guests[call.resource].services.clear()
         self._ended(machine, child, exit)
         self._follow_hosts()
 
