@@ -59,6 +59,16 @@ def test_update_moves_the_health_check_and_a_repeat_restarts_nothing(cluster: Cl
     assert facts["uid"] == 0 and fetch(cluster) == facts
 
 
+def test_broken_version_is_rolled_back_and_a_good_one_can_be_undone(cluster: Cluster):
+    update = "resource update shop-server --rollback command="
+    assert cluster.pcsx(f"{update}/bin/false", check=False).status == 1
+    until(lambda: fetch(cluster).get("arguments") == [], 60, "the old version")
+    cluster.pcsx(f"{update}'{shop.PROGRAM} v2'")
+    assert fetch(cluster)["arguments"] == ["v2"]
+    cluster.pcsx("undo --wait")
+    until(lambda: fetch(cluster).get("arguments") == [], 60, "the old version")
+
+
 def test_program_that_exits_is_explained_and_retried(cluster: Cluster):
     def is_explained(command: str) -> bool:
         text = cluster.pcsx(command).out
