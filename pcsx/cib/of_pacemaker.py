@@ -71,6 +71,28 @@ def without_unknown_options(cib: Cib) -> Cib:
     return cib.edited(change) if names else cib
 
 
+def describe_fencing_doubt(cib: Cib) -> str:
+    """Return why the file *cib* does not show how its cluster fences, or "" if it does.
+
+    Either its Pacemaker ignores an option, or the file has been converted for a later release.
+    """
+    if not unknown_options(cib):
+        return ""
+    from pcsx.cib.cluster_options import cluster_options
+
+    new, old = cluster_options(cib), cluster_options(without_unknown_options(cib))
+    if new.fencing_enabled != old.fencing_enabled:
+        option = "enabled"
+    elif new.fencing_enabled and new.watchdog_timeout_ms != old.watchdog_timeout_ms:
+        option = "watchdog-timeout"
+    else:
+        return ""
+    return (
+        f"this file sets fencing-{option}, but its dc-version is {pacemaker_version(cib)}, and "
+        f"Pacemaker before 3.0.2 reads only stonith-{option}"
+    )
+
+
 def for_predictions(cib: Cib) -> Cib:
     """Return *cib* to be scheduled as by Pacemaker, with no secret in any exit reason."""
 
@@ -80,6 +102,10 @@ def for_predictions(cib: Cib) -> Cib:
             if _DAYS_OR_WEEKS.fullmatch(pair.get("value", "")):
                 pair.set("value", "0")  # Pacemaker knows neither unit, so the failures never expire
         _upgrade_fail_counts(tree)
+        if pacemaker_version(cib).startswith("1."):
+            # These releases could record a timeout with an exit code that is now ignored.
+            for timeout in tree.iterfind("status//lrm_rsc_op[@op-status='2'][@rc-code='-2']"):
+                timeout.set("rc-code", "1")
         if entries := [entry for entry in tree.iter("lrm_rsc_op") if entry.get("exit-reason")]:
             _hide_secrets(entries, cib)
 

@@ -220,6 +220,10 @@ MIGRATION_FAILED = _kind("migration-failed", "migration", "warning",
 NO_GUEST_MEMORY = _kind("no-guest-memory", "migration", "warning",
     "pcsx why {resource}\npcsx node unstandby {node}",
     "A guest cannot leave its host, because no other host has enough memory.")
+FENCING_UNKNOWN = _kind("fencing-unknown", "fencing-setup", "warning", "pcsx cluster verify",
+    "A file has a fencing option that is newer than its Pacemaker, so nothing is predicted.")
+IGNORED = _kind("ignored", "not-running", "warning", "pcsx cluster verify",
+    "Pacemaker does not run a resource, because its configuration is invalid.")
 ACTIONS_PENDING = _kind("actions-pending", "waiting", "warning", "pcsx simulate --run",
     "Pacemaker has not finished its transition. The forecast assumes that it succeeds.")
 WAITING = _kind("waiting", "waiting", "warning", "pcsx status --watch",

@@ -15,6 +15,7 @@ from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.moves import held_resources
 from pcsx.cib.edit.procedures import Turn, failed_drill, is_drilling, last_drill, turns
+from pcsx.cib.of_pacemaker import describe_fencing_doubt
 from pcsx.pe.checks import is_checker
 from pcsx.pe.hints import StopReason, is_small, not_meant_to_run
 from pcsx.pe.model import (
@@ -64,6 +65,7 @@ from pcsx.status.model import (
     StatusTurn,
     leaves,
 )
+from pcsx.status.pacemaker_problems import find_ignored_resources
 from pcsx.status.pgsql_health import add_replica_health
 from pcsx.status.problems import problems
 from pcsx.status.promotion_waits import promotion_wait
@@ -186,6 +188,11 @@ def _apply_pacemaker(status: Status, work: WorkingSet, pacemaker: PacemakerFacts
     status["manager"], status["source"] = "pacemaker", "cluster" if pacemaker.is_running else "file"
     status["fence_limits"]["unusable"] = []  # only pcsx cannot use these devices
     status["cluster"]["fencing"]["has_sbd"] = work.options.have_watchdog
+    if doubt := describe_fencing_doubt(work.cib.cib):
+        status["cluster"]["fencing"]["doubt"] = doubt
+    status["ignored_resources"] = find_ignored_resources(work)
+    online = [node.online and not node.is_lost for node in work.nodes if not node.is_bundle]
+    status["counts"]["nodes"], status["counts"]["nodes_online"] = len(online), sum(online)
     if forecast := pacemaker.forecast:
         status["pending_actions"] = forecast.pending_actions
         status["stale_nodes"] = forecast.stale_nodes

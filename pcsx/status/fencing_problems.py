@@ -16,7 +16,7 @@ NO_DEVICE: Final = "fencing is required, but no fence device exists"
 def fencing_setup_problems(status: Status) -> Iterator[Problem]:
     """Report that fencing is off, or lacks a working device or watchdog."""
     fencing = status["cluster"]["fencing"]
-    if fencing.get("all_duplicable") and not fencing["required"]:
+    if "doubt" in fencing or (fencing.get("all_duplicable") and not fencing["required"]):
         return
     armed = [node for node in status["nodes"] if node.get("watchdog_ms")]
     watchdog_timeout_ms = fencing.get("watchdog_timeout_ms", 0)

@@ -77,6 +77,8 @@ class FencingSummary(TypedDict):
     devices: int
     watchdog_timeout_ms: NotRequired[int]
     """The wait for a lost node's watchdog. 0: watchdogs are not used. Negative: it is computed."""
+    doubt: NotRequired[str]
+    """Why a file from Pacemaker does not show how its cluster fences."""
     has_sbd: NotRequired[bool]
     """Whether Pacemaker has found sbd running, with which it needs no fence device."""
     all_duplicable: NotRequired[bool]
@@ -467,6 +469,8 @@ class Status(TypedDict):
     """Present if Pacemaker manages the cluster."""
     pending_actions: NotRequired[list[str]]
     """What Pacemaker is about to do, as text. Failover readiness is for the state after that."""
+    ignored_resources: NotRequired[dict[str, str]]
+    """The configuration error of each resource that Pacemaker ignores."""
     stale_nodes: NotRequired[list[str]]
     """The nodes in Pacemaker's CIB that corosync.conf does not list."""
     observed: bool

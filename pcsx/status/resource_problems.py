@@ -15,6 +15,7 @@ from pcsx.text.listing import listed
 _NOT_RUNNING: Final = 7
 """The exit code of a monitor operation that finds its resource stopped."""
 
+_NOT_INSTALLED: Final = 5
 _NODES_MAX: Final = 4
 _CHECK_TASKS: Final = ("monitor", REPORTED)
 
@@ -129,7 +130,7 @@ def failure_problems(status: Status) -> Iterator[Problem]:
         instances = _instances(status, id)
         healthy = [rsc for rsc in instances if not rsc["failed"] and rsc["pending"] != "start"]
         healthy_nodes = sorted({node for instance in healthy for node in instance["nodes"]})
-        description = _describe_failure(id, failed, today=status["at"][:10])
+        description = _describe_failure(id, failed, status)
         conjunction = " and" if _was_found_stopped(_newest(failed)) else "; it"
         nodes = dict.fromkeys(failure["node"] for failure in failed)
         kind = kinds.FAILED_OPERATION
@@ -144,9 +145,15 @@ def failure_problems(status: Status) -> Iterator[Problem]:
             continue  # `stopped_resource_problems` reports this failure as the reason
         else:
             kind, text = kinds.FAILED_AND_STOPPED, f"{description}."
-            if not instances and "manager" in status:
+            if not instances and "manager" in status and not _is_bundle_part(id, status):
                 text += " It is no longer configured."
         yield new_problem(kind, text, nodes=nodes, resources=[id])
+
+
+def _is_bundle_part(id: str, status: Status) -> bool:
+    """Return whether *id* is named like a bundle's VIP or connection, which the status omits."""
+    bundles = (rsc["id"] for rsc in status["resources"] if rsc["kind"] == "bundle")
+    return any(id.startswith(f"{bundle}-") for bundle in bundles)
 
 
 def _guests_with_migration_problems(status: Status) -> list[str]:
@@ -167,7 +174,7 @@ def _was_found_stopped(failure: StatusFailure) -> bool:
     return failure["task"] in ("monitor", "demote") and failure["exit_code"] == _NOT_RUNNING
 
 
-def _describe_failure(id: str, failed: Sequence[StatusFailure], today: str) -> str:
+def _describe_failure(id: str, failed: Sequence[StatusFailure], status: Status) -> str:
     """Return what failed, where and when, and the reason from the agent."""
     last = _newest(failed)
     alike = (f for f in failed if (f["task"], f["at"]) == (last["task"], last["at"]))
@@ -175,12 +182,15 @@ def _describe_failure(id: str, failed: Sequence[StatusFailure], today: str) -> s
     other_nodes = dict.fromkeys(f["node"] for f in failed if f["node"] not in same_nodes)
     nodes = ", ".join(same_nodes)
     at = f" at {last['at'][11:19]}" if last["at"] else ""
-    if last["at"] and not last["at"].startswith(today):
+    if last["at"] and not last["at"].startswith(status["at"][:10]):
         at += f" on {last['at'][:10]}"
     reason = f" ({with_safe_advice(last['reason'])})" if last["reason"] else ""
     reason += f", after a failure on {', '.join(other_nodes)}" if other_nodes else ""
     if _was_found_stopped(last):
         return f"{id} was found stopped on {nodes}{at}{reason}"
+    is_probe = last["task"] == "monitor" and not last["interval_ms"]
+    if "manager" in status and is_probe and last["exit_code"] == _NOT_INSTALLED:
+        return f'{id}: its probe returned "not installed" on {nodes}{at}{reason}'
     task = "live migration" if last["task"] in MOVES else last["task"]
     what = "its check" if task in _CHECK_TASKS else f"its {task}"
     return f"{id}: {what} failed on {nodes}{at}{reason}"

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.cib.document import Cib
-from pcsx.cib.of_pacemaker import pacemaker_version, unknown_options
+from pcsx.cib.of_pacemaker import describe_fencing_doubt, pacemaker_version
 from pcsx.pe.model import Node, WorkingSet
 from pcsx.readiness.assessment import Assessment, Grade
 from pcsx.readiness.decoding import EDITION
@@ -77,7 +77,10 @@ def predict_failovers(cib: Cib, wall: datetime, stack: StackFacts) -> PacemakerF
     )  # fmt: skip
     readiness = assess_readiness(facts)
     readiness["unknown"] = [*analysis.list_unchecked(), *readiness["unknown"]]
-    if settled is not cib:
+    if doubt := describe_fencing_doubt(cib):
+        _withdraw_verdict(readiness, doubt)
+        pending = []
+    elif settled is not cib:
         readiness["unknown"].insert(0, "Pacemaker's pending actions are assumed to succeed")
     # Without running an agent nothing can be verified, which is no reason to alarm anyone.
     are_all_safe = all(node["survives"] for node in readiness["nodes"])
@@ -89,6 +92,16 @@ def predict_failovers(cib: Cib, wall: datetime, stack: StackFacts) -> PacemakerF
     return PacemakerForecast(
         readiness, facts, plans, analysis.stranded, pending, analysis.stale_nodes
     )
+
+
+def _withdraw_verdict(readiness: Readiness, why: str) -> None:
+    readiness["state"], readiness["text"] = "unknown", "failover readiness unknown"
+    readiness["answer"], readiness["why"] = "unverified", why
+    readiness["problems"], readiness["services"], readiness["fencing"] = [], [], []
+    readiness["nodes"] = [
+        {**loss, "survives": None, "answer": "unverified", "why": why, "down": [], "next": ""}
+        for loss in readiness["nodes"]
+    ]
 
 
 class _Analysis:
@@ -124,7 +137,7 @@ class _Analysis:
         return LossFacts(
             name=node.name, remote=node.is_pcmk_remote, obstacle=obstacle, fencing=fencing,
             is_unfenceable=is_unfenceable,
-            doubts=[*self._doubt_options(), *self._doubt_promotions(node.name)],
+            doubts=[*self._doubt_promotions(node.name)],
             fence_ways=[], faulty_devices=[],
         )  # fmt: skip
 
@@ -161,13 +174,6 @@ class _Analysis:
     def _strand_all(self, lost: Node) -> None:
         groups = self._plans.forecast["takeovers"]
         self.stranded[lost.name] = [service for group in groups for service in group["services"]]
-
-    def _doubt_options(self) -> Iterator[Assessment]:
-        cib = self._work.cib.cib
-        if "fencing-enabled" in unknown_options(cib) and not self._work.options.fencing_enabled:
-            version = pacemaker_version(cib)
-            why = f"Pacemaker {version} ignores fencing-enabled, and reads only stonith-enabled"
-            yield Assessment(Grade.SUSPECT, why, "pcsx cluster verify")
 
     def _doubt_promotions(self, lost: str) -> Iterator[Assessment]:
         """Yield a doubt for each promotion of an instance that has no promotion score yet."""

@@ -18,7 +18,7 @@ import click
 from pcsx.change.intent import Intent
 from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.evaluate import integer_of, moment_of
-from pcsx.cib.of_pacemaker import for_predictions, pacemaker_version
+from pcsx.cib.of_pacemaker import describe_fencing_doubt, for_predictions, pacemaker_version
 from pcsx.errors import Usage
 from pcsx.pe.emit import graph_xml
 from pcsx.pe.injections import InjectedEvents
@@ -164,6 +164,8 @@ def command(**options: Any) -> None:
     is_saved = options["save_input"] or options["save_output"] or options["in_place"]
     # -x keeps its released results, because regression tests compare them.
     is_pacemaker = invocation.is_read_only or (invocation.option("f") and pacemaker_version(cib))
+    if is_pacemaker and (doubt := describe_fencing_doubt(cib)):
+        print(f"Warning: Pacemaker might act differently, because {doubt}", file=sys.stderr)
     if is_pacemaker and not is_saved:
         cib = for_predictions(cib)
     is_file = options["xml_pipe"] or options["xml_file"] is not None or invocation.file is not None

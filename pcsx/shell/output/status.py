@@ -106,6 +106,10 @@ def summary_line(value: Status) -> str:
     running_flags = [
         is_running(resource, online) for resource in expected_to_run(value["resources"], online)
     ]
+    if "manager" in value:
+        unmanaged = (leaf for leaf in _leaves(value["resources"]) if not leaf["managed"])
+        running_flags += [True for leaf in unmanaged if is_running(leaf, online)]
+    has_failed = "manager" in value and any(leaf["failed"] for leaf in _leaves(value["resources"]))
     expected, down = len(running_flags), running_flags.count(False)
     if not value["observed"]:
         words.append(_pluralize(counts["instances"], "resource"))
@@ -113,7 +117,7 @@ def summary_line(value: Status) -> str:
         words.append(f"{_pluralize(down, 'resource')} not known to be running")
     elif down:
         words.append(f"{_pluralize(down, 'resource')} {'is' if down == 1 else 'are'} down")
-    elif expected and _disabled(value["resources"]):
+    elif expected and (has_failed or _disabled(value["resources"])):
         words.append(f"{_pluralize(expected, 'resource')} running")
     elif expected:
         words.append(f"all {expected} resources running" if expected > 1 else "1 resource running")
@@ -348,6 +352,8 @@ def headline(value: Status) -> str:
 
 
 def _fencing_text(fencing: FencingSummary) -> str:
+    if "doubt" in fencing:
+        return "fencing unknown"
     if not fencing["required"]:
         return "fencing off"
     devices = fencing["devices"]

@@ -15,6 +15,10 @@ AdminTool = Literal["pcs", "crm"]
 
 _NAME: Final = r"([\w:-]+(?:\.[\w:-]+)*)"
 _READING: Final = re.compile(r"\bpcsx (?=why|history|status|simulate|cluster check)")
+_WITH_LIST: Final = re.compile(
+    r"(pcsx node (?:unmaintenance|utilization \S+))((?: [\w.=-]*\w){2,})$", re.MULTILINE
+)
+"""Commands with several arguments, of which crm takes one at a time."""
 _COMMANDS: Final = (
     # pcsx, where @ is a name; pcs, if it differs; crm
     ("cluster start @", "", r"crm cluster start \1"),
@@ -26,19 +30,21 @@ _COMMANDS: Final = (
     ("node unmaintenance", "", "crm node ready"),
     ("node unstandby", "", "crm node online"),
     ("node utilization @ @=@", "", r"crm node utilization \1 set \2 \3"),
+    ("node utilization", "", "crm configure show type:node"),
     ("property set", "", "crm configure property"),
-    ("quorum status", "", "crm corosync status quorum"),
+    ("quorum (?:status|explain)", "pcs quorum status", "crm corosync status quorum"),
     ("resource (cleanup|refresh) @ node=@", "", r"crm resource \1 \2 \3"),
-    ("resource (cleanup|refresh|clear|manage|status)", "", r"crm resource \1"),
+    ("resource (ban|cleanup|refresh|clear|manage|status)", "", r"crm resource \1"),
     ("resource disable", "", "crm resource stop"),
     ("(?:resource|stonith) enable", "", "crm resource start"),
     ("resource meta @ @=@", "", r"crm resource meta \1 set \2 \3"),
     ("resource meta @ @=", "", r"crm resource meta \1 delete \2"),
-    ("resource op delete", "pcs resource op remove", "crm configure edit"),
+    ("resource op delete @", "", r"""cibadmin --delete --xml-text '<op id="\1"/>'"""),
     ("stonith (?:config|test)(?: @)?", "pcs stonith config", "crm configure show"),
     ("stonith confirm", "", "crm node clearstate"),
     ("stonith create NAME AGENT", "", "crm configure primitive NAME stonith:AGENT params"),
     ("stonith history @", r"pcs stonith history show \1", r"stonith_admin --history \1"),
+    ("stonith history", "pcs stonith history show", "stonith_admin --history '*'"),
     ("stonith sbd status", "", "systemctl status sbd"),
     ("stonith watchdog enable", "pcs stonith sbd enable", "crm cluster init sbd -S"),
     # This follows the advice to create a device, when fencing is off.
@@ -47,6 +53,7 @@ _COMMANDS: Final = (
         "pcs property set stonith-enabled=true",
         "crm configure property stonith-enabled=true",
     ),
+    ("ticket revoke @", r"crm_ticket -t \1 --revoke --force", r"crm_ticket -t \1 --revoke --force"),
     ("ticket @ @", r"crm_ticket --ticket \2 --\1", r"crm_ticket --ticket \2 --\1"),
 )
 
@@ -65,6 +72,8 @@ def reword(text: str, tool: AdminTool, option: str) -> str:
     """Return *text* with the commands of *tool*. Those that only read get the source's *option*."""
     if "pcsx " not in text:
         return text
+    if tool == "crm":
+        text = _WITH_LIST.sub(lambda m: "; ".join(f"{m[1]} {word}" for word in m[2].split()), text)
     for ours, pcs, crm in _COMMANDS:
         pattern = r"\bpcsx " + ours.replace("@", _NAME)
         if theirs := crm if tool == "crm" else pcs:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from pcsx.cib.document import Cib
-from pcsx.cib.of_pacemaker import has_status, require_status
+from pcsx.cib.of_pacemaker import describe_fencing_doubt, has_status, require_status
 from pcsx.common import problem_kinds as kinds
 from pcsx.readiness.forecast import NEEDS_FAILOVER, PlannedMove
 from pcsx.readiness.model import LossForecast, NodeLoss, Readiness
@@ -19,7 +19,7 @@ from pcsx.text.listing import listed
 
 
 def check_failovers(run: Run, cluster: PacemakerCluster) -> None:
-    """Print the forecast. The exit status is 1 if a service is down, or would not recover."""
+    """Print the forecast. Exit with 1 if there is none, or a service is or would stay down."""
     require_status(cluster.cib)
     if path := run.option("corosync_conf"):
         read_corosync_conf(path)  # refuses any other file
@@ -28,9 +28,11 @@ def check_failovers(run: Run, cluster: PacemakerCluster) -> None:
     # What is down already is listed once, among the problems, and not again for each node.
     assert facts["forecast"] is not None
     losses = assess_readiness({**facts, "forecast": {**facts["forecast"], "stopped": {}}})["nodes"]
+    if is_unknown := "doubt" in status["cluster"]["fencing"]:
+        losses, stranded = readiness["nodes"], {}
     rows = []
     for loss in losses:
-        moves = plans.moves.get(loss["name"], [])
+        moves = [] if is_unknown else plans.moves.get(loss["name"], [])
         if loss["name"] in stranded:
             moves, loss["down"] = [], stranded[loss["name"]]
             loss["why"] += f". This affects {listed(loss['down'])}" if loss["down"] else ""
@@ -39,7 +41,7 @@ def check_failovers(run: Run, cluster: PacemakerCluster) -> None:
     for problem in status["problems"]:
         if problem["kind"] == kinds.ACTIONS_PENDING.name:
             lines += [f"{signs()['warning']} {problem['text']} After that:", ""]
-    lines += _describe_losses(rows)
+    lines += ["  No failover can be predicted."] if is_unknown else _describe_losses(rows)
     are_all_usable = all(node.available for node in plans.work.nodes)
     pinned = _pinned_services(readiness, plans.forecast) if are_all_usable else []
     if pinned := [id for id in pinned if id not in status.get("held_by_moves", ())]:
@@ -57,13 +59,16 @@ def check_failovers(run: Run, cluster: PacemakerCluster) -> None:
     data = [{**loss, "moves": [move._asdict() for move in moves]} for loss, moves in rows]
     run.give({"losses": data, "problems": status["problems"], "unknown": readiness["unknown"]})
     is_critical = any(problem["severity"] == "critical" for problem in problems)
-    run.exit_status = int(is_critical or any(loss["survives"] is False for loss in losses))
+    would_fail = any(loss["survives"] is False for loss in losses)
+    run.exit_status = int(is_critical or is_unknown or would_fail)
 
 
 def warn_of_new_risks(run: Run, before: Cib) -> None:
     """Warn of each failover that worked with *before*, but would not after the dry run's change."""
     if (cluster := find_pacemaker(run)) is None or not has_status(before):
         return
+    if doubt := describe_fencing_doubt(cluster.cib):
+        run.warn(f"Pacemaker might act differently, because {doubt}", code="reserve")
     old, new = (PacemakerCluster(cluster.evidence._replace(cib=cib)) for cib in (before, run.cib()))
     for loss in new.forecast.readiness["nodes"]:
         is_at_risk = loss["survives"] is False and not new.forecast.plans.forecast["stopped"]

@@ -15,8 +15,10 @@ from pcsx.cib.of_pacemaker import (
     pacemaker_version,
     without_unknown_options,
 )
+from pcsx.cib.triggers import exempt_triggers
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
+from pcsx.readiness.forecast import NEEDS_FAILOVER
 from pcsx.readiness.pacemaker.facts import PacemakerForecast, StackFacts, predict_failovers
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.context import CommandContext
@@ -73,7 +75,7 @@ class PacemakerCluster:
         stack = StackFacts(votes, parse_sbd(self.evidence.sbd_config))
         if self.evidence.node:
             stack = self._with_local_facts(stack)
-        return predict_failovers(self.cib, self.wall, stack)
+        return predict_failovers(exempt_triggers(self.cib, NEEDS_FAILOVER), self.wall, stack)
 
     def _with_local_facts(self, stack: StackFacts) -> StackFacts:
         from pcsx.shell.pacemaker.local import current_votes

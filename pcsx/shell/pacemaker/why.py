@@ -200,6 +200,12 @@ class PacemakerQuestion:
             return
         failures = sorted(failures_in(last), key=sort_key)
         lines, response = _event_lines(failures), None
+        if any(failure.operation.changed_s <= 0 for failure in last.work.failures):
+            # An entry without a time has been given that of its CIB.
+            lines = [
+                f"At an unknown time, {entry.text}." if entry.at == last.wall else line
+                for entry, line in zip(failures, lines, strict=True)
+            ]
         # The fail count arrives just after the result, and can change the first decision.
         for state in chain([last], takewhile(lambda s: failures[-1] in failures_in(s), states)):
             if any(rsc.failed and rsc.base_id in failures[-1].about for rsc in _all(state.work)):

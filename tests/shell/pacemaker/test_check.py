@@ -41,7 +41,7 @@ LOSSES = {
     "negative-score": (False, {"constraints": HOME + location("power", -1, "n1", "n2")}),
     "disabled-device": (False, {"resources": WEB + device(meta="target-role=Stopped")}),
     "no-device": (True, {"resources": WEB, "options": "stonith-enabled=false"}),
-    "newer-option": (None, {"resources": WEB, "options": "fencing-enabled=false"}),
+    "newer-option-without-effect": (True, {"options": "fencing-enabled=true"}),
     "kdump": (False, {"resources": WEB + device(agent="fence_kdump")}),
     "glue-plugin": (True, {"resources": WEB + device("", agent="ibmhmc")}),
     "sbd": (True, {"resources": WEB + device("", agent="external/sbd")}),
@@ -115,10 +115,88 @@ def test_bundle_is_judged_as_a_whole(shell):
         replay(running(resources=device() + bundle % 4, constraints=""))[1].to_bytes()
     )
     assert shell("status --check").status < 2
+    assert "3 of 3 nodes online" in shell("status").out
     shell.path.write_bytes(
         replay(running(resources=device() + bundle % 1, constraints=""))[1].to_bytes()
     )
     assert "box moves to" in shell("cluster check").out
+
+
+@pytest.mark.parametrize("option", ["fencing-enabled=false", "fencing-watchdog-timeout=10"])
+def test_option_newer_than_the_file_is_reported_once_without_a_forecast(shell, option):
+    shell.path.write_bytes(running(options=option).to_bytes())
+    for line in ("status", "cluster check", "simulate --run", "--dry-run node standby n1"):
+        ran = shell(line)
+        assert (ran.out + ran.err).count("before 3.0.2") == 1, line
+        assert not re.search("encing (is )?off|tolerates|moves to", ran.out), line
+    assert shell("cluster check").status == shell("status --check").status == 1
+    shell.path.write_text(shell.path.read_text().replace("2.1.5", "3.0.2"))
+    assert "web moves to" in shell("cluster check").out
+
+
+def test_running_pacemaker_ignores_a_newer_option(shell, answers):
+    cib = running(PAIR, resources=WEB, options="fencing-enabled=false")
+    answers["cibadmin --query"] = cib.to_bytes().decode()
+    assert "Fencing is required" in shell.bare("--pacemaker", "status").out
+
+
+@pytest.mark.parametrize(
+    ("resource", "is_ignored"),
+    [
+        (DATABASE.replace('"ocf" provider="pacemaker"', '"systemd"'), True),
+        ('<primitive id="db" template="missing"/>', True),
+        (DATABASE.replace('"promotable" value="true"', '"clone-max" value="0"'), False),
+    ],
+)
+def test_invalid_resource_is_reported(shell, resource, is_ignored):
+    shell.path.write_bytes(running(resources=device() + WEB + resource).to_bytes())
+    for line in ("status", "cluster check"):
+        assert ("Pacemaker ignores db" in shell(line).out) is is_ignored
+
+
+def test_failed_vip_of_a_bundle_is_not_called_deleted(shell):
+    bundle = '<bundle id="box"><podman image="i"/><network ip-range-start="192.0.2.1"/></bundle>'
+    cib = running(resources=device() + WEB + bundle)
+    start = ".//lrm_resource[@id='box-ip-192.0.2.1']/*[@operation='start']"
+    shell.path.write_bytes(cib.edited(lambda root: root.find(start).set("rc-code", "6")).to_bytes())
+    text = shell("status").out
+    assert "its start failed" in text and "no longer configured" not in text
+
+
+def test_failure_without_a_time_is_not_dated_now(shell):
+    cib = replay(running(), operations=("web_monitor_1000@n3=1",))[0]
+    shell.path.write_bytes(re.sub(rb' last-rc-change="\d+"', b"", cib.to_bytes()))
+    assert "At an unknown time" in shell("why --failed web").out
+
+
+def test_unmanaged_resource_counts_as_running(shell):
+    cib = running(resources=device() + service("web", "is-managed=yes"))
+    shell.path.write_bytes(cib.to_bytes().replace(b'"yes"', b'"no"'))
+    assert "2 resources running" in shell("cluster check").out
+
+
+def test_stop_timeout_of_pacemaker_1_blocks_the_resource(shell):
+    def time_out(root):
+        root.find(".//nvpair[@name='dc-version']").set("value", "1.1.6")
+        for entry in root.iterfind(".//lrm_rsc_op[@operation='stop']"):
+            entry.attrib.update({"op-status": "2", "rc-code": "-2"})
+
+    cib = replay(running(options="stonith-enabled=false"), operations=("web_stop_0@n3=1",))[0]
+    shell.path.write_bytes(cib.edited(time_out).to_bytes())
+    assert "web is blocked" in shell("cluster check").out
+
+
+def test_probe_without_software_says_not_installed(shell):
+    shell.path.write_bytes(replay(running(), operations=("web_monitor_0@n1=5",))[0].to_bytes())
+    assert 'probe returned "not installed" on n1' in shell("status").out
+
+
+@pytest.mark.parametrize(("agent", "status"), [("Dummy", 0), ("nginx", 1)])
+def test_confined_clone_needs_a_failover_unless_it_is_a_trigger(shell, agent, status):
+    clone = f'<clone id="local">{service("part", agent=agent)}</clone>'
+    bans = location("local", "-INFINITY", "n1", "n2").replace("/>", ' resource-discovery="never"/>')
+    shell.path.write_bytes(running(resources=device() + WEB + clone, constraints=bans).to_bytes())
+    assert shell("cluster check").status == status
 
 
 def test_promotion_without_a_score_is_a_warning(shell):
@@ -132,6 +210,7 @@ def test_failed_instance_is_not_called_recovered(shell):
     cib = running(resources=device() + DATABASE, constraints="")
     shell.path.write_bytes(replay(cib, operations=("db_monitor_1000@n2=1",))[0].to_bytes())
     assert "not been recovered there" in shell("status").out
+    assert "online, 3 resources running" in shell("cluster check").out
 
 
 def test_node_that_corosync_lacks_is_not_to_be_started(shell):
@@ -254,6 +333,13 @@ def test_hint_names_the_option_beside_pacemaker(shell, monkeypatch, tmp_path):
     [
         ("run pcsx resource cleanup a.b node=n1.", "run crm resource cleanup a.b n1."),
         ("pcsx resource meta web maintenance=", "crm resource meta web delete maintenance"),
+        ("pcsx node unmaintenance n1 n2", "crm node ready n1; crm node ready n2"),
+        (
+            "pcsx node utilization n1 a=1 b=2",
+            "crm node utilization n1 set a 1; crm node utilization n1 set b 2",
+        ),
+        ("pcsx resource op delete m", """cibadmin --delete --xml-text '<op id="m"/>'"""),
+        ("pcsx ticket revoke site", "crm_ticket -t site --revoke --force"),
         ("pcsx why web", "pcsx --pacemaker why web"),
     ],
 )
