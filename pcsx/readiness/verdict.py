@@ -41,7 +41,6 @@ from pcsx.readiness.silent_faults import silent_problems
 from pcsx.readiness.takeovers import TakeoverTable
 from pcsx.text.listing import listed
 
-NOT_READY: Final = "not ready for failover"
 _CREATE_DEVICE: Final[SetupStep] = {
     "text": "Create a fence device, so that the services of a failed node can start elsewhere.",
     "next": "pcsx stonith create NAME AGENT NAME=VALUE...",
@@ -103,7 +102,7 @@ def assess_readiness(facts: ReadinessFacts | None) -> Readiness:
     overall = weakest((*gaps, *(loss.assessment for loss in losses.values())))
     state: ReadinessState = "unknown" if missing_inputs or not losses else "whole"
     state = "lost" if any(loss.is_unsafe for loss in losses.values()) else state
-    text = NOT_READY if present else _headline(state, overall, losses, table)
+    text = "not ready for failover" if present else _headline(state, overall, losses, table)
     is_new, lacks_device = not facts["has_services"], facts["lacks_fence_device"]
     return {
         **overall.rating,
@@ -122,6 +121,11 @@ def assess_readiness(facts: ReadinessFacts | None) -> Readiness:
         "problems": problems,
         "advice": [_CREATE_DEVICE if lacks_device else _CREATE_SERVICE] if is_new else [],
     }
+
+
+def has_outage(facts: ReadinessFacts) -> bool:
+    """Return whether a service is down now, without the loss of any node."""
+    return any(_present_outages(facts))
 
 
 def _present_outages(facts: ReadinessFacts) -> Iterator[_Outage]:

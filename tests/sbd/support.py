@@ -47,9 +47,11 @@ def write(path: str, message: DiskMessage, slot: int = 1) -> None:
 class CountingWatchdog(Watchdog):
     """A watchdog without a device."""
 
+    is_armed = False  # replaces the property, which looks at the device
+
     def __init__(self) -> None:
         super().__init__("", WATCHDOG_S)
-        self.pets, self.is_armed = 0, False
+        self.pets = 0
 
     def arm(self, busy_s: float = 0) -> int:
         self.is_armed = True

@@ -13,7 +13,7 @@ from pcsx.daemon.ports.part import MemberPart
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import PcsxError
 from pcsx.readiness.model import Readiness, ReadinessFacts
-from pcsx.readiness.verdict import NOT_READY, assess_readiness
+from pcsx.readiness.verdict import assess_readiness, has_outage
 from pcsx.ring.transport.frames import Reach
 from pcsx.values import Now
 
@@ -79,7 +79,7 @@ class ReadinessEvents(MemberPart):
         reasons = dict.fromkeys(
             cause for node in readiness["nodes"] for cause in node["why"].split("; ") if cause
         )
-        if readiness["text"] == NOT_READY:  # the event's headline says so already
+        if facts and has_outage(facts):  # the verdict's text would repeat the event's headline
             return task, "; ".join(reasons)
         return task, f"{readiness['text']} ({'; '.join(reasons)})" if reasons else ""
 

@@ -99,7 +99,7 @@ def command(
         from pcsx.shell.pacemaker.cluster import find_pacemaker
         from pcsx.shell.pacemaker.why import PacemakerQuestion
 
-        if cluster := find_pacemaker(run, is_assumed=failed is not None):
+        if cluster := find_pacemaker(run):
             question = PacemakerQuestion(run, cluster, at, transition)
             if failed is not None:
                 question.explain_failures("" if failed == ALL_RESOURCES else failed, on)

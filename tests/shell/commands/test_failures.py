@@ -92,7 +92,7 @@ class Desk:
     def __init__(self, shell: Shell, **given: Any) -> None:
         self.cib, self.given, self.source = (lambda: shell.cib), given, self
         self.asked: list[Any] = []
-        self.printed = ""
+        self.printed, self.is_live = "", True
 
     def call(self, request: Any) -> dict[str, Any]:
         self.asked.append(request)
@@ -104,7 +104,7 @@ class Desk:
     def option(self, name: str) -> str:
         return str(self.given.get(name, ""))
 
-    def live_only(self, why: str) -> None: ...
+    def live_only(self, why: str, *, previews: bool = False) -> None: ...
 
     def give(self, answer: Any) -> None: ...
 
