@@ -100,6 +100,7 @@ def test_a_failed_service_is_not_called_running():
 
 def test_what_followed_a_failure_is_said_of_the_resource():
     failure = {"node": "n1", "at": "", "reason": "full", "exit_code": 1, "resource": "db"}
+    failure["interval_ms"] = 10_000
     db = {"id": "db", "nodes": ["n1"], "failed": False, "pending": ""}
     value = {"resources": [db], "migrations": []}
     for task, followed in (
