@@ -20,6 +20,7 @@ READING_FORMS = {
     "crm_node --list",
     "df /var/lib/pcsx",
     "findmnt -l | grep noexec",
+    "pcsx cluster verify",
     "pcsx node attribute {node}",
     "pcsx resource check run {resource}",
     "pcsx stonith config",
