@@ -97,7 +97,7 @@ def draw(seed: int, wanted: Iterable[str] = ()) -> Scenario:
 
 
 def _parents(trait: Trait) -> list[str]:
-    """Return the traits of which *trait* is a variation. It does not bring them in by itself."""
+    """Return the traits of which *trait* is a variation. They are not enabled automatically."""
     return [need[0] for need in trait.needs if len(need) == 1]
 
 

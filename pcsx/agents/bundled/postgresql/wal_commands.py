@@ -62,7 +62,7 @@ def find_unused_timeline(server: LocalServer, first: int) -> int:
     The history file of any other could not be archived, and would block the archiver.
     """
     timeline = first
-    with contextlib.suppress(OSError):  # neither this nor a silent archive may fail a promotion
+    with contextlib.suppress(OSError):  # an I/O error or archive timeout must not fail a promotion
         for timeline in range(first, first + _STRAY_TIMELINES_MAX):
             if (is_used := is_in_archive(server, timeline)) is None:
                 break
