@@ -16,7 +16,6 @@ import compileall
 import contextlib
 import os
 import subprocess
-import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -27,7 +26,7 @@ from tests.bench.figures import compared
 from tests.live.cluster import PCSX, SERVICE, Cluster
 from tests.live.lab import Lab, Machine, until
 from tests.machines.postgresql import PSQL
-from tests.released.tree import COMMITS, unpack_released
+from tests.released.tree import COMMITS, compiled_release
 
 TIMERS = {
     "tuned": "ttl: 20, loop_wait: 2, retry_timeout: 3",
@@ -209,9 +208,9 @@ class Ours(Servers):
 class Released(Ours):
     """The recipe of the release whose sources are in *tree*."""
 
-    def __init__(self, lab: Lab, tree: str) -> None:
+    def __init__(self, lab: Lab, tree: Path) -> None:
         super().__init__(lab)
-        lab.environment["PYTHONPATH"] = tree
+        lab.environment["PYTHONPATH"] = str(tree)
 
 
 class Patroni(Servers):
@@ -273,12 +272,8 @@ def main() -> None:
     add("--beside", choices=["Patroni", *COMMITS], default="Patroni", help="or a release of pcsx")
     given = parser.parse_args()
     ours, theirs, is_release = [], [], given.beside in COMMITS
-    with tempfile.TemporaryDirectory() as tree:
-        if is_release:
-            unpack_released(Path(tree), given.beside)
-            os.chmod(tree, 0o755)
-            compileall.compile_dir(f"{tree}/pcsx", quiet=1)
-        compileall.compile_dir(Path(__file__).parents[2] / "pcsx", quiet=1)
+    compileall.compile_dir(Path(__file__).parents[2] / "pcsx", quiet=1)
+    with compiled_release(given.beside) if is_release else contextlib.nullcontext() as tree:
         for _ in range(given.runs):
             with Lab(3) as lab:
                 ours.append(Ours(lab).measure(is_loaded=given.load))

@@ -4,17 +4,24 @@ Needs root and Debian's keepalived. Three nodes run an address that is pinged ev
 outside. The fence device responds at once, and keepalived does not fence. The *standard* profile is
 compared with keepalived's defaults, and *fast* with VRRPv3 at 100 ms.
 
+`--beside 0.5.0` compares with that release instead. A power failure's downtime varies by a whole
+heartbeat interval, which would hide a small difference. The power is therefore cut just after a
+heartbeat, which is the worst case.
+
 `--saturated MINUTES` checks instead that *fast* suspects no healthy node on overloaded machines.
 """
 
 from __future__ import annotations
 
 import argparse
+import compileall
 import os
 import sys
 import time
 from collections import defaultdict
 from collections.abc import Callable
+from functools import partial
+from pathlib import Path
 from typing import Final
 
 from tests.bench.figures import Row, compared, median
@@ -22,14 +29,17 @@ from tests.bench.saturation import saturated
 from tests.live.blows import come_back, lose
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, Machine, until
+from tests.released.tree import COMMITS, compiled_release
 
 POWER: Final = "power failure"
 POWER_DC: Final = "power failure of the leader"
 SWITCHOVER: Final = "switchover"
-SETTINGS: Final = (("standard", 2, 1.0, 1.0), ("fast", 3, 0.1, 2.5))
-"""Our profile, VRRP's version and interval (s), and the largest ratio after a power failure."""
+SETTINGS: Final = {"standard": (2, 1.0, 1.0), "fast": (3, 0.1, 2.5)}
+"""By profile: VRRP's version and interval (s), and the largest ratio after a power failure."""
 REBOOT_S: Final = 15
 """The reboot of a machine that had no power ends only after this time, and the next one waits."""
+REST_S: Final = 2
+"""Time for the background work that follows a change."""
 KEEPALIVED_CONF: Final = """vrrp_instance address {{
     version {version}
     advert_int {interval_s:g}
@@ -100,34 +110,40 @@ def _form(lab: Lab, profile: str) -> Cluster:
     return cluster
 
 
+def _move_from(cluster: Cluster, *avoided: Machine) -> None:
+    target = next(machine for machine in cluster.lab.machines if machine not in avoided)
+    if cluster.holder() is not target:
+        cluster.pcsx(f"resource move vip {target.name} --wait=60")
+
+
+def _prepare_victim(cluster: Cluster, failure: str) -> Machine:
+    """Move the address to the leader or away from it, as *failure* needs; return its machine."""
+    dc = cluster.dc()
+    _move_from(cluster, *([dc] if failure == POWER else set(cluster.lab.machines) - {dc}))
+    cluster.settle()
+    return cluster.holder()
+
+
 def _pcsx(profile: str, runs: int) -> Times:
     times: Times = defaultdict(list)
     with Lab(3) as lab:
         cluster = _form(lab, profile)
-
-        def move_from(*avoided: Machine) -> None:
-            target = next(machine for machine in lab.machines if machine not in avoided)
-            if cluster.holder() is not target:
-                cluster.pcsx(f"resource move vip {target.name} --wait=60")
-
         for what in (POWER, POWER_DC) * runs:
-            dc = cluster.dc()
-            move_from(*([dc] if what == POWER else set(lab.machines) - {dc}))
-            cluster.settle()
-            victim = cluster.holder()
+            victim = _prepare_victim(cluster, what)
             loss = lose(cluster, Machine.power_off)
             times[what].append(loss.away_s)
             times[f"{what}: until fencing"].append(loss.asked_s)
             come_back(cluster, victim)
             time.sleep(REBOOT_S)
-        times[SWITCHOVER] = [downtime_s(lab, move_from) for _ in range(runs)]
+        times[SWITCHOVER] = [downtime_s(lab, partial(_move_from, cluster)) for _ in range(runs)]
     return times
 
 
-def compare(runs: int) -> None:
+def compare(profiles: list[str], runs: int) -> None:
     """Measure both products, and print the downtimes."""
     rows: list[Row] = []
-    for profile, version, interval_s, goal in SETTINGS:
+    for profile in profiles:
+        version, interval_s, goal = SETTINGS[profile]
         ours, theirs = _pcsx(profile, runs), measure_keepalived(version, interval_s, runs)
         peer = f"keepalived, VRRPv{version} at {interval_s:g} s"
         for what in (POWER, POWER_DC):
@@ -135,6 +151,54 @@ def compare(runs: int) -> None:
             until_s = median(ours[f"{what}: until fencing"])
             print(f"{profile}: {what}: the device is asked after {until_s:.2f} s", flush=True)
         rows.append((f"{profile}: {SWITCHOVER}", ours[SWITCHOVER], peer, theirs[SWITCHOVER], 0))
+    print(f"\nSeconds without the address:\n\n{compared(rows)}")
+
+
+def _count_sent_datagrams(machine: Machine) -> int:
+    lines = Path(f"/proc/{machine.init}/net/snmp").read_text().splitlines()
+    names, values = (line.split() for line in lines if line.startswith("Udp:"))
+    return int(values[names.index("OutDatagrams")])
+
+
+def _power_off_after_heartbeat(machine: Machine) -> float:
+    sent = _count_sent_datagrams(machine)
+    until(lambda: _count_sent_datagrams(machine) > sent, 5, "a heartbeat", 0.001)
+    time.sleep(0.003)  # for the heartbeats to the other nodes
+    return machine.power_off()
+
+
+def _measure_new_cluster(profile: str, failure: str, tree: Path | None, times: Times) -> None:
+    """Add a switchover and a *failure* to *times*, with the sources in *tree* or with ours."""
+    # Each failure gets a new cluster, because a node that keeps failing is held down.
+    with Lab(3) as lab:
+        if tree:
+            lab.environment["PYTHONPATH"] = str(tree)
+        cluster = _form(lab, profile)
+        time.sleep(REST_S)
+        times[SWITCHOVER].append(downtime_s(lab, partial(_move_from, cluster)))
+        victim, dc = _prepare_victim(cluster, failure), cluster.dc()
+        # The election is random. It must not decide whether the fence device has to move too.
+        survivor = next(machine for machine in (dc, *lab.machines) if machine is not victim)
+        cluster.pcsx(f"constraint location power prefers {survivor.name} --wait=60")
+        time.sleep(REST_S)
+        times[failure].append(lose(cluster, _power_off_after_heartbeat).away_s)
+
+
+def compare_with_release(version: str, profiles: list[str], runs: int) -> None:
+    """Measure this checkout and the release *version* in turns, and print the downtimes."""
+    rows: list[Row] = []
+    compileall.compile_dir(Path(__file__).parents[2] / "pcsx", quiet=1)
+    with compiled_release(version) as tree:
+        for profile in profiles:
+            ours: Times = defaultdict(list)
+            theirs: Times = defaultdict(list)
+            for failure in (POWER, POWER_DC) * runs:
+                _measure_new_cluster(profile, failure, None, ours)
+                _measure_new_cluster(profile, failure, tree, theirs)
+                latest = f"{ours[failure][-1]:.3f} s, {version}: {theirs[failure][-1]:.3f} s"
+                print(f"{profile}: {failure}: {latest}", flush=True)
+            for what in (POWER, POWER_DC, SWITCHOVER):
+                rows.append((f"{profile}: {what}", ours[what], version, theirs[what], 0))
     print(f"\nSeconds without the address:\n\n{compared(rows)}")
 
 
@@ -163,10 +227,15 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="python -m tests.bench.virtual_ip")
     parser.add_argument("runs", type=int, nargs="?", default=3)
     parser.add_argument("--saturated", type=float, metavar="MINUTES")
+    parser.add_argument("--beside", choices=COMMITS, help="a release, instead of keepalived")
+    parser.add_argument("--profile", choices=SETTINGS, help="only this one")
     given = parser.parse_args()
+    profiles = [given.profile] if given.profile else list(SETTINGS)
     if os.geteuid() != 0:
         sys.exit("this benchmark runs real nodes, which needs root")
     if given.saturated:
         endure(given.saturated)
+    elif given.beside:
+        compare_with_release(given.beside, profiles, given.runs)
     else:
-        compare(given.runs)
+        compare(profiles, given.runs)

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import compileall
+import contextlib
+import os
 import subprocess
+import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -28,3 +33,13 @@ def unpack_released(place: Path, version: str = RELEASED_VERSION) -> None:
     if archive.returncode:
         pytest.skip(f"needs commit {COMMITS[version]}: a clone with its history")
     subprocess.run(["tar", "-C", place, "-x"], input=archive.stdout, check=True)
+
+
+@contextlib.contextmanager
+def compiled_release(version: str) -> Iterator[Path]:
+    """Provide the sources of *version* for a benchmark, with their bytecode."""
+    with tempfile.TemporaryDirectory() as place:
+        os.chmod(place, 0o755)
+        unpack_released(Path(place), version)
+        compileall.compile_dir(Path(place, "pcsx"), quiet=1)
+        yield Path(place)
