@@ -131,7 +131,8 @@ def test_failing_check_with_drills_and_a_rolling_update():
 
 def test_output_of_the_command_on_success_and_on_failure(shell: Shell):
     shell.must("resource create web ocf:test:Service --force")
-    shown, failed = shell("status --json").json, shell.bare("-f", "/", "status", "--json").json
+    shown = shell("status --json").json
+    failed = shell.bare("-f", str(shell.path.parent / "missing.xml"), "status", "--json").json
     assert shown["data"]["resources"] and failed["error"]
     SCHEMA.validate(shown)
     SCHEMA.validate(failed)

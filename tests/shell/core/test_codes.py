@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import re
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 from pcsx.shell.core.codes import MEANINGS
@@ -37,6 +38,7 @@ def _codes(path: Path) -> Iterator[str]:
                         yield value
 
 
+@cache
 def _given() -> set[str]:
     found = {"internal-error", "note"}
     for path in ROOT.rglob("*.py"):
