@@ -146,7 +146,7 @@ def run_recipe(run: Run, words: list[str]) -> None:
     The recipes postgresql and redis adopt the servers that they find. They wait until the primary
     serves at the virtual IP, and otherwise let it run as before.
 
-    With --idempotent, running the recipe again has no effect. Add --update to apply changed values.
+    With --idempotent, a second run only adds what is missing. Add --update to apply changed values.
 
     \b
     Example:
