@@ -180,7 +180,7 @@ def test_a_daemon_killed_while_a_cluster_is_set_up_leaves_all_or_nothing(
     def is_settled() -> bool:
         return len({founded(machine) for machine in machines}) == 1
 
-    until(lambda: "cluster setup" not in machines[0].run("ps ax").out, 90, "the command ends")
+    until(lambda: "cluster setup" not in machines[0].run("ps axww").out, 90, "the command ends")
     until(is_settled, 90, "a cluster on all of them, or on none")
     if not founded(machines[0]):
 

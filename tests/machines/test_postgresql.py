@@ -66,7 +66,9 @@ def test_the_recipe_is_repeated_without_a_change_and_shows_no_password(database:
     recipe = next(line for _, line in readme.page("services/postgresql") if "recipe run" in line)
     assert '"changed": false' in cluster.run(f"{recipe} --idempotent --json")
     password = cluster.run(f"cut -d: -f5 {DATA}.pcsx/password").strip()
-    shown = f"pcsx status --full; pcsx history; journalctl --no-pager; ps ax; cat {DATA}.pcsx/log/*"
+    shown = (
+        f"pcsx status --full; pcsx history; journalctl --no-pager; ps axww; cat {DATA}.pcsx/log/*"
+    )
     assert len(password) > 20 and password not in cluster.run(shown)
 
 

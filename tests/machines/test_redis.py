@@ -106,7 +106,7 @@ def test_the_recipe_is_repeated_without_a_change_and_shows_no_password(cluster: 
     shown = (
         "pcsx status --full; pcsx config --show-secrets; pcsx history --all; "
         "journalctl --no-pager -t pcsx; cat /run/pcsx/agents/redis-* /var/lib/redis/pcsx-*; "
-        "ps ax; cat /var/log/redis/*"
+        "ps axww; cat /var/log/redis/*"
     )
     assert PASSWORD not in cluster.run(shown)
 
