@@ -8,7 +8,13 @@ from itertools import count
 
 from pcsx.common.history_model import EventJson, EventTask
 from pcsx.daemon.state import ledger
-from pcsx.daemon.state.event_history import QUOTA_BYTES, EventHistory, HistoryEvent, HistoryWritten
+from pcsx.daemon.state.event_history import (
+    DOWN_MAX,
+    QUOTA_BYTES,
+    EventHistory,
+    HistoryEvent,
+    HistoryWritten,
+)
 from pcsx.daemon.state.history_text import event_json, remark_of, text_of
 from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered, Incidents
 from pcsx.text.typed_json import decode
@@ -66,6 +72,11 @@ def test_a_failed_probe_is_no_outage_and_a_failed_move_is_one_from_its_stop():
 
 def test_a_late_report_of_a_stop_does_not_make_a_running_service_down():
     assert not story_of(event(20, "start", "n2"), event(10, "stop")).down
+
+
+def test_downtimes_of_services_that_never_return_are_limited():
+    stops = [event(number, "stop", resource=f"job{number}") for number in range(DOWN_MAX + 10)]
+    assert [*story_of(*stops).down] == [stop.resource for stop in stops[10:]]
 
 
 def test_an_event_that_is_committed_twice_counts_once():
