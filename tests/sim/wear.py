@@ -13,6 +13,7 @@ from collections import Counter, deque
 from lxml import etree
 
 from pcsx.daemon import events
+from pcsx.daemon.state import event_history
 from tests.sim.planning import started
 
 NOISE = 0.02
@@ -109,6 +110,8 @@ def find_growing(before: Counter[str], after: Counter[str], per_round: float, ro
 
 def main(rounds: int) -> int:
     gc.set_threshold(100_000)
+    # A round adds one downtime, so 5,000 rounds would reach the real limit only at the very end.
+    event_history.DOWN_MAX = min(event_history.DOWN_MAX, rounds // 2)
     workload, fifths = Workload(), []
     for _ in range(5):
         fifths.append(workload.run(rounds // 5))
