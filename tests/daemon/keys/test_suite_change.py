@@ -30,8 +30,7 @@ def in_fips_mode(monkeypatch):
         endpoint = LocalEndpoint(name, *arguments, **options)
         return replace(endpoint, suites=(FIPS,)) if name in names else endpoint
 
-    for module in ("tests.sim.cluster", "tests.sim.remotes.world"):
-        monkeypatch.setattr(f"{module}.LocalEndpoint", make_endpoint)
+    monkeypatch.setattr("tests.sim.cluster.LocalEndpoint", make_endpoint)
     return names
 
 
@@ -165,12 +164,15 @@ def test_offline_node_and_unknown_suite_are_refused():
     assert "cipher suite" in refusal(cluster, ask.CipherSet("aes"))
 
 
-def lose_node_in(stage, *, is_leader=False):
+def lose_node_in(stage, *, is_leader=False, has_saved_stage=False):
     cluster = start(profile="fast")
     victim = leader_of(cluster) if is_leader else follower_of(cluster)
     begin_until(cluster, stage)
+    disk = cluster.machines[victim].disk
+    if has_saved_stage:
+        cluster.until(lambda: disk.snapshot.config.suite_stage is not SETTLED, 1000, step_ms=1)
     unplug(cluster, victim)
-    cluster.machines[victim].disk.failing = "no power"  # so that it stays down
+    disk.failing = "no power"  # so that it stays down
     cluster.run(4000)
     return cluster, victim
 
@@ -219,7 +221,8 @@ def test_removal_of_the_lost_node_completes_the_change():
 @slow
 @pytest.mark.parametrize("stage", [PREPARE, OVERLAP])
 def test_node_that_missed_a_stage_and_a_cluster_key_returns_in_fips_mode(stage, in_fips_mode):
-    cluster, victim = lose_node_in(stage)
+    # A node that has saved no stage of the change accepts only the old suite.
+    cluster, victim = lose_node_in(stage, has_saved_stage=True)
     answer(cluster, ask.KeyRotate())
     cluster.until(lambda: answer(cluster, ask.KeyStatus())["stage"] == "settled", 120_000, 2000)
     in_fips_mode.add(f"n{victim}")
