@@ -163,6 +163,7 @@ def test_package_skips_a_release_only_in_a_stopped_cluster(deb: Path):
         cluster.install(released_package("0.4.0"))
         cluster.start()
         cluster.run(f"pcsx cluster setup prod {cluster.first}")
+        cluster.run("pcsx property set stonith-enabled=false")
         cluster.run("pcsx resource create web ocf:pcsx:dummy --wait")
         (machines.folder(cluster.first) / deb.name).write_bytes(deb.read_bytes())
         assert "to 0.5.0 first" in cluster.run(f"! apt-get -y install /host/{deb.name} 2>&1")
