@@ -37,8 +37,9 @@ def test_a_broken_configuration_on_the_other_nodes_is_in_the_status_after_a_chec
         reserve_is(made, "lost")
         lines = {made.pcsx("status --check", each, check=False).out for each in lab.machines}
         (line,) = lines
-        assert line.startswith(f"WARNING: If {home.name} fails, web stays down: www cannot start")
-        assert f"www cannot start on {names}: " in line and 'unknown directive "evnts"' in line
+        assert line.startswith(f"WARNING: www cannot start on {names}: ")
+        assert 'unknown directive "evnts"' in line
+        assert f"If {home.name} fails, web stays down: www cannot start" in line
         metrics = made.pcsx("metrics").out
         assert f'pcsx_node_may_fail{{node="{home.name}"}} 0' in metrics
         assert made.holder() is home and not others[0].run("pgrep nginx", check=False).out
