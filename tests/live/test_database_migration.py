@@ -56,6 +56,18 @@ def adopt(database: LabDatabase, recipe: str, primary: Machine) -> None:
     assert database.holder() is primary and not database.cluster.status()["failures"]
 
 
+def drop_patroni_slots(database: LabDatabase) -> None:
+    slots = "FROM pg_replication_slots WHERE slot_name IN ('n1', 'n2', 'n3')"
+    assert database.ask(f"SELECT pg_drop_replication_slot(slot_name) {slots}") is not None
+
+    def are_copies_dropped() -> bool:
+        hosts = (machine.address for machine in database.lab.machines)
+        return all(database.ask(f"SELECT count(*) {slots}", host) == "0" for host in hosts)
+
+    # The replicas' copies lag behind, and one that is promoted meanwhile keeps them.
+    until(are_copies_dropped, PATIENCE_S, "the replicas drop their copies of the slots", 1)
+
+
 def fail_over_and_release(database: LabDatabase) -> None:
     database.await_status("OK")
     # Only PostgreSQL's replication is synchronous, so only it keeps the last writes of a client.
@@ -112,10 +124,7 @@ def test_patroni_cluster_is_adopted_without_a_copy_and_released():
             end_process(machine, "python3 /usr/bin/patroni")
         fail_and_kill_an_adoption(database, recipe, primary)
         adopt(database, recipe, primary)
-        database.ask(
-            "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "
-            "WHERE slot_name IN ('n1', 'n2', 'n3')"
-        )
+        drop_patroni_slots(database)
         database.await_copies()
         assert [machine.run(inodes).out for machine in lab.machines] == before
         fail_over_and_release(database)
