@@ -44,6 +44,13 @@ ExecStart=ip link set eth0 up
 """
 
 
+def _choose_accelerators() -> list[str]:
+    """Return the options that make qemu try KVM first, if the processor supports it."""
+    # A host with PVM has /dev/kvm without that support, and Debian's kernel hangs there.
+    has_support = {"vmx", "svm"} & set(Path("/proc/cpuinfo").read_text().split())
+    return ["-accel", "kvm", "-accel", "tcg"] if has_support else ["-accel", "tcg"]
+
+
 def _install_drivers(root: Path, modules: Path) -> None:
     """Copy the drivers to where udev and modprobe find them."""
     for module in modules.rglob("*.ko"):
@@ -86,7 +93,7 @@ class EmulatedCluster:
         place = self._place
         with guest_port, guest_cable:
             self._processes[number] = subprocess.Popen(
-                ["qemu-system-x86_64", "-machine", "pc", "-accel", "kvm", "-accel", "tcg",
+                ["qemu-system-x86_64", "-machine", "pc", *_choose_accelerators(),
                  "-cpu", "Nehalem", "-m", "768", "-nodefaults", "-display", "none", "-no-reboot",
                  "-kernel", self._kernel, "-initrd", place / "initrd", "-append", _OPTIONS,
                  "-drive", f"file={place}/disk{number},format=raw,if=virtio,cache=unsafe",
