@@ -20,6 +20,9 @@ gc.set_threshold(1_000_000)
 # A shell has what it starts in the background ignore these, and its children inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 signal.signal(signal.SIGQUIT, signal.SIG_DFL)
+# Under nohup, pytest must survive a hangup too. Its children do not inherit a handler.
+if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
+    signal.signal(signal.SIGHUP, lambda *_: None)
 
 # The same examples in every run: a failure follows from the change, never from chance.
 settings.register_profile("patient", deadline=None, derandomize=True)
