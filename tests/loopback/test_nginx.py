@@ -15,7 +15,7 @@ from tests.ports import free_port
 from tests.waiting import until
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.live,
     pytest.mark.skipif(
         os.geteuid() != 0
         or not shutil.which("nginx")
