@@ -101,6 +101,13 @@ class WatchdogPolicy:
             return self._command(Watch.DISARM)
         return self._command(Watch.PET) if quorate else []
 
+    def on_resumed(self) -> None:
+        """Record that this node executes the DC's orders again, after it had lost quorum."""
+        self.stops_by_ms = None
+        # Nobody has relied on a reset, so a watchdog that is armed later must not make up for it.
+        if not self.timeout_ms:
+            self.has_failed_stop = False
+
     def disarm(self) -> list[Guard]:
         """Disarm the watchdog, because no resource runs here that others could take over."""
         return (

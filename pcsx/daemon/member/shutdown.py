@@ -448,7 +448,7 @@ class Shutdown(MemberPart):
     def _resume(self, now: Now) -> list[Effect]:
         """Execute the DC's orders again."""
         self._state_writer.set_stops_resources(False)
-        self.watchdog_policy.stops_by_ms = None
+        self.watchdog_policy.on_resumed()
         kept, self._kept_running = self._kept_running, frozenset()
         if self._stopping:
             return []

@@ -95,6 +95,15 @@ def test_reset_after_a_failed_stop_is_never_called_off():
     assert policy.next_commands(NOW, quorate=True) == policy.disarm() == []
 
 
+@pytest.mark.parametrize(("timeout_ms", "watch"), [(0, Watch.PET), (5000, Watch.BITE)])
+def test_failed_stop_resets_a_resumed_node_only_if_it_was_armed(timeout_ms: int, watch: Watch):
+    policy = armed(timeout_ms=timeout_ms)
+    policy.has_failed_stop = True
+    policy.on_resumed()
+    policy.timeout_ms = 5000
+    assert policy.next_commands(NOW, quorate=True) == [Guard(watch)]
+
+
 def test_watchdog_is_disarmed_only_after_it_was_fed_and_each_command_is_sent_once():
     policy = armed()
     assert policy.disarm() == []

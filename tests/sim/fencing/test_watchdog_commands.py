@@ -7,6 +7,7 @@ import pytest
 from pcsx.protocol import ClusterJoin, ClusterToken
 from tests.sim.cluster import Cluster
 from tests.sim.configurations import DB
+from tests.sim.faults import Faults
 from tests.sim.fencing.test_watchdog import BITE_MS, bites, cut_off, notes_of, place_of
 from tests.sim.planning import Planning
 
@@ -46,6 +47,21 @@ def test_watchdogs_are_armed_only_between_enable_and_disable(typed):
     assert "fencing is now off" in typed(cluster, 1, DISABLE).err
     cluster.run(500)
     assert not armed_nodes(cluster) and options_of(cluster) == before
+
+
+def test_enable_does_not_reset_a_node_whose_stop_was_late_in_an_earlier_split(typed):
+    cluster = unarmed()
+    cluster.judge.exclusive = set()  # without fencing, a late stop overlaps with the takeover
+    cluster.faults = Faults(agent_ms=(3000, 3000))
+    cut_off(cluster, place_of(cluster, "db"))
+    cluster.run(10_000)
+    cluster.faults = Faults()
+    cluster.partition()
+    cluster.until(cluster.at_rest, 40_000)
+
+    assert typed(cluster, 1, ENABLE).status == 0
+    cluster.run(2 * BITE_MS)
+    assert not bites(cluster)
 
 
 @pytest.mark.parametrize(
