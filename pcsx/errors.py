@@ -127,9 +127,13 @@ class Finding:
     def from_json(cls, value: FindingJson) -> Finding:
         """Return the finding that `to_json` wrote."""
         return cls(
-            Severity(value["severity"]), value["code"], value["subject"], value["message"],
-            value["hint"], value["force_code"],
-        )  # fmt: skip
+            Severity(value["severity"]),
+            value["code"],
+            value["subject"],
+            value["message"],
+            value["hint"],
+            value["force_code"],
+        )
 
 
 def added_findings(before: Iterable[Finding], after: Iterable[Finding]) -> Iterator[Finding]:

@@ -32,9 +32,17 @@ CLEANUP_S: Final = 60
 """How long the tests may take to clean up after an interruption."""
 SLOWEST_FILES: Final = 10
 ENCLOSED: Final = (
-    "unshare", "--pid", "--mount", "--mount-proc", "--fork", "--kill-child", "sh", "-ec",
-    'mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns; exec "$@"', "-",
-)  # fmt: skip
+    "unshare",
+    "--pid",
+    "--mount",
+    "--mount-proc",
+    "--fork",
+    "--kill-child",
+    "sh",
+    "-ec",
+    'mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns; exec "$@"',
+    "-",
+)
 """When a command in here ends, the kernel ends its processes, mounts and network namespaces."""
 INTERRUPTED: Final = threading.Event()
 
@@ -76,9 +84,13 @@ class Step:
         with self.log.open("a") as log:
             # Linux shares the processors between sessions, so that no step starves the other.
             process = subprocess.Popen(
-                command, env=environment | own, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                command,
+                env=environment | own,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
                 start_new_session=True,
-            )  # fmt: skip
+            )
         try:
             reported = began
             while (status := _wait(process, 1)) is None and not INTERRUPTED.is_set():

@@ -68,6 +68,9 @@ def test_commands_on_files_work_in_fips_mode(tmp_path):
         ran = subprocess.run(
             [sys.executable, "-m", "pcsx", "-f", str(tmp_path / "cib.xml"), *words.split()],
             env=os.environ | {"PYTHONPATH": str(RIGS / "fips")},
-            capture_output=True, text=True, timeout=120, check=False,
-        )  # fmt: skip
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
         assert ran.returncode == 0, ran.stderr

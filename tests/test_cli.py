@@ -20,9 +20,19 @@ from tests.shell.support import EMPTY, Shell, shell
 __all__ = ["shell"]
 
 NOUNS = (
-    "acl", "alert", "cluster", "config", "constraint", "node", "property", "quorum", "resource",
-    "status", "stonith", "tag",
-)  # fmt: skip
+    "acl",
+    "alert",
+    "cluster",
+    "config",
+    "constraint",
+    "node",
+    "property",
+    "quorum",
+    "resource",
+    "status",
+    "stonith",
+    "tag",
+)
 
 
 @pytest.mark.parametrize("noun", NOUNS)
@@ -155,10 +165,26 @@ def test_a_command_on_a_file_loads_no_engine_and_no_network(
     _loads_none_of(start, "pcsx.daemon")  # the first call runs the agent for its metadata
     file.write_bytes(EMPTY)
     _loads_none_of(
-        start, "pcsx.pe", "pcsx.daemon", "pcsx.ring", "pcsx.client", "pcsx.cib.schema", "asyncio",
-        "socket", "ssl", "cryptography", "prompt_toolkit", "tabulate", "zeroconf", "pyghmi",
-        "logging", "subprocess", "difflib", "random", "shutil",
-    )  # fmt: skip
+        start,
+        "pcsx.pe",
+        "pcsx.daemon",
+        "pcsx.ring",
+        "pcsx.client",
+        "pcsx.cib.schema",
+        "asyncio",
+        "socket",
+        "ssl",
+        "cryptography",
+        "prompt_toolkit",
+        "tabulate",
+        "zeroconf",
+        "pyghmi",
+        "logging",
+        "subprocess",
+        "difflib",
+        "random",
+        "shutil",
+    )
 
 
 def test_an_interrupt_while_the_first_modules_load_is_one_word(

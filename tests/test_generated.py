@@ -108,8 +108,10 @@ def test_fish_completes_words(line: str, wanted: str, tmp_path: Path) -> None:
     script = str(ROOT / "completions" / "pcsx.fish")
     ran = subprocess.run(
         ["fish", "-N", "-c", program, "--", script, line],
-        capture_output=True, text=True, env=_with_silent_pcsx(tmp_path),
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        env=_with_silent_pcsx(tmp_path),
+    )
     assert (ran.stdout.partition("\t")[0].strip(), ran.stderr) == (wanted, "")
 
 

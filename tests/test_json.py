@@ -77,9 +77,16 @@ def test_every_command_gives_one_object_for_success_and_for_failure(
 def test_every_kind_of_failure_has_the_status_that_is_documented() -> None:
     family = {cls.code: cls.exit_status for cls in errors.PcsxError.__subclasses__()}
     documented = {
-        "refused": 1, "failed": 1, "different": 3, "conflict": 3, "not-authorised": 4,
-        "no-cluster": 5, "timed-out": 6, "no-quorum": 7, "usage": 64,
-    }  # fmt: skip
+        "refused": 1,
+        "failed": 1,
+        "different": 3,
+        "conflict": 3,
+        "not-authorised": 4,
+        "no-cluster": 5,
+        "timed-out": 6,
+        "no-quorum": 7,
+        "usage": 64,
+    }
     assert {code: family[code] for code in documented} == documented
     for code, status in documented.items():
         if status > 1 and code != "usage":

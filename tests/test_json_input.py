@@ -11,11 +11,23 @@ from pcsx.text.json_input import DEPTH_MAX, STRUCTURE_MAX, json_object
 
 @pytest.mark.parametrize(
     "value",
-    ["[" * 5000 + "]" * 5000, "[" * (DEPTH_MAX + 1) + "]" * (DEPTH_MAX + 1), "NaN", "Infinity",
-     "1e999", "1e30", "9" * 30, "9" * 5000, r'"\ud800"', r'{"\ud800": 1}', "",
-     "[" + "[]," * (STRUCTURE_MAX // 3) + "[]]", "[" + '"",' * (STRUCTURE_MAX // 2) + "0]"],
+    [
+        "[" * 5000 + "]" * 5000,
+        "[" * (DEPTH_MAX + 1) + "]" * (DEPTH_MAX + 1),
+        "NaN",
+        "Infinity",
+        "1e999",
+        "1e30",
+        "9" * 30,
+        "9" * 5000,
+        r'"\ud800"',
+        r'{"\ud800": 1}',
+        "",
+        "[" + "[]," * (STRUCTURE_MAX // 3) + "[]]",
+        "[" + '"",' * (STRUCTURE_MAX // 2) + "0]",
+    ],
     ids=range(13),
-)  # fmt: skip
+)
 def test_unusable_values_are_refused(value):
     with pytest.raises(ValueError):
         json_object(f'{{"a": {value}}}'.encode())

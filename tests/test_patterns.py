@@ -35,10 +35,20 @@ def test_patterns_with_very_many_ways_are_answered(pattern, text, found):
 
 @pytest.mark.parametrize(
     "pattern",
-    ["(", "a{99999999999}", "(" * 600 + ")" * 600, "(" * 60 + ")" * 60, "a" * 20_000,
-     "(?i)" + "[\0-\uffff]" * 1000, r"(a*)*\1b", "(?=(a+)+b)", "((){9999}){9999}", "(?au)x"],
+    [
+        "(",
+        "a{99999999999}",
+        "(" * 600 + ")" * 600,
+        "(" * 60 + ")" * 60,
+        "a" * 20_000,
+        "(?i)" + "[\0-\uffff]" * 1000,
+        r"(a*)*\1b",
+        "(?=(a+)+b)",
+        "((){9999}){9999}",
+        "(?au)x",
+    ],
     ids=range(10),
-)  # fmt: skip
+)
 def test_other_patterns_are_refused(pattern):
     with pytest.raises(BadPattern):
         compiled(pattern).search("a" * 60)
@@ -75,10 +85,27 @@ def slowly(pattern: str, text: str) -> tuple[str, ...] | None:
 
 @pytest.mark.parametrize(
     "pattern",
-    [r"[]a]+b", r"[^]a]+", r"[\](|]+", r"\(a\|\)", r"a{,2}b{,}{", r"a{}b{x}", r"a(?#(\)|)+b",
-     "(?x) a + # (|\n b", r"(?x)[ #]\ (?-x: b)", "(?x:a #)\n) b", r"(?i:A(?-i:B)+)", r"\x61\142+",
-     r"\N{DIGIT ONE}\u0061+\0?", r"(?P<n>a)(b)?|(1)", r"(?<=a)b(?!a)", r"(?>a|ab)b", r"a?+a", ""],
-)  # fmt: skip
+    [
+        r"[]a]+b",
+        r"[^]a]+",
+        r"[\](|]+",
+        r"\(a\|\)",
+        r"a{,2}b{,}{",
+        r"a{}b{x}",
+        r"a(?#(\)|)+b",
+        "(?x) a + # (|\n b",
+        r"(?x)[ #]\ (?-x: b)",
+        "(?x:a #)\n) b",
+        r"(?i:A(?-i:B)+)",
+        r"\x61\142+",
+        r"\N{DIGIT ONE}\u0061+\0?",
+        r"(?P<n>a)(b)?|(1)",
+        r"(?<=a)b(?!a)",
+        r"(?>a|ab)b",
+        r"a?+a",
+        "",
+    ],
+)
 def test_syntax_is_read_as_re_reads_it(pattern):
     for text in ("aab", "ab]ab", "](|", "(a|)", "aabb{", "a{}b{x}", "#  b", "a b", "aBBb", "1aa"):
         match = re.search(pattern, text)

@@ -29,10 +29,12 @@ esac
 def test_the_summary_names_each_failed_repeated_and_skipped_test(tmp_path: Path):
     live, storm, later = (Step(tmp_path, name) for name in ("live", "storm", "later"))
     for attempt in (
-        ("", "a.py::late", "failed", 60), ("", "a.py::late", "passed", 30),
-        ("16", "b.py::wrong", "failed", 1), ("17", "b.py::wrong", "passed", 1),
+        ("", "a.py::late", "failed", 60),
+        ("", "a.py::late", "passed", 30),
+        ("16", "b.py::wrong", "failed", 1),
+        ("17", "b.py::wrong", "passed", 1),
         ("", "c.py::tape", "skipped", 0, "needs a tape drive"),
-    ):  # fmt: skip
+    ):
         results.append(live.record, results.Attempt(*attempt))
     live.run(["/bin/sh", "-c", 'echo "skipped: 18: no package" >"$PCSX_TEST_SUMMARY"; false'], {})
     storm.run(["/bin/false"], {})
@@ -59,10 +61,12 @@ def test_a_run_goes_on_after_a_failure_and_resumes_after_an_interruption(tmp_pat
 
     def start() -> subprocess.Popen[str]:
         return subprocess.Popen(
-            [sys.executable, "-m", "tests.qualify", f"--results={tmp_path}/results"], cwd=project,
+            [sys.executable, "-m", "tests.qualify", f"--results={tmp_path}/results"],
+            cwd=project,
             env=os.environ | {"MARKS": str(tmp_path), "PYTHONPATH": str(ROOT)},
-            stdout=subprocess.PIPE, text=True,
-        )  # fmt: skip
+            stdout=subprocess.PIPE,
+            text=True,
+        )
 
     first = start()
     until(lambda: calls.exists() and "hangs" in calls.read_text(), 120, "the last step")

@@ -25,12 +25,30 @@ from pcsx.values import is_secret
 @pytest.mark.parametrize(
     "name",
     [
-        "password", "passwd", "admin_password", "DB_PASSWORD", "snmp_priv_passwd", "passphrase",
-        "secret", "client_secret", "api_key", "apikey", "access_key", "private_key", "auth_token",
-        "token", "ssl_key", "community", "hexadecimal_kg", "pass", "db_pass", "credentials",
-        "encryption-key", "admin_pw",
+        "password",
+        "passwd",
+        "admin_password",
+        "DB_PASSWORD",
+        "snmp_priv_passwd",
+        "passphrase",
+        "secret",
+        "client_secret",
+        "api_key",
+        "apikey",
+        "access_key",
+        "private_key",
+        "auth_token",
+        "token",
+        "ssl_key",
+        "community",
+        "hexadecimal_kg",
+        "pass",
+        "db_pass",
+        "credentials",
+        "encryption-key",
+        "admin_pw",
     ],
-)  # fmt: skip
+)
 def test_names_of_secrets(name: str):
     assert is_secret(name)
 
@@ -38,11 +56,23 @@ def test_names_of_secrets(name: str):
 @pytest.mark.parametrize(
     "name",
     [
-        "ip", "password_file", "passwd_script", "key_path", "ssh_key_file", "public_key",
-        "pcmk_host_map", "key", "keyboard", "token_timeout", "bypass", "path", "target-role",
-        "compass", "resource-stickiness",
+        "ip",
+        "password_file",
+        "passwd_script",
+        "key_path",
+        "ssh_key_file",
+        "public_key",
+        "pcmk_host_map",
+        "key",
+        "keyboard",
+        "token_timeout",
+        "bypass",
+        "path",
+        "target-role",
+        "compass",
+        "resource-stickiness",
     ],
-)  # fmt: skip
+)
 def test_other_names(name: str):
     assert not is_secret(name)
 

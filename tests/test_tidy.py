@@ -99,9 +99,16 @@ FLOORS = (
 )  # fmt: skip
 """The folders and modules of the daemon, from the lowest. Each imports only lower floors."""
 IMPURE = {
-    "asyncio", "socket", "subprocess", "threading", "logging", "selectors", "select",
-    "multiprocessing", "concurrent",
-}  # fmt: skip
+    "asyncio",
+    "socket",
+    "subprocess",
+    "threading",
+    "logging",
+    "selectors",
+    "select",
+    "multiprocessing",
+    "concurrent",
+}
 IMPURE_CALLS = {
     ("time", "time"), ("time", "monotonic"), ("time", "sleep"), ("time", "clock_gettime"),
     ("time", "time_ns"), ("time", "monotonic_ns"), ("time", "clock_gettime_ns"),
@@ -427,9 +434,13 @@ UNTYPED_JSON = re.compile(r"""\[\s*str,\s*["']?Any["']?,?\s*\]""")
 UNTYPED_JSON_MAX = 76
 """Lower this limit when there are fewer, and never raise it."""
 FULLY_TYPED = (
-    "pcsx.status", "pcsx.readiness", "pcsx.daemon.status", "pcsx.daemon.readiness",
-    "pcsx.daemon.history", "pcsx.daemon.alerts",
-)  # fmt: skip
+    "pcsx.status",
+    "pcsx.readiness",
+    "pcsx.daemon.status",
+    "pcsx.daemon.readiness",
+    "pcsx.daemon.history",
+    "pcsx.daemon.alerts",
+)
 OVERRIDES_MAX = 25
 """The limit of `cast` and `type: ignore`, which hide from mypy what it should check."""
 

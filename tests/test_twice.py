@@ -50,8 +50,12 @@ def run(
     }
     return subprocess.run(
         [sys.executable, "-m", "tests.twice", "-p", "xdist.plugin", "-k", chosen, *words],
-        cwd=place, env=environment, capture_output=True, text=True, timeout=300,
-    )  # fmt: skip
+        cwd=place,
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=300,
+    )
 
 
 def test_a_time_out_is_repeated_and_named_with_the_skipped_tests(tmp_path: Path):

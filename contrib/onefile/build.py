@@ -39,10 +39,27 @@ _CONDA_PLATFORMS: Final = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}
 _GLIBC_LIBRARY: Final = re.compile(r"lib(c|m|dl|rt|util|pthread|gcc_s)\.so\.\d|ld-linux.*")
 """The parts of glibc, and libgcc_s, which glibc itself needs."""
 _UNUSED: Final = (
-    "__pycache__", "site-packages", "config-3*", "*.orig", "_sysconfigdata_*conda*", "ensurepip",
-    "venv", "idlelib", "*tkinter*", "turtle*", "pydoc_data", "_pyrepl", "test", "_test*", "*xx*",
-    "_ctypes_test*", "*sqlite3*", "*curses*", "readline.*", "_uuid.*",
-)  # fmt: skip
+    "__pycache__",
+    "site-packages",
+    "config-3*",
+    "*.orig",
+    "_sysconfigdata_*conda*",
+    "ensurepip",
+    "venv",
+    "idlelib",
+    "*tkinter*",
+    "turtle*",
+    "pydoc_data",
+    "_pyrepl",
+    "test",
+    "_test*",
+    "*xx*",
+    "_ctypes_test*",
+    "*sqlite3*",
+    "*curses*",
+    "readline.*",
+    "_uuid.*",
+)
 """Parts of the standard library that are left out, and with them libraries such as GNU Readline."""
 _TRUST_STORES: Final = {
     b"/ssl/certs": b"/etc/ssl/certs",  # Debian, SUSE, RHEL 10
@@ -64,19 +81,39 @@ def create_environment(conda: Path) -> None:
     """Install Python, and what the launcher is linked with, in the directory *conda*."""
     sysroot = f"sysroot_{_CONDA_PLATFORMS[MACHINE]}=2.{GLIBC_MINOR}"
     run(
-        "micromamba", "create", "--yes", "--quiet", "--prefix", conda, "--override-channels",
-        "--channel", "conda-forge", f"python={PYTHON}", "pip", "zlib", sysroot,
-    )  # fmt: skip
+        "micromamba",
+        "create",
+        "--yes",
+        "--quiet",
+        "--prefix",
+        conda,
+        "--override-channels",
+        "--channel",
+        "conda-forge",
+        f"python={PYTHON}",
+        "pip",
+        "zlib",
+        sysroot,
+    )
 
 
 def compile_launcher(conda: Path, launcher: Path) -> None:
     """Compile the launcher against the oldest supported glibc."""
     (sysroot,) = conda.glob("*-conda-linux-gnu/sysroot")
     run(
-        "cc", "-O2", "-s", "-Wall", f"--sysroot={sysroot}", f"-B{sysroot}/usr/lib64",
-        f"-L{sysroot}/usr/lib64", f"-I{conda}/include", "-o", launcher, HERE / "launcher.c",
+        "cc",
+        "-O2",
+        "-s",
+        "-Wall",
+        f"--sysroot={sysroot}",
+        f"-B{sysroot}/usr/lib64",
+        f"-L{sysroot}/usr/lib64",
+        f"-I{conda}/include",
+        "-o",
+        launcher,
+        HERE / "launcher.c",
         conda / "lib/libz.a",
-    )  # fmt: skip
+    )
 
 
 def copy_python(conda: Path, runtime: Path) -> None:
@@ -95,13 +132,30 @@ def install_pcsx(conda: Path, checkout: Path, runtime: Path) -> None:
     (wheel,) = wheels.iterdir()
     tags = ["manylinux2014", *(f"manylinux_2_{minor}" for minor in range(17, GLIBC_MINOR + 1))]
     run(
-        *pip, "download", "--only-binary=:all:", *(f"--platform={tag}_{MACHINE}" for tag in tags),
-        "--constraint", HERE.parent / "rpm/bundled.txt", "--dest", wheels, f"{wheel}[web]",
-    )  # fmt: skip
+        *pip,
+        "download",
+        "--only-binary=:all:",
+        *(f"--platform={tag}_{MACHINE}" for tag in tags),
+        "--constraint",
+        HERE.parent / "rpm/bundled.txt",
+        "--dest",
+        wheels,
+        f"{wheel}[web]",
+    )
     run(
-        *pip, "install", "--no-index", "--find-links", wheels, "--ignore-installed", "--no-compile",
-        "--no-warn-script-location", "--root-user-action=ignore", "--prefix", runtime, "pcsx[web]",
-    )  # fmt: skip
+        *pip,
+        "install",
+        "--no-index",
+        "--find-links",
+        wheels,
+        "--ignore-installed",
+        "--no-compile",
+        "--no-warn-script-location",
+        "--root-user-action=ignore",
+        "--prefix",
+        runtime,
+        "pcsx[web]",
+    )
     for script in (runtime / "bin").iterdir():
         if script.name not in ("python3", "start.py"):
             script.unlink()
@@ -181,9 +235,16 @@ def copy_licenses(conda: Path, runtime: Path) -> None:
 def compile_modules(conda: Path, runtime: Path) -> None:
     """Compile all modules, to files that stay valid although unpacking changes the times."""
     run(
-        conda / "bin/python3", "-I", "-m", "compileall", "-q", "-s", runtime,
-        "--invalidation-mode=unchecked-hash", runtime / STDLIB,
-    )  # fmt: skip
+        conda / "bin/python3",
+        "-I",
+        "-m",
+        "compileall",
+        "-q",
+        "-s",
+        runtime,
+        "--invalidation-mode=unchecked-hash",
+        runtime / STDLIB,
+    )
 
 
 def check_symbols(files: list[Path]) -> None:

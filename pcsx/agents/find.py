@@ -203,11 +203,14 @@ class InstalledAgents:
 def _actions(*declared: tuple[str, int, int]) -> tuple[AdvisedAction, ...]:
     return tuple(
         AdvisedAction(
-            name, timeout_s * 1000, interval_s * 1000 or None,
-            timeout=f"{timeout_s}s", interval=f"{interval_s}s" if interval_s else "",
+            name,
+            timeout_s * 1000,
+            interval_s * 1000 or None,
+            timeout=f"{timeout_s}s",
+            interval=f"{interval_s}s" if interval_s else "",
         )
         for name, timeout_s, interval_s in declared
-    )  # fmt: skip
+    )
 
 
 _INIT_ACTIONS: Final = _actions(
@@ -215,9 +218,12 @@ _INIT_ACTIONS: Final = _actions(
     ("force-reload", 15, 0), ("monitor", 15, 15), ("meta-data", 5, 0),
 )  # fmt: skip
 _UNIT_ACTIONS: Final = _actions(
-    ("start", 100, 0), ("stop", 100, 0), ("status", 100, 0), ("monitor", 100, 60),
+    ("start", 100, 0),
+    ("stop", 100, 0),
+    ("status", 100, 0),
+    ("monitor", 100, 60),
     ("meta-data", 5, 0),
-)  # fmt: skip
+)
 
 
 def _init_script_descriptions(name: str, text: str) -> tuple[str, str]:

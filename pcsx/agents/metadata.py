@@ -123,12 +123,18 @@ def parse_metadata(text: bytes) -> AgentDescription:
     """
     if len(text) > MAX_BYTES:
         raise _refused(f"The metadata is {len(text)} bytes, which exceeds the limit of {MAX_BYTES}")
-    start = min((i for i in (text.find(b"<?xml"), text.find(b"<resource-agent")) if i >= 0),
-                 default=-1)  # fmt: skip
+    start = min(
+        (i for i in (text.find(b"<?xml"), text.find(b"<resource-agent")) if i >= 0), default=-1
+    )
     if start < 0:
         raise _refused("The agent did not return any metadata")
-    parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False,
-                             remove_comments=True, remove_pis=True)  # fmt: skip
+    parser = etree.XMLParser(
+        resolve_entities=False,
+        no_network=True,
+        load_dtd=False,
+        remove_comments=True,
+        remove_pis=True,
+    )
     try:
         root = etree.fromstring(text[start:], parser)
     except (etree.XMLSyntaxError, ValueError) as error:

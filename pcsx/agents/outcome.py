@@ -57,8 +57,15 @@ _ABSENT: Final = frozenset(
     (errno.ENOENT, errno.EISDIR, errno.ENOTDIR, errno.EINVAL, errno.ENOEXEC, errno.ELIBBAD)
 )
 _FORBIDDEN: Final = frozenset((errno.EACCES, errno.EPERM))
-_LSB_STATUS: Final = {0: OK, 1: NOT_RUNNING, 2: NOT_RUNNING, 3: NOT_RUNNING, 4: GENERIC,
-                      150: INSTALLED, 151: PERM}  # fmt: skip
+_LSB_STATUS: Final = {
+    0: OK,
+    1: NOT_RUNNING,
+    2: NOT_RUNNING,
+    3: NOT_RUNNING,
+    4: GENERIC,
+    150: INSTALLED,
+    151: PERM,
+}
 
 
 def agent_reply(node: str, outcome: Outcome, exit: Exit) -> AgentReply:

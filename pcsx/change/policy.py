@@ -27,17 +27,30 @@ class Strictness(Enum):
 
 
 _PROMINENT_WARNINGS: Final = (
-    "never-promoted", "against-group", "order-loop", "fence-host", "option-no-effect",
-    "option-overridden", "option-rule", "option-too-long",
-)  # fmt: skip
+    "never-promoted",
+    "against-group",
+    "order-loop",
+    "fence-host",
+    "option-no-effect",
+    "option-overridden",
+    "option-rule",
+    "option-too-long",
+)
 """The warnings about the structure that even a single command prints."""
 _ACCEPTED_BY_PACEMAKER: Final = (
-    "colocation-self", "operation-twice", "option-value", "order-loop", "order-self",
-)  # fmt: skip
+    "colocation-self",
+    "operation-twice",
+    "option-value",
+    "order-loop",
+    "order-self",
+)
 _ACCEPTED_BY_CRMSH: Final = (
-    "against-group", "constraint-duplicate", "parameter-empty", "parameter-not-unique",
+    "against-group",
+    "constraint-duplicate",
+    "parameter-empty",
+    "parameter-not-unique",
     "same-group",
-)  # fmt: skip
+)
 _RISKS_TO_DATA: Final = ("stale-copy", "needed-by-unmanaged")
 
 

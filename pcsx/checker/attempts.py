@@ -230,9 +230,13 @@ def _command(check: Check) -> _Attempt:
 
     def run(deadline: float) -> str:
         child = subprocess.Popen(
-            argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            cwd="/", start_new_session=True,
-        )  # fmt: skip
+            argv,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            cwd="/",
+            start_new_session=True,
+        )
         assert child.stdout is not None
         running_commands.add(child.pid)
         try:
@@ -320,5 +324,10 @@ def _echo(address: Address, deadline: float) -> str:
 
 
 _KINDS: Final[dict[str, Callable[[Check], _Attempt]]] = {
-    "http": _http, "https": _http, "tcp": _tcp, "command": _command, "link": _link, "ping": _ping,
-}  # fmt: skip
+    "http": _http,
+    "https": _http,
+    "tcp": _tcp,
+    "command": _command,
+    "link": _link,
+    "ping": _ping,
+}

@@ -21,8 +21,11 @@ from pcsx.cib.options import CLUSTER
 from pcsx.cib.property_sets import BOOTSTRAP, in_effect, key_of
 from pcsx.values import parse_bool
 
-_BLOCK_IDS = {"instance_attributes": "{}-instance_attributes", "utilization": "{}-utilization",
-              "meta_attributes": "{}-meta_attributes"}  # fmt: skip
+_BLOCK_IDS = {
+    "instance_attributes": "{}-instance_attributes",
+    "utilization": "{}-utilization",
+    "meta_attributes": "{}-meta_attributes",
+}
 _NODE_BLOCK_IDS = {"instance_attributes": "nodes-{}", "utilization": "nodes-{}-utilization"}
 _META = "meta_attributes"
 DEFAULTS = ("rsc_defaults", "op_defaults")

@@ -333,10 +333,11 @@ def _check_id_forms(section: _Section) -> Iterator[Finding]:
     for name in section.defined_ids:
         if not _XML_ID.fullmatch(name):
             yield Finding.error(
-                "id-invalid", name,
-                    f"{name!r} is not a valid id: it must begin with a letter or '_', and contain "
-                    "only letters, digits, '_', '.' and '-'",
-            )  # fmt: skip
+                "id-invalid",
+                name,
+                f"{name!r} is not a valid id: it must begin with a letter or '_', and contain "
+                "only letters, digits, '_', '.' and '-'",
+            )
 
 
 def _check_missing_ids(section: _Section) -> Iterator[Finding]:
@@ -382,9 +383,12 @@ def _check_references(index: _Index) -> Iterator[Finding]:
 
 def _unknown_reference(element: etree._Element, name: str, text: str) -> Finding:
     return Finding.error(
-        "reference-unknown", _subject(element), text, hint=f"Create {name} first.",
+        "reference-unknown",
+        _subject(element),
+        text,
+        hint=f"Create {name} first.",
         force="reference-unknown",
-    )  # fmt: skip
+    )
 
 
 def _tag_of(element: etree._Element | None) -> str:
@@ -410,9 +414,11 @@ def _check_lengths(section: _Section) -> Iterator[Finding]:
 
 def _too_long(subject: str, what: str, size: int, limit: int) -> Finding:
     return Finding.error(
-        "value-too-long", subject, f"{what} is {size} bytes, which exceeds the limit of {limit}",
+        "value-too-long",
+        subject,
+        f"{what} is {size} bytes, which exceeds the limit of {limit}",
         hint="Store the text in a file on each node, and configure that file's path instead.",
-    )  # fmt: skip
+    )
 
 
 # --- resources ---------------------------------------------------------------------------------
@@ -448,12 +454,23 @@ def _check_resources(section: _Section) -> Iterator[Finding]:
 
 
 _BOOLEAN_ATTRIBUTES: Final = (
-    "symmetrical", "sequential", "require-all", "enabled", "record-pending", "add-host",
-)  # fmt: skip
+    "symmetrical",
+    "sequential",
+    "require-all",
+    "enabled",
+    "record-pending",
+    "add-host",
+)
 _NUMERIC_ATTRIBUTES: Final = (
-    "control-port", "host-netmask", "port", "internal-port", "replicas", "replicas-per-host",
-    "promoted-max", "masters",
-)  # fmt: skip
+    "control-port",
+    "host-netmask",
+    "port",
+    "internal-port",
+    "replicas",
+    "replicas-per-host",
+    "promoted-max",
+    "masters",
+)
 
 
 def _check_values(section: _Section) -> Iterator[Finding]:
@@ -492,9 +509,10 @@ def _check_bundle(name: str, resource: etree._Element) -> Iterator[Finding]:
         yield Finding.error("bundle-engine", name, f"The bundle {name} has no container engine")
     elif resource.find("rkt") is not None:
         yield Finding.warning(
-            "bundle-engine", name,
+            "bundle-engine",
+            name,
             f"{name} will not run: rkt is not supported. Use podman or docker",
-        )  # fmt: skip
+        )
     elif (inner := resource.find("primitive")) is not None:
         network = resource.find("network")
         addresses = (
@@ -504,11 +522,12 @@ def _check_bundle(name: str, resource: etree._Element) -> Iterator[Finding]:
         )
         if not any(addresses):
             yield Finding.warning(
-                "bundle-unreachable", name,
+                "bundle-unreachable",
+                name,
                 f"{name} will not run: its network settings must include ip-range-start or "
                 f"control-port, so that the cluster can manage {inner.get('id')} inside the "
                 "container",
-            )  # fmt: skip
+            )
 
 
 _BUNDLE_ACCESS_ATTRIBUTES: Final = ("ip-range-start", "control-port")
@@ -544,11 +563,12 @@ def _check_operations(section: _Section) -> Iterator[Finding]:
         for (action, interval), count in seen.items():
             if count > 1:
                 yield Finding.error(
-                    "operation-twice", owner,
+                    "operation-twice",
+                    owner,
                     f"{owner} has {count} {action} operations with the same interval ({interval} "
                     "ms)",
                     force="operation-twice",
-                )  # fmt: skip
+                )
 
 
 _ENUMERATED_ATTRIBUTES: Final = ("enabled", "on-fail", "record-pending", "role")
@@ -634,9 +654,10 @@ def _check_constraints(index: _Index) -> Iterator[Finding]:
                 and _targets_promoted_role(constraint, attribute)
             ):
                 yield Finding.warning(
-                    "never-promoted", name,
+                    "never-promoted",
+                    name,
                     f"{name}: {rsc} is not promotable, so the constraint has no effect",
-                )  # fmt: skip
+                )
         yield from _check_constraint_complete(constraint, name)
         for reference in constraint.iterfind("resource_set/resource_ref"):
             rsc = reference.get("id", "")
@@ -651,9 +672,11 @@ def _check_constraints(index: _Index) -> Iterator[Finding]:
             case "rsc_colocation":
                 if (rsc := constraint.get("rsc")) and rsc == constraint.get("with-rsc"):
                     yield Finding.error(
-                        "colocation-self", name, f"{name}: {rsc} is colocated with itself",
+                        "colocation-self",
+                        name,
+                        f"{name}: {rsc} is colocated with itself",
                         force="colocation-self",
-                    )  # fmt: skip
+                    )
             case "rsc_order":
                 yield from _check_order(constraint, name)
             case "rsc_ticket":
@@ -791,9 +814,10 @@ def _check_scores(section: _Section) -> Iterator[Finding]:
         score = element.get("score")
         if score is not None and element.tag != "nvpair" and parse_score(score) is None:
             yield Finding.error(
-                "score-invalid", _subject(element),
+                "score-invalid",
+                _subject(element),
                 f"The score {score!r} is not an integer, INFINITY or -INFINITY",
-            )  # fmt: skip
+            )
         for attribute in ("role", "rsc-role", "with-rsc-role"):
             role = element.get(attribute)
             if (
@@ -823,10 +847,11 @@ def _check_fencing(index: _Index) -> Iterator[Finding]:
         and not options.watchdog_timeout_ms
     ):
         yield Finding.warning(
-            "fencing-missing", "cluster",
+            "fencing-missing",
+            "cluster",
             "No fence device exists, so no resource will be started",
             hint="Create a device with pcsx stonith create, or run pcsx stonith watchdog enable.",
-        )  # fmt: skip
+        )
     for name, resource in index.resources.items() if not options.fencing_enabled else ():
         allowed = any(
             pair.get("name") == "allow_stonith_disabled" and parse_bool(pair.get("value", ""))
@@ -834,10 +859,11 @@ def _check_fencing(index: _Index) -> Iterator[Finding]:
         )
         if resource.get("type") == "controld" and not allowed:
             yield Finding.warning(
-                "locks-need-fencing", name,
+                "locks-need-fencing",
+                name,
                 f"{name}: the lock manager (DLM) cannot start without fencing",
                 hint="Set stonith-enabled=true, and create a fence device for each node.",
-            )  # fmt: skip
+            )
     for level in index.iterfind("fencing-topology/fencing-level"):
         for device in level.get("devices", "").split(","):
             if device and device not in devices:
@@ -932,10 +958,11 @@ def _check_fenced_hosts(index: _Index) -> Iterator[Finding]:
                     unknown_hosts = [host for host in hosts if host not in index.nodes]
                     if unknown_hosts:
                         yield Finding.warning(
-                            "fence-host", name,
+                            "fence-host",
+                            name,
                             f"{name}: {parameter} lists {', '.join(unknown_hosts)}, which is not "
                             "a cluster node",
-                        )  # fmt: skip
+                        )
 
 
 GLOBAL_CHECKS: Final[tuple[Callable[[_Index], Iterator[Finding]], ...]] = (

@@ -25,9 +25,17 @@ MAX_BYTES: Final = 96 << 20
 """
 
 SECTIONS: Final = (
-    "crm_config", "nodes", "resources", "constraints", "tags", "fencing-topology",
-    "rsc_defaults", "op_defaults", "acls", "alerts",
-)  # fmt: skip
+    "crm_config",
+    "nodes",
+    "resources",
+    "constraints",
+    "tags",
+    "fencing-topology",
+    "rsc_defaults",
+    "op_defaults",
+    "acls",
+    "alerts",
+)
 """The children of `configuration`, in the order in which new ones are added."""
 
 
@@ -398,9 +406,14 @@ def parse_element(text: bytes) -> etree._Element:
             "cib-too-large", f"The CIB is {len(text)} bytes, which exceeds the limit of {MAX_BYTES}"
         )
     parser = etree.XMLParser(
-        resolve_entities=False, no_network=True, load_dtd=False, remove_comments=False,
-        remove_pis=True, remove_blank_text=True, huge_tree=False,
-    )  # fmt: skip
+        resolve_entities=False,
+        no_network=True,
+        load_dtd=False,
+        remove_comments=False,
+        remove_pis=True,
+        remove_blank_text=True,
+        huge_tree=False,
+    )
     try:
         root = etree.fromstring(text, parser)
     except (etree.XMLSyntaxError, ValueError) as error:

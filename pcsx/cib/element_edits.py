@@ -20,9 +20,19 @@ from pcsx.values import parse_count
 
 Element = etree._Element
 _SECTIONS: Final = (
-    "configuration", "nodes", "resources", "constraints", "crm_config", "rsc_defaults",
-    "op_defaults", "acls", "fencing-topology", "tags", "alerts", "status",
-)  # fmt: skip
+    "configuration",
+    "nodes",
+    "resources",
+    "constraints",
+    "crm_config",
+    "rsc_defaults",
+    "op_defaults",
+    "acls",
+    "fencing-topology",
+    "tags",
+    "alerts",
+    "status",
+)
 _REQUIRED_SECTIONS: Final = ("crm_config", "nodes", "resources", "constraints", "status")
 
 

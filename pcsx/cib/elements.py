@@ -13,15 +13,28 @@ class ElementKind:
     """Facts about the elements with one tag."""
 
     __slots__ = (
-        "is_named", "is_reference", "is_resource", "members", "needs_id", "resource_attributes",
-        "section", "word",
-    )  # fmt: skip
+        "is_named",
+        "is_reference",
+        "is_resource",
+        "members",
+        "needs_id",
+        "resource_attributes",
+        "section",
+        "word",
+    )
 
     def __init__(
-        self, section: str = "", word: str = "", *, is_resource: bool = False,
-        is_reference: bool = False, is_named: bool = False, needs_id: bool = False,
-        members: tuple[str, ...] = (), resource_attributes: tuple[str, ...] = (),
-    ) -> None:  # fmt: skip
+        self,
+        section: str = "",
+        word: str = "",
+        *,
+        is_resource: bool = False,
+        is_reference: bool = False,
+        is_named: bool = False,
+        needs_id: bool = False,
+        members: tuple[str, ...] = (),
+        resource_attributes: tuple[str, ...] = (),
+    ) -> None:
         self.section = section
         """The section that contains it; empty if it is inside another element."""
         self.word = word

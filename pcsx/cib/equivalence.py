@@ -19,11 +19,22 @@ from pcsx.values import parse_role
 
 _TAGS_WITH_GENERATED_IDS: Final = frozenset(
     (
-        "nvpair", "op", "instance_attributes", "meta_attributes", "utilization", "rule",
-        "expression", "date_expression", "rsc_expression", "op_expression", "date_spec", "duration",
-        "resource_set", "acl_permission",
+        "nvpair",
+        "op",
+        "instance_attributes",
+        "meta_attributes",
+        "utilization",
+        "rule",
+        "expression",
+        "date_expression",
+        "rsc_expression",
+        "op_expression",
+        "date_spec",
+        "duration",
+        "resource_set",
+        "acl_permission",
     )
-)  # fmt: skip
+)
 _UNORDERED: Final = frozenset(
     ("instance_attributes", "meta_attributes", "utilization", "operations", "primitive", "clone")
 )
@@ -127,8 +138,15 @@ def completed(present: Cib, desired: Cib, id: str, name: str = "") -> Cib:
 
 
 _MERGEABLE_TAGS: Final = (
-    *_WRAPPERS, "group", "primitive", "template", "alert", "recipient", "acl_role", "tag",
-)  # fmt: skip
+    *_WRAPPERS,
+    "group",
+    "primitive",
+    "template",
+    "alert",
+    "recipient",
+    "acl_role",
+    "tag",
+)
 _SETS: Final = ("instance_attributes", "meta_attributes", "utilization")
 
 

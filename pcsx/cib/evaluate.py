@@ -171,11 +171,14 @@ def later_by(moment: datetime, duration: Duration) -> datetime:
     A result outside of the years 1 to 9999 becomes the first or the last day of this range.
     """
     steps = (
-        (_plus_months, 12, duration.years), (_plus_months, 1, duration.months),
-        (_plus_seconds, 604_800, duration.weeks), (_plus_seconds, 86_400, duration.days),
-        (_plus_seconds, 3600, duration.hours), (_plus_seconds, 60, duration.minutes),
+        (_plus_months, 12, duration.years),
+        (_plus_months, 1, duration.months),
+        (_plus_seconds, 604_800, duration.weeks),
+        (_plus_seconds, 86_400, duration.days),
+        (_plus_seconds, 3600, duration.hours),
+        (_plus_seconds, 60, duration.minutes),
         (_plus_seconds, 1, duration.seconds),
-    )  # fmt: skip
+    )
     for plus, unit, text in steps:
         amount = unit * (integer_of(text) or 0)
         try:
@@ -405,11 +408,17 @@ def in_spec(spec: DateSpec, now: datetime) -> bool:
     """Return whether *now* matches all fields of *spec*."""
     week_year, week, weekday = now.isocalendar()
     fields = (
-        (spec.years, now.year), (spec.months, now.month), (spec.monthdays, now.day),
-        (spec.hours, now.hour), (spec.minutes, now.minute), (spec.seconds, now.second),
-        (spec.yeardays, now.timetuple().tm_yday), (spec.weekyears, week_year),
-        (spec.weeks, week), (spec.weekdays, weekday),
-    )  # fmt: skip
+        (spec.years, now.year),
+        (spec.months, now.month),
+        (spec.monthdays, now.day),
+        (spec.hours, now.hour),
+        (spec.minutes, now.minute),
+        (spec.seconds, now.second),
+        (spec.yeardays, now.timetuple().tm_yday),
+        (spec.weekyears, week_year),
+        (spec.weeks, week),
+        (spec.weekdays, weekday),
+    )
     return all(text is None or _in_range(text, value) for text, value in fields)
 
 

@@ -77,10 +77,16 @@ def _history_element(probe: ProbeResult) -> etree._Element:
     agent = zip(("class", "provider", "type"), probe.agent, strict=True)
     history = etree.Element("lrm_resource", {key: part for key, part in agent if part}, id=id)
     operation = {
-        "id": f"{id}_last_0", "operation": "monitor", "operation_key": f"{id}_monitor_0",
-        "interval": "0", "call-id": "1", "op-status": "0", "rc-code": str(rc),
-        "transition-key": _TRANSITION_KEY, "transition-magic": f"0:{rc};{_TRANSITION_KEY}",
+        "id": f"{id}_last_0",
+        "operation": "monitor",
+        "operation_key": f"{id}_monitor_0",
+        "interval": "0",
+        "call-id": "1",
+        "op-status": "0",
+        "rc-code": str(rc),
+        "transition-key": _TRANSITION_KEY,
+        "transition-magic": f"0:{rc};{_TRANSITION_KEY}",
         "op-digest": probe.digest,
-    }  # fmt: skip
+    }
     etree.SubElement(history, "lrm_rsc_op", operation)
     return history

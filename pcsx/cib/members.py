@@ -60,16 +60,16 @@ def check_members(
     names = sorted({name for _, name in {*members_of(old)} ^ {*members_of(new)}})
     return [
         Finding.error(
-            CHANGED, ", ".join(names),
+            CHANGED,
+            ", ".join(names),
             "Cluster nodes cannot be added, removed or renamed by editing the configuration "
             f"(affected nodes: {', '.join(names)})",
             hint=(
-                "To add a node, use pcsx cluster join. To remove one, use pcsx cluster node "
-                "remove."
+                "To add a node, use pcsx cluster join. To remove one, use pcsx cluster node remove."
             ),
             force=CHANGED,
         )
-    ]  # fmt: skip
+    ]
 
 
 def with_ring(new: Cib, base: Cib, ring: Mapping[str, str]) -> Restored:

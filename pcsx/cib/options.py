@@ -632,9 +632,11 @@ def check_value(option: Option, value: str, subject: str) -> Iterator[Finding]:
     """Yield an error if *value* is invalid, or a warning if it is ignored or capped."""
     if not option.accepts(value):
         yield Finding.error(
-            "option-value", subject, f"{option.name}={value}: expected {option.expected}",
+            "option-value",
+            subject,
+            f"{option.name}={value}: expected {option.expected}",
             force="option-value",
-        )  # fmt: skip
+        )
     elif why := option.why_ignored:
         yield Finding.warning("option-no-effect", subject, f"{option.name} has no effect: {why}")
     elif option.kind is Kind.DURATION and int(option.value_of(value)) > option.longest_ms:
@@ -643,9 +645,12 @@ def check_value(option: Option, value: str, subject: str) -> Iterator[Finding]:
 
 
 def check_options(
-    table: Table, pairs: Iterable[tuple[str, str]], subject: str,
-    *, unknown: Severity | None = Severity.ERROR,
-) -> Iterator[Finding]:  # fmt: skip
+    table: Table,
+    pairs: Iterable[tuple[str, str]],
+    subject: str,
+    *,
+    unknown: Severity | None = Severity.ERROR,
+) -> Iterator[Finding]:
     """Yield a finding for each name that is not in *table*, and for each invalid value.
 
     *unknown* is the severity of unknown names; None ignores them.
@@ -657,10 +662,13 @@ def check_options(
         elif unknown is not None:
             suggestion = _closest(name, tuple(table))
             yield Finding(
-                unknown, "option-unknown", subject, f"unknown option {name}",
+                unknown,
+                "option-unknown",
+                subject,
+                f"unknown option {name}",
                 f"Did you mean {suggestion}?" if suggestion else "",
                 "option-unknown" if unknown is Severity.ERROR else "",
-            )  # fmt: skip
+            )
 
 
 @lru_cache(maxsize=256)

@@ -16,10 +16,18 @@ _ORIGIN: Final = frozenset(
 """Attributes that say who changed a CIB and when. The versioned digest omits them."""
 _FIRST_VERSIONED: Final = (3, 0, 5)
 """The first feature set that uses the versioned digest."""
-_ESCAPED: Final = str.maketrans({
-    "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "'": "&apos;", "\n": "\\n", "\r": "\\r",
-    "\t": "    ",
-})  # fmt: skip
+_ESCAPED: Final = str.maketrans(
+    {
+        "&": "&amp;",
+        "<": "&lt;",
+        ">": "&gt;",
+        '"': "&quot;",
+        "'": "&apos;",
+        "\n": "\\n",
+        "\r": "\\r",
+        "\t": "    ",
+    }
+)
 
 
 def digest_of(text: str, *, versioned: bool) -> str:

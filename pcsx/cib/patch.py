@@ -36,10 +36,15 @@ Key = tuple[str, str, int]
 
 BOOKKEEPING: Final = frozenset(
     (
-        "admin_epoch", "epoch", "num_updates", "cib-last-written", "update-origin",
-        "update-client", "update-user",
+        "admin_epoch",
+        "epoch",
+        "num_updates",
+        "cib-last-written",
+        "update-origin",
+        "update-client",
+        "update-user",
     )
-)  # fmt: skip
+)
 """The root's version, time and author attributes. They are never merged."""
 
 ORDERED: Final = frozenset(("group", "resource_set", "acl_role", "rule", "operations"))
@@ -511,9 +516,13 @@ class _EditApplier:
         self.put(parent, element, by_key, placed, where)
 
     def put(
-        self, parent: etree._Element, element: etree._Element,
-        by_key: dict[Key, etree._Element], placed: PlacedElement, where: str,
-    ) -> None:  # fmt: skip
+        self,
+        parent: etree._Element,
+        element: etree._Element,
+        by_key: dict[Key, etree._Element],
+        placed: PlacedElement,
+        where: str,
+    ) -> None:
         """Insert *element* at the position *placed*; at the end if both neighbours are gone."""
         after = by_key.get(placed.after) if placed.after else None
         before = by_key.get(placed.before) if placed.before else None

@@ -160,13 +160,15 @@ def _machine_missing(node: ImpliedNode) -> Finding:
         text = f"{node.name} connects to a machine that has not been added to the cluster"
         command = f"pcsx cluster node add-remote {node.name} ADDRESS"
     return Finding.error(
-        REMOTE, node.resource, text,
+        REMOTE,
+        node.resource,
+        text,
         hint=(
             f"Use {command} to add the machine and its connection resource. With --force, the "
             "resource is saved, but the cluster ignores it."
         ),
         force=REMOTE,
-    )  # fmt: skip
+    )
 
 
 def inactive_bundles(cib: Cib, remotes: Collection[str]) -> list[str]:

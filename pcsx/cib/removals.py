@@ -63,9 +63,13 @@ class Removal:
         )
         for order in self.orders:
             etree.SubElement(
-                element, "stop_order", dependent=order.dependent, dependency=order.dependency,
-                mandatory=str(order.is_mandatory).lower(), task=order.task,
-            )  # fmt: skip
+                element,
+                "stop_order",
+                dependent=order.dependent,
+                dependency=order.dependency,
+                mandatory=str(order.is_mandatory).lower(),
+                task=order.task,
+            )
         element.extend([etree.fromstring(text) for text in self.definitions])
         return element
 
@@ -83,11 +87,13 @@ class Removal:
         """Read the output of `to_xml`."""
         orders = tuple(
             StopOrder(
-                order.get("dependent", ""), order.get("dependency", ""),
-                order.get("mandatory") == "true", order.get("task", "stop"),
+                order.get("dependent", ""),
+                order.get("dependency", ""),
+                order.get("mandatory") == "true",
+                order.get("task", "stop"),
             )
             for order in element.iterchildren("stop_order")
-        )  # fmt: skip
+        )
         definitions = element.iterchildren("primitive", "clone")
         return cls(
             tuple(element.get("removed", "").split()),

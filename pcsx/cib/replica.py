@@ -213,9 +213,17 @@ class Replica:
         after = _stamp_version(tip, new, proposal, subject.name)
         patch = between(tip, after, edit)
         change = Change(
-            patch.to_bytes(), tip.digest, after.version, after.digest, subject.name,
-            proposal.command, proposal.wall, proposal.client_id, proposal.seq, proposal.origin,
-        )  # fmt: skip
+            patch.to_bytes(),
+            tip.digest,
+            after.version,
+            after.digest,
+            subject.name,
+            proposal.command,
+            proposal.wall,
+            proposal.client_id,
+            proposal.seq,
+            proposal.origin,
+        )
         self._pending.append((change, after))
         return change
 
@@ -317,15 +325,33 @@ class Replica:
 
 
 def propose(
-    base: Cib, new: Cib, *, user: str, command: str, wall: str, client_id: str, seq: int,
-    groups: Sequence[str] = (), origin: str = "", force: Sequence[str] = (),
-) -> Proposal:  # fmt: skip
+    base: Cib,
+    new: Cib,
+    *,
+    user: str,
+    command: str,
+    wall: str,
+    client_id: str,
+    seq: int,
+    groups: Sequence[str] = (),
+    origin: str = "",
+    force: Sequence[str] = (),
+) -> Proposal:
     """Return the proposal that changes *base* to *new*, except in `status`."""
     old = _without_status(base)
     return Proposal(
-        base.version, old.digest, diff(old, _without_status(new)).to_bytes(), user, command, wall,
-        client_id, seq, tuple(groups), origin, tuple(force),
-    )  # fmt: skip
+        base.version,
+        old.digest,
+        diff(old, _without_status(new)).to_bytes(),
+        user,
+        command,
+        wall,
+        client_id,
+        seq,
+        tuple(groups),
+        origin,
+        tuple(force),
+    )
 
 
 def is_stopping(finding: Finding, force: Sequence[str]) -> bool:

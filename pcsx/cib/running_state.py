@@ -40,11 +40,17 @@ from pcsx.cib.options import CLUSTER
 from pcsx.cib.status import placed
 from pcsx.common.lean import dataclass
 
-CLUSTER_FACTS: Final = frozenset((
-    "cluster-name", "cluster-uuid", "cluster-infrastructure", "dc-version", "have-watchdog",
-    "last-lrm-refresh",
-    "arm-watchdog",  # a backup must not arm the watchdogs of machines that nobody has checked
-))  # fmt: skip
+CLUSTER_FACTS: Final = frozenset(
+    (
+        "cluster-name",
+        "cluster-uuid",
+        "cluster-infrastructure",
+        "dc-version",
+        "have-watchdog",
+        "last-lrm-refresh",
+        "arm-watchdog",  # a backup must not arm the watchdogs of machines that nobody has checked
+    )
+)
 """The properties in which a cluster describes itself."""
 _REQUESTS: Final = frozenset(("shutdown", "terminate"))
 """The node attributes that ask for a node to be shut down or fenced, once."""

@@ -25,10 +25,16 @@ REFRESH_MS: Final = 30_000
 """How often a daemon saves unchanged attributes, so that the next run knows when it ended."""
 DAEMON_REPORTS: Final = frozenset(
     (
-        "absent-power", "alert-faults", "fence-faults", "left-out", "pcsx-crash",
-        "pcsx-large-changes", "scheduler-fault", "under-way",
+        "absent-power",
+        "alert-faults",
+        "fence-faults",
+        "left-out",
+        "pcsx-crash",
+        "pcsx-large-changes",
+        "scheduler-fault",
+        "under-way",
     )
-)  # fmt: skip
+)
 """The daemon's own private attributes, besides those whose names start with `#`."""
 
 
@@ -94,11 +100,15 @@ class SavedAttributes:
         try:
             fields = json_object(text.encode())
             return cls(
-                str(fields["cluster"]), int(fields["run"]), int(fields["at_ms"]),
-                _pairs(fields["attributes"]), fields["drained"] is True, int(fields["origin"]),
+                str(fields["cluster"]),
+                int(fields["run"]),
+                int(fields["at_ms"]),
+                _pairs(fields["attributes"]),
+                fields["drained"] is True,
+                int(fields["origin"]),
                 _pairs(fields["stale_scores"]),
                 decode(tuple[ContainerAttributes, ...], fields.get("containers", [])),
-            )  # fmt: skip
+            )
         except (ValueError, KeyError, TypeError, OverflowError):
             return None
 

@@ -191,9 +191,13 @@ def left_alone(state: NodeStateRecord) -> NodeStateRecord:
     """Return the *state* of a lost node, changed so that its resources are not moved yet."""
     attributes = {**dict(state.attributes), **HELD}
     return replace(
-        state, in_ccm=True, online=True, join="member", expected="member",
+        state,
+        in_ccm=True,
+        online=True,
+        join="member",
+        expected="member",
         attributes=tuple(sorted(attributes.items())),
-    )  # fmt: skip
+    )
 
 
 def bare(cib: Cib) -> Cib:

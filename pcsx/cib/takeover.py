@@ -127,9 +127,10 @@ def _unsupported_rows(cib: Cib) -> Iterator[TakeoverRow]:
         standard = element.get("class")
         if standard is not None and standard not in _STANDARDS:
             yield TakeoverRow(
-                f"{element.tag} {element.get('id')}", UNSUPPORTED,
+                f"{element.tag} {element.get('id')}",
+                UNSUPPORTED,
                 f"agents of class {standard} are not supported; the resource will remain stopped",
-            )  # fmt: skip
+            )
         elif missing := limitation_of_resource(element):
             yield TakeoverRow(f"{element.tag} {element.get('id')}", UNSUPPORTED, missing)
         elif is_sbd_device(element):
@@ -163,9 +164,10 @@ def _error_rows(cib: Cib) -> Iterator[TakeoverRow]:
             yield TakeoverRow(finding.subject, FAULT, finding.text)
         elif finding.code == "locks-need-fencing":
             yield TakeoverRow(
-                f"primitive {finding.subject}", UNSUPPORTED,
+                f"primitive {finding.subject}",
+                UNSUPPORTED,
                 finding.text.removeprefix(f"{finding.subject}: "),
-            )  # fmt: skip
+            )
 
 
 def with_members(imported: Cib, present: Cib) -> tuple[Cib, list[TakeoverRow]]:

@@ -17,9 +17,14 @@ from pcsx.cib.document import Cib, parse_element
 from pcsx.cib.patch import Edit, Patch, rebase
 
 _ATTRIBUTE_PATH: Final = (
-    "configuration", "crm_config", "cluster_property_set", "nodes", "node", "instance_attributes",
+    "configuration",
+    "crm_config",
+    "cluster_property_set",
+    "nodes",
+    "node",
+    "instance_attributes",
     "nvpair",
-)  # fmt: skip
+)
 """The elements on the way from the root to a property or a node attribute."""
 
 

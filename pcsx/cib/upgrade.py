@@ -50,8 +50,14 @@ _META_RENAMED: Final = {
 }
 _FENCER_COMMANDS: Final = re.compile(r"pcmk_(list|monitor|off|on|reboot|status)_cmd")
 _OPERATION_OPTIONS: Final = (
-    "interval-origin", "start-delay", "enabled", "on-fail", "record-pending", "role", "timeout",
-)  # fmt: skip
+    "interval-origin",
+    "start-delay",
+    "enabled",
+    "on-fail",
+    "record-pending",
+    "role",
+    "timeout",
+)
 """Options that old schemas allowed among the parameters of an operation."""
 
 _PERMISSIONS: Final = ("read", "write", "deny")

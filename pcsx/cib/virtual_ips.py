@@ -16,9 +16,12 @@ from pcsx.errors import Finding, Refused
 from pcsx.values import count_of
 
 _PARAMETER_OF: Final = {
-    **ADDRESS_AGENTS, "aliyun-vpc-move-ip": "ip",
-    "aws-vpc-move-ip": "ip", "awsvip": "secondary_private_ip", "gcp-vpc-move-route": "ip",
-}  # fmt: skip
+    **ADDRESS_AGENTS,
+    "aliyun-vpc-move-ip": "ip",
+    "aws-vpc-move-ip": "ip",
+    "awsvip": "secondary_private_ip",
+    "gcp-vpc-move-route": "ip",
+}
 """The parameter with the virtual IP, by the type of the agent."""
 _DEVICE_PARAMETERS: Final = ("ip", "ipaddr", "host", "hostname", "url", "address")
 """The parameters in which fence agents take the address of their device."""

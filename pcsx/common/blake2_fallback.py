@@ -25,11 +25,18 @@ _VARIANTS: Final = {
 _SCHEDULE: Final = [
     [int(digit, 16) for digit in order]
     for order in (
-        "0123456789abcdef", "ea489fd61c02b753", "b8c052fdae367194", "7931dcbe265a40f8",
-        "905724afe1bc683d", "2c6a0b834d75fe19", "c51fed4a0763928b", "db7ec13950f4862a",
-        "6fe9b308c2d714a5", "a2847615fb9e3cd0",
+        "0123456789abcdef",
+        "ea489fd61c02b753",
+        "b8c052fdae367194",
+        "7931dcbe265a40f8",
+        "905724afe1bc683d",
+        "2c6a0b834d75fe19",
+        "c51fed4a0763928b",
+        "db7ec13950f4862a",
+        "6fe9b308c2d714a5",
+        "a2847615fb9e3cd0",
     )
-]  # fmt: skip
+]
 """The order in which each round takes the 16 words of a block."""
 _LANES: Final = (
     (0, 4, 8, 12), (1, 5, 9, 13), (2, 6, 10, 14), (3, 7, 11, 15),

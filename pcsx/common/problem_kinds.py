@@ -48,9 +48,15 @@ KINDS: Final[dict[str, ProblemKind]] = {}
 
 
 def _kind(
-    name: str, code: ProblemCode, severity: ProblemSeverity, advice: str, meaning: str, *,
-    alerts: bool = False, causes: tuple[ProblemKind, ...] = (),
-) -> ProblemKind:  # fmt: skip
+    name: str,
+    code: ProblemCode,
+    severity: ProblemSeverity,
+    advice: str,
+    meaning: str,
+    *,
+    alerts: bool = False,
+    causes: tuple[ProblemKind, ...] = (),
+) -> ProblemKind:
     """Add a row. Every critical problem raises an alert, and a warning only with *alerts*."""
     alerts, names = alerts or severity == "critical", tuple(cause.name for cause in causes)
     KINDS[name] = ProblemKind(name, code, severity, alerts, advice, meaning, names, len(KINDS))

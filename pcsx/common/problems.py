@@ -47,9 +47,14 @@ def new_problem(
         **fields,
     )
     return Problem(
-        severity=kind.severity, text=text, next=advice, code=kind.code, kind=kind.name,
-        nodes=nodes, resources=resources,
-    )  # fmt: skip
+        severity=kind.severity,
+        text=text,
+        next=advice,
+        code=kind.code,
+        kind=kind.name,
+        nodes=nodes,
+        resources=resources,
+    )
 
 
 def order_by_cause(problems: Iterable[Problem]) -> list[Problem]:

@@ -180,7 +180,8 @@ class Bridge:
         if not self._must_exit:
             print(
                 "corosync: file systems are still using the lock manager (DLM); unmount them first",
-                  file=sys.stderr)  # fmt: skip
+                file=sys.stderr,
+            )
 
     def run_once(self) -> None:
         """Handle the available input, or wait for some."""
@@ -249,9 +250,12 @@ class Bridge:
         self._quorum_service = QuorumService(me)
         self._votequorum_service = VotequorumService(me)
         services: dict[str, CorosyncService] = {
-            "cmap": self._cmap, "cfg": self._cfg, "cpg": self._cpg,
-            "quorum": self._quorum_service, "votequorum": self._votequorum_service,
-        }  # fmt: skip
+            "cmap": self._cmap,
+            "cfg": self._cfg,
+            "cpg": self._cpg,
+            "quorum": self._quorum_service,
+            "votequorum": self._votequorum_service,
+        }
         for name, service in services.items():
             self._servers[name] = libqb.Server(
                 self._library, self._loop, name, self._build_handlers(name, service)
@@ -290,9 +294,14 @@ class Bridge:
             status, quorum = client.call(GetStatus()), client.call(QuorumInfo())
         cluster = status["cluster"]
         update = self._quorum_update or {
-            "view": cluster["view"], "quorate": False, "members": [], "votes": 0,
-            "expected_votes": 0, "needed_votes": 0, "flags": [],
-        }  # fmt: skip
+            "view": cluster["view"],
+            "quorate": False,
+            "members": [],
+            "votes": 0,
+            "expected_votes": 0,
+            "needed_votes": 0,
+            "flags": [],
+        }
         self._facts = read_facts(status, quorum, update)
 
     def _read_quorum(self) -> None:
@@ -468,8 +477,10 @@ def _resolve_ids(names: Iterable[str]) -> tuple[frozenset[int], frozenset[int]]:
 def serve(users: Iterable[str] = ()) -> int:
     """Run the bridge and return its exit status."""
     if holds_locks():
-        print("corosync: the kernel still holds DLM locks from a previous run; reset this machine",
-              file=sys.stderr)  # fmt: skip
+        print(
+            "corosync: the kernel still holds DLM locks from a previous run; reset this machine",
+            file=sys.stderr,
+        )
         return EXIT_KILLED
     with contextlib.suppress(OSError):  # an OOM kill could get the node fenced
         Path("/proc/self/oom_score_adj").write_text("-1000")

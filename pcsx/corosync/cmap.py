@@ -48,9 +48,15 @@ _GET_RESPONSE_SIZE: Final = 40
 _ITER_RESPONSE_SIZE: Final = 304
 
 _READ_ONLY_PREFIXES: Final = (
-    "nodelist.", "runtime.services.", "runtime.config.", "runtime.totem.", "runtime.members.",
-    "internal_configuration.", "system.", "uidgid.config.",
-)  # fmt: skip
+    "nodelist.",
+    "runtime.services.",
+    "runtime.config.",
+    "runtime.totem.",
+    "runtime.members.",
+    "internal_configuration.",
+    "system.",
+    "uidgid.config.",
+)
 _READ_ONLY_KEYS: Final = frozenset(
     ("totem.cluster_name", "totem.transport", "totem.version", "totem.rrp_mode")
 )

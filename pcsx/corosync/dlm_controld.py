@@ -85,9 +85,13 @@ def _start_bridge(log: Path) -> subprocess.Popen[bytes] | None:
         return None
     with log.open("wb") as output:
         return subprocess.Popen(
-            [*python_command(), "-m", "pcsx", "corosync"], stdin=subprocess.DEVNULL,
-            stdout=output, stderr=output, start_new_session=True, cwd="/",
-        )  # fmt: skip
+            [*python_command(), "-m", "pcsx", "corosync"],
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+            cwd="/",
+        )
 
 
 def _last_line(log: Path) -> str:

@@ -33,9 +33,12 @@ _NODESTATE_MEMBER: Final = 1
 _NODESTATE_DEAD: Final = 2
 _INFO_QUORATE: Final = 2
 _INFO_FLAGS: Final = {
-    "two_node": 1, "wait_for_all": 4, "last_man_standing": 8, "auto_tie_breaker": 16,
+    "two_node": 1,
+    "wait_for_all": 4,
+    "last_man_standing": 8,
+    "auto_tie_breaker": 16,
     "allow_downscale": 32,
-}  # fmt: skip
+}
 _QDEVICE_REGISTERED, _QDEVICE_ALIVE, _QDEVICE_CAST_VOTE = 64, 128, 256
 _INFO_WITNESS: Final = _QDEVICE_REGISTERED | _QDEVICE_ALIVE | _QDEVICE_CAST_VOTE
 _QUORUM_SET: Final = 1

@@ -347,7 +347,9 @@ def witness_parser() -> argparse.ArgumentParser:
         allow_abbrev=False,
     )
     parser.add_argument(
-        "do", nargs="?", default="run",
+        "do",
+        nargs="?",
+        default="run",
         choices=("run", "token", "tokens", "revoke", "status", "forget", "can-restart"),
         help=(
             "run: run the witness in the foreground (default); token: print a token that enrolls "
@@ -355,7 +357,7 @@ def witness_parser() -> argparse.ArgumentParser:
             "clusters; forget: delete a cluster's state while the witness is stopped; "
             "can-restart: fail if a cluster needs the vote of the witness now"
         ),
-    )  # fmt: skip
+    )
     cluster_help = "the cluster's UUID (for forget), or a token id or 'all' (for revoke)"
     parser.add_argument("cluster", nargs="?", default="", help=cluster_help)
     state_dir_help = (

@@ -65,10 +65,16 @@ class Brain:
         *away* and *away_cib* are the last ring configuration and CIB of the stopped node.
         """
         self.life_cycle = life_cycle = LifeCycle(
-            me, self, host=host, random=random, entropy=entropy, away=away, away_cib=away_cib,
+            me,
+            self,
+            host=host,
+            random=random,
+            entropy=entropy,
+            away=away,
+            away_cib=away_cib,
             copy_reason=copy_reason,
             discovery=discovery,
-        )  # fmt: skip
+        )
         self.own, self.owners = life_cycle.own, life_cycle.owners
         self._boot_record = boot_record
         self._configured_name = me.name

@@ -16,10 +16,15 @@ _IGNORED_PARAMETERS: Final = frozenset(
 )
 _ESCAPES: Final = str.maketrans(
     {
-        "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;",
-        "\n": "&#10;", "\t": "&#9;", "\r": "&#13;",
+        "&": "&amp;",
+        "<": "&lt;",
+        ">": "&gt;",
+        '"': "&quot;",
+        "\n": "&#10;",
+        "\t": "&#9;",
+        "\r": "&#13;",
     }
-)  # fmt: skip
+)
 
 
 def escaped(text: str) -> str:

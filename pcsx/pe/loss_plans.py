@@ -82,9 +82,14 @@ class LossPlans(Generic[PlanT]):
         return isinstance(change, NodeChanged) and change.state == fenced and bool(change.gone)
 
     def store_plan(
-        self, loss: NodeChanged, wall: datetime, until_s: float | None, plan: PlanT,
-        *, fences: bool = False,
-    ) -> None:  # fmt: skip
+        self,
+        loss: NodeChanged,
+        wall: datetime,
+        until_s: float | None,
+        plan: PlanT,
+        *,
+        fences: bool = False,
+    ) -> None:
         """Store the *plan* for *loss*, valid from *wall* until *until_s* (None: indefinitely).
 
         *fences* says whether the plan fences the lost node.

@@ -164,7 +164,7 @@ class Node:
         "to_be_reset",
         "unclean",
         "utilization",
-    )  # fmt: skip
+    )
 
     available: bool
     """Whether the node can take resources.
@@ -328,7 +328,7 @@ class Resource:
         "tickets",
         "utilization",
         "with_this",
-    )  # fmt: skip
+    )
 
     kind: ResourceKind
 
@@ -534,10 +534,19 @@ class Clone(Collective):
     """Instances of a primitive or group; `children` are the instances."""
 
     __slots__ = (
-        "clone_max", "clone_min", "clone_node_max", "inner", "interleave", "is_held",
-        "notifications", "ordered", "promoted_max", "promoted_node_max", "promotion_sorted",
+        "clone_max",
+        "clone_min",
+        "clone_node_max",
+        "inner",
+        "interleave",
+        "is_held",
+        "notifications",
+        "ordered",
+        "promoted_max",
+        "promoted_node_max",
+        "promotion_sorted",
         "scores_added",
-    )  # fmt: skip
+    )
     kind = ResourceKind.CLONE
 
     def __init__(
@@ -583,9 +592,14 @@ class Bundle(Collective):
     """
 
     __slots__ = (
-        "image", "inner", "interleave", "launcher_type", "promoted_max", "replicas",
+        "image",
+        "inner",
+        "interleave",
+        "launcher_type",
+        "promoted_max",
+        "replicas",
         "replicas_per_host",
-    )  # fmt: skip
+    )
     kind = ResourceKind.BUNDLE
 
     def __init__(
@@ -629,9 +643,16 @@ class Colocation:
     """*dependent* should run where *primary* runs, or elsewhere if the score is negative."""
 
     __slots__ = (
-        "attribute", "dependent", "dependent_role", "explicit", "id", "influence", "primary",
-        "primary_role", "score",
-    )  # fmt: skip
+        "attribute",
+        "dependent",
+        "dependent_role",
+        "explicit",
+        "id",
+        "influence",
+        "primary",
+        "primary_role",
+        "score",
+    )
 
     def __init__(
         self, colocation_id: str, score: int, dependent: Resource, primary: Resource
@@ -698,7 +719,7 @@ class Action:
         "rsc",
         "runnable_before",
         "task",
-    )  # fmt: skip
+    )
 
     def __init__(
         self, action_id: int, rsc: Resource | None, key: str, task: str, node: Node | None
@@ -762,9 +783,15 @@ class Ordering:
     """
 
     __slots__ = (
-        "first_action", "first_rsc", "first_task", "kind", "origin", "then_action", "then_rsc",
+        "first_action",
+        "first_rsc",
+        "first_task",
+        "kind",
+        "origin",
+        "then_action",
+        "then_rsc",
         "then_task",
-    )  # fmt: skip
+    )
 
     def __init__(
         self,

@@ -228,6 +228,9 @@ class Reason:
         """Return the decision for `--json`, with the code under which it was released."""
         why = Why.NODE_UNAVAILABLE if self.why is Why.STANDBY_AFTER_FAILURE else self.why
         return {
-            "why": why.value, "resource": self.resource, "node": self.node,
-            "facts": list(self.facts), "sentence": self.sentence,
-        }  # fmt: skip
+            "why": why.value,
+            "resource": self.resource,
+            "node": self.node,
+            "facts": list(self.facts),
+            "sentence": self.sentence,
+        }

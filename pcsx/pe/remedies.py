@@ -49,8 +49,9 @@ class RemedyFinder:
     def _remedies(self, rsc: Primitive, target: str, depth: int) -> Iterator[Remedy]:
         work = self.work
         if not work.quorate and work.options.no_quorum_policy != "ignore":
-            yield Remedy("Once enough nodes are online to reach quorum", "",
-                         InjectedEvents(quorum="true"))  # fmt: skip
+            yield Remedy(
+                "Once enough nodes are online to reach quorum", "", InjectedEvents(quorum="true")
+            )
         if not rsc.managed:
             yield from self._for_unmanaged(rsc)
         yield from self._for_all_nodes(rsc)
@@ -91,21 +92,24 @@ class RemedyFinder:
     def _for_unmanaged(self, rsc: Primitive) -> Iterator[Remedy]:
         work = self.work
         if work.options.maintenance_mode:
-            yield Remedy("To turn off maintenance mode",
-                         "pcsx property set maintenance-mode=false")  # fmt: skip
+            yield Remedy("To turn off maintenance mode", "pcsx property set maintenance-mode=false")
             return
         for node in rsc.active:
             if node.is_lost:
                 yield from self._for_lost_node(node)
                 return
             if node.in_maintenance:
-                yield Remedy(f"To take {node.name} out of maintenance",
-                             f"pcsx node unmaintenance {node.name}")  # fmt: skip
+                yield Remedy(
+                    f"To take {node.name} out of maintenance",
+                    f"pcsx node unmaintenance {node.name}",
+                )
                 return
         if work.options.fencing_enabled and not work.fencing_available:
             if not work.options.watchdog_timeout_ms:
-                yield Remedy("To let resources start, create a fence device",
-                             "pcsx stonith create NAME AGENT NAME=VALUE...")  # fmt: skip
+                yield Remedy(
+                    "To let resources start, create a fence device",
+                    "pcsx stonith create NAME AGENT NAME=VALUE...",
+                )
             elif work.quorate:
                 yield Remedy("To see why no watchdog is armed", "pcsx stonith watchdog status")
             else:
@@ -114,13 +118,16 @@ class RemedyFinder:
         if rsc.maintenance:
             owner = self.explainer.find_meta_owner(rsc, "maintenance") or rsc.base_id
             command = self._override_default(owner, "maintenance", "false")
-            yield Remedy(f"To take {owner} out of maintenance",
-                         command or f"pcsx resource meta {owner} maintenance=")  # fmt: skip
+            yield Remedy(
+                f"To take {owner} out of maintenance",
+                command or f"pcsx resource meta {owner} maintenance=",
+            )
         elif not rsc.blocked:
             owner = self.explainer.find_meta_owner(rsc, "is-managed") or rsc.base_id
             command = self._override_default(owner, "is-managed", "true")
-            yield Remedy(f"To let the cluster manage {owner}",
-                         command or f"pcsx resource manage {owner}")  # fmt: skip
+            yield Remedy(
+                f"To let the cluster manage {owner}", command or f"pcsx resource manage {owner}"
+            )
 
     def _override_default(self, id: str, name: str, value: str) -> str:
         """Return the command that sets a meta attribute, if the resource defaults differ, or "".
@@ -164,8 +171,9 @@ class RemedyFinder:
         elif node.is_lost:
             yield from self._for_lost_node(node)
         elif node.in_maintenance:
-            yield Remedy(f"To let {node.name} run resources",
-                         f"pcsx node unmaintenance {node.name}")  # fmt: skip
+            yield Remedy(
+                f"To let {node.name} run resources", f"pcsx node unmaintenance {node.name}"
+            )
         elif node.unclean:
             yield from self._for_lost_node(node)
         elif not node.online and not node.is_pcmk_remote:

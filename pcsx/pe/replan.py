@@ -461,7 +461,18 @@ def _cluster_state_of(work: WorkingSet, transition: Transition) -> tuple[Any, ..
 
 def _node_state(node: Node) -> tuple[Any, ...]:
     return (
-        node.name, node.online, node.unclean, node.seen, node.pending, node.standby,
-        node.standby_by_failure, node.in_maintenance, node.shutting_down, node.expected_up,
-        node.never_probe, node.to_be_reset, node.base_score, node.fence_delayed,
-    )  # fmt: skip
+        node.name,
+        node.online,
+        node.unclean,
+        node.seen,
+        node.pending,
+        node.standby,
+        node.standby_by_failure,
+        node.in_maintenance,
+        node.shutting_down,
+        node.expected_up,
+        node.never_probe,
+        node.to_be_reset,
+        node.base_score,
+        node.fence_delayed,
+    )

@@ -26,9 +26,13 @@ from pcsx.pe.read.meta import role_of
 from pcsx.pe.unobserved import unknown_on, unobserved_nodes
 
 PENDING: Final = {
-    "start": "Starting", "stop": "Stopping", "migrate_to": "Migrating",
-    "migrate_from": "Migrating", "promote": "Promoting", "demote": "Demoting",
-}  # fmt: skip
+    "start": "Starting",
+    "stop": "Stopping",
+    "migrate_to": "Migrating",
+    "migrate_from": "Migrating",
+    "promote": "Promoting",
+    "demote": "Demoting",
+}
 """Words that replace the role of a resource while the task is running."""
 _PROBE_RESULTS: Final = {2: "Invalid parameter", 5: "Not installed"}
 
@@ -86,8 +90,12 @@ class StatusReport:
     def nodes(self) -> None:
         """Write the nodes: those in a special state one by one, then the others by state."""
         names_by_state: dict[str, list[str]] = {
-            "Online": [], "OFFLINE": [], "RemoteOnline": [], "RemoteOFFLINE": [], "GuestOnline": [],
-        }  # fmt: skip
+            "Online": [],
+            "OFFLINE": [],
+            "RemoteOnline": [],
+            "RemoteOFFLINE": [],
+            "GuestOnline": [],
+        }
         for node in self.work.nodes:
             health = health_of(self.work, node)
             if node.unclean or node.pending or node.standby or node.in_maintenance or health:

@@ -34,7 +34,7 @@ __all__ = [
     "multiply",
     "score_lines",
     "score_text",
-]  # fmt: skip
+]
 
 
 def to_single_precision(value: float) -> float:

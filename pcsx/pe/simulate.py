@@ -213,8 +213,11 @@ class _Simulator:
 
 
 _DOWN_NODE_STATE: Final = (
-    ("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down"),
-)  # fmt: skip
+    ("in_ccm", "false"),
+    ("crmd", "offline"),
+    ("join", "down"),
+    ("expected", "down"),
+)
 
 
 def _shows_interval(action: GraphAction) -> bool:

@@ -20,9 +20,16 @@ RESULTS: Final = {
 """Pacemaker's words for exit codes of agents."""
 
 STATES: Final = {
-    -1: "pending", 0: "complete", 1: "Cancelled", 2: "Timed Out", 3: "NOT SUPPORTED", 4: "Error",
-    5: "Hard error", 6: "Fatal error", 7: "Not installed",
-}  # fmt: skip
+    -1: "pending",
+    0: "complete",
+    1: "Cancelled",
+    2: "Timed Out",
+    3: "NOT SUPPORTED",
+    4: "Error",
+    5: "Hard error",
+    6: "Fatal error",
+    7: "Not installed",
+}
 """Pacemaker's words for the status of operations."""
 
 

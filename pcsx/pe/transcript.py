@@ -201,9 +201,12 @@ class _Player:
             if any(rsc.history_name == name for rsc in resources)
         )
         simulation = carry_out(
-            cib, result.transition, wall=plan.real, failures=plan.failures,
+            cib,
+            result.transition,
+            wall=plan.real,
+            failures=plan.failures,
             known=known.union(work.by_id),
-        )  # fmt: skip
+        )
         self.write_lines(simulation.lines)
         result.errors += simulation.errors
         result.after = simulation.cib

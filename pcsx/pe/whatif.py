@@ -29,11 +29,17 @@ from pcsx.pe.simulate import (
 from pcsx.pe.transition import ActionKind, GraphAction
 
 _UP_NODE_STATE: Final = (
-    ("in_ccm", "true"), ("crmd", "online"), ("join", "member"), ("expected", "member"),
-)  # fmt: skip
+    ("in_ccm", "true"),
+    ("crmd", "online"),
+    ("join", "member"),
+    ("expected", "member"),
+)
 _DOWN_NODE_STATE: Final = (
-    ("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down"),
-)  # fmt: skip
+    ("in_ccm", "false"),
+    ("crmd", "offline"),
+    ("join", "down"),
+    ("expected", "down"),
+)
 _OPERATION_SPEC: Final = re.compile(r"(.+)_([^_]+|migrate_to|migrate_from)_(\d+)@([^=]+)=(-?\d+)")
 
 

@@ -36,31 +36,65 @@ from pcsx.pe.transition import REPORTED
 from pcsx.pe.unobserved import unknown_on, unobserved_nodes
 
 _GLOBAL_REASONS: Final = (
-    Why.DISABLED, Why.STOP_ALL, Why.BLOCKED, Why.REMOVED, Why.MULTIPLE_ACTIVE, Why.NO_QUORUM,
-    Why.TICKET, Why.LOCKED, Why.CLONE_FULL, Why.FAILED_EVERYWHERE, Why.PRIMARY_NOWHERE,
-    Why.BELONGS_NOWHERE, Why.UNMANAGED, Why.ROLE_NOWHERE, Why.KEPT_OFF,
-)  # fmt: skip
+    Why.DISABLED,
+    Why.STOP_ALL,
+    Why.BLOCKED,
+    Why.REMOVED,
+    Why.MULTIPLE_ACTIVE,
+    Why.NO_QUORUM,
+    Why.TICKET,
+    Why.LOCKED,
+    Why.CLONE_FULL,
+    Why.FAILED_EVERYWHERE,
+    Why.PRIMARY_NOWHERE,
+    Why.BELONGS_NOWHERE,
+    Why.UNMANAGED,
+    Why.ROLE_NOWHERE,
+    Why.KEPT_OFF,
+)
 """Reasons that apply on every node."""
 _PRIMARY_MISSING: Final = (Why.PRIMARY_NOWHERE, Why.BELONGS_NOWHERE, Why.ROLE_NOWHERE)
 _COLOCATIONS: Final = (Why.BELONGS, Why.COLOCATED, Why.COLOCATED_APART)
 """Reasons that rule out nodes only as long as the other resource stays where it is."""
 _CHANGE_REASONS: Final = (
-    Why.RESTARTED, Why.RELOADED, Why.STOPPED, Why.PROMOTED, Why.NOT_PROMOTED, Why.FAILED_STOP,
-    Why.MIGRATION_FAILED, Why.MIGRATION_UNPROBED, Why.MIGRATION_UNKNOWN, Why.MIGRATION_UNFINISHED,
-    Why.MIGRATION_INTERRUPTED, Why.NO_HOST_WITH_MEMORY, Why.KEPT_FOR, Why.TRIED_LAST,
-    Why.STALE_COPY, Why.FURTHEST_AHEAD, Why.NOT_SERVING,
-)  # fmt: skip
-_FAILURE_REASONS: Final = (
-    Why.FAILED_EVERYWHERE, Why.STOPPED, Why.STANDBY_AFTER_FAILURE, Why.CHECK_FAILS,
-    Why.CHECK_WAIVED, Why.CHECK_FAILURES_WAIVED, Why.MIGRATION_FAILED, Why.MIGRATION_UNPROBED,
+    Why.RESTARTED,
+    Why.RELOADED,
+    Why.STOPPED,
+    Why.PROMOTED,
+    Why.NOT_PROMOTED,
+    Why.FAILED_STOP,
+    Why.MIGRATION_FAILED,
+    Why.MIGRATION_UNPROBED,
     Why.MIGRATION_UNKNOWN,
-)  # fmt: skip
+    Why.MIGRATION_UNFINISHED,
+    Why.MIGRATION_INTERRUPTED,
+    Why.NO_HOST_WITH_MEMORY,
+    Why.KEPT_FOR,
+    Why.TRIED_LAST,
+    Why.STALE_COPY,
+    Why.FURTHEST_AHEAD,
+    Why.NOT_SERVING,
+)
+_FAILURE_REASONS: Final = (
+    Why.FAILED_EVERYWHERE,
+    Why.STOPPED,
+    Why.STANDBY_AFTER_FAILURE,
+    Why.CHECK_FAILS,
+    Why.CHECK_WAIVED,
+    Why.CHECK_FAILURES_WAIVED,
+    Why.MIGRATION_FAILED,
+    Why.MIGRATION_UNPROBED,
+    Why.MIGRATION_UNKNOWN,
+)
 _MOVE_PREFIXES: Final = ("cli-ban-", "cli-prefer-")
 _FAILED_TASKS: Final = {REPORTED: " in its health check", "monitor": ""}
 _DEPENDENCIES_MAX: Final = 6
 _ENDED_TASKS: Final = {
-    "running": "start", "stopped": "stop", "promoted": "promote", "demoted": "demote",
-}  # fmt: skip
+    "running": "start",
+    "stopped": "stop",
+    "promoted": "promote",
+    "demoted": "demote",
+}
 """Maps the pseudo action that completes a task of a group or clone to that task."""
 
 
@@ -178,9 +212,14 @@ class Explainer:
         has_score = any(cause.code is StatementCode.SCORE for cause in causes)
         nodes = tuple(self._explain_node(rsc, node) for node in self._candidates(rsc, on))
         return Explanation(
-            rsc.id, self._headline(rsc), causes, nodes, tuple(self._blocking_resources(rsc)),
-            tuple(self._reasons_for(rsc)), score_text(rsc.assigned_score) if has_score else "",
-        )  # fmt: skip
+            rsc.id,
+            self._headline(rsc),
+            causes,
+            nodes,
+            tuple(self._blocking_resources(rsc)),
+            tuple(self._reasons_for(rsc)),
+            score_text(rsc.assigned_score) if has_score else "",
+        )
 
     def _reasons_for(self, rsc: Resource) -> Iterator[Reason]:
         """Return the reasons of *rsc* and of all resources that contain it."""
@@ -354,10 +393,13 @@ class Explainer:
                 yield Statement(reason.sentence)
         best = rsc.assigned_score
         others = sorted(
-            ((score, other.name) for other, score in rsc.allowed.items()
-             if other is not node and other.available and score >= 0),
+            (
+                (score, other.name)
+                for other, score in rsc.allowed.items()
+                if other is not node and other.available and score >= 0
+            ),
             key=lambda pair: (-pair[0], pair[1]),
-        )  # fmt: skip
+        )
         if others:
             listed = ", ".join(f"{name} {score_text(score)}" for score, name in others[:3])
             equal = "; the scores are equal" if others[0][0] == best else ""

@@ -23,24 +23,46 @@ EDITION: Final = 2
 """The version of the forecasts and start checks. Release 0.5 distrusts lower ones."""
 NO_FAULTS: Final = OwnFaults(links=[], narrow=[], lossy=[], witness=False, disk="")
 NO_FORECAST: Final = LossForecast(
-    down={}, failing_starts={}, successors={}, takeovers=[], members={}, dead_links=[],
-    unknown_memory=[], idle={}, idle_details={}, failed_devices=[], stopped={}, barred=[],
+    down={},
+    failing_starts={},
+    successors={},
+    takeovers=[],
+    members={},
+    dead_links=[],
+    unknown_memory=[],
+    idle={},
+    idle_details={},
+    failed_devices=[],
+    stopped={},
+    barred=[],
     skips_faults=False,
-)  # fmt: skip
+)
 
 _Defaults = Mapping[str, object]
 """The values of the keys that an older release does not send."""
 _START_REPORT: Final[_Defaults] = {
-    "basis": "", "edition": 0, "fault": "", "needs": {}, "severities": {}, "setups": {},
-    "tested": {}, "alerts": {},
-}  # fmt: skip
+    "basis": "",
+    "edition": 0,
+    "fault": "",
+    "needs": {},
+    "severities": {},
+    "setups": {},
+    "tested": {},
+    "alerts": {},
+}
 _FORECAST: Final[_Defaults] = {**NO_FORECAST, "edition": 0}
 _NODE: Final[_Defaults] = {"is_unfenceable": False, "doubts": [], "fencing": None}
 _FACTS: Final[_Defaults] = {
-    "health": {}, "health_fields": {}, "replicas": {}, "failed_moves": {}, "extra_copies": [],
-    "needs_witness": False, "is_single_node": False, "has_services": True,
+    "health": {},
+    "health_fields": {},
+    "replicas": {},
+    "failed_moves": {},
+    "extra_copies": [],
+    "needs_witness": False,
+    "is_single_node": False,
+    "has_services": True,
     "lacks_fence_device": False,
-}  # fmt: skip
+}
 
 _T = TypeVar("_T")
 

@@ -18,9 +18,14 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.readiness.start_checks import Endpoint, StartCheck, start_checks
 
 _DEFAULT_PORTS: Final = {
-    "postgresql": 5432, "pgsql": 5432, "mysql": 3306, "mariadb": 3306, "galera": 3306,
-    "redis": 6379, "nfsserver": 2049,
-}  # fmt: skip
+    "postgresql": 5432,
+    "pgsql": 5432,
+    "mysql": 3306,
+    "mariadb": 3306,
+    "galera": 3306,
+    "redis": 6379,
+    "nfsserver": 2049,
+}
 _WEB_SERVERS: Final = ("nginx", "apache", "apache2", "httpd", "haproxy")
 _WILDCARDS: Final = ("", "*", "0.0.0.0", "::")
 

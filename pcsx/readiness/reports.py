@@ -57,9 +57,21 @@ class Remark(NamedTuple):
 def empty_report(fault: str = "") -> StartReport:
     """Return a report without results. *fault* says why the checks did not finish."""
     return StartReport(
-        basis="", edition=EDITION, fault=fault, faults={}, risks={}, unchecked={}, invalid={},
-        needs={}, severities={}, validated=[], files={}, setups={}, tested={}, alerts={},
-    )  # fmt: skip
+        basis="",
+        edition=EDITION,
+        fault=fault,
+        faults={},
+        risks={},
+        unchecked={},
+        invalid={},
+        needs={},
+        severities={},
+        validated=[],
+        files={},
+        setups={},
+        tested={},
+        alerts={},
+    )
 
 
 def collect_remarks(reports: Mapping[str, StartReport]) -> list[Remark]:

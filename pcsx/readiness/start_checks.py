@@ -42,18 +42,50 @@ SKIP: Final = "pcsx-skip-checks"
 _SKIPPABLE: Final = ("agent", "unit", "config", "ports", "machine", "files")
 
 _STORAGE_AGENTS: Final = (
-    "LVM", "LVM-activate", "lvmlockd", "clvm", "drbd", "iscsi", "rbd", "crypt", "mdraid", "Raid1",
-    "vdo-vol", "sg_persist", "mpathpersist", "gcp-pd-move", "openstack-cinder-volume",
-)  # fmt: skip
+    "LVM",
+    "LVM-activate",
+    "lvmlockd",
+    "clvm",
+    "drbd",
+    "iscsi",
+    "rbd",
+    "crypt",
+    "mdraid",
+    "Raid1",
+    "vdo-vol",
+    "sg_persist",
+    "mpathpersist",
+    "gcp-pd-move",
+    "openstack-cinder-volume",
+)
 _NETWORK_AGENTS: Final = ("iface-bridge", "iface-vlan", "iface-macvlan", "ipsec", "Route")
 _INERT_AGENTS: Final = (
-    "Dummy", "dummy", "Stateful", "Delay", "MailTo", "SendArp", "IPsrcaddr", "portblock", "ping",
-    "ethmonitor", "apache", "nginx", "checker", "controld",
-)  # fmt: skip
+    "Dummy",
+    "dummy",
+    "Stateful",
+    "Delay",
+    "MailTo",
+    "SendArp",
+    "IPsrcaddr",
+    "portblock",
+    "ping",
+    "ethmonitor",
+    "apache",
+    "nginx",
+    "checker",
+    "controld",
+)
 """Agents that provide no file, device or interface, and so cannot explain a failed check."""
 _SERVER_AGENTS: Final = (
-    "postgresql", "pgsql", "mysql", "mariadb", "galera", "redis", "nfsserver", "exportfs",
-)  # fmt: skip
+    "postgresql",
+    "pgsql",
+    "mysql",
+    "mariadb",
+    "galera",
+    "redis",
+    "nfsserver",
+    "exportfs",
+)
 """Agents that may provide files or a database, but no network."""
 
 Pairs = tuple[tuple[str, str], ...]
@@ -234,12 +266,16 @@ def start_checks(cib: Cib, wall: datetime, name: str) -> list[StartCheck]:
     virtual_ips = _virtual_ips(candidates)
     return [
         _build_check(
-            candidates, rsc, node, health_checks.get(id, []), rivals.get(rsc.top.id, set()),
+            candidates,
+            rsc,
+            node,
+            health_checks.get(id, []),
+            rivals.get(rsc.top.id, set()),
             virtual_ips.get(id, set()),
         )
         for id, rsc in candidates.primitives.items()
         if _is_wanted(rsc) and node in candidates.allowed_nodes(rsc)
-    ]  # fmt: skip
+    ]
 
 
 def _virtual_ips(candidates: Candidates) -> dict[str, set[str]]:

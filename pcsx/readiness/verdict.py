@@ -81,9 +81,16 @@ def assess_readiness(facts: ReadinessFacts | None) -> Readiness:
     if facts is None:
         why = "failover readiness is available only in a running cluster"
         return Readiness(
-            state="unknown", text="", unknown=[why], **Assessment(Grade.UNCHECKABLE, why).rating,
-            nodes=[], services=[], fencing=[], problems=[], advice=[],
-        )  # fmt: skip
+            state="unknown",
+            text="",
+            unknown=[why],
+            **Assessment(Grade.UNCHECKABLE, why).rating,
+            nodes=[],
+            services=[],
+            fencing=[],
+            problems=[],
+            advice=[],
+        )
     remarks = collect_remarks(facts["readiness"])
     table = TakeoverTable(facts, remarks)
     fencing = {node["name"]: node["fencing"] for node in facts["nodes"] if node["fencing"]}

@@ -324,9 +324,14 @@ class Ring:
             identity = next(matching_secrets, identity)
             others = [secret_key for secret_key in self._identities if secret_key != identity]
         return ConfigureHeart(
-            self.me, self._boot, config.to_bytes(), identity, self._psks, tuple(others),
+            self.me,
+            self._boot,
+            config.to_bytes(),
+            identity,
+            self._psks,
+            tuple(others),
             usable_suites=self._usable_suites,
-        )  # fmt: skip
+        )
 
     # --- the step ---------------------------------------------------------------------------------
 
@@ -631,9 +636,14 @@ class Ring:
             confirmed and log.leader != self.me and log.leader in self.views.members
         )
         inputs = (
-            voters, view, confirmed, has_confirmed_leader, log.blocked, log.log_caught_up,
+            voters,
+            view,
+            confirmed,
+            has_confirmed_leader,
+            log.blocked,
+            log.log_caught_up,
             log.witness_reachable,
-        )  # fmt: skip
+        )
         if view is None or inputs == self._quorum_inputs:
             return
         self._quorum_inputs = inputs

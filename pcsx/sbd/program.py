@@ -26,9 +26,14 @@ def sbd_command(disks: Iterable[str], *arguments: str, program: str = "") -> lis
 def run_sbd(disks: Iterable[str], *arguments: str) -> str:
     """Run sbd for *disks* and return its output; raise if it fails."""
     result = subprocess.run(
-        sbd_command(disks, *arguments), stdin=subprocess.DEVNULL, capture_output=True, text=True,
-        errors="replace", env=untranslated(os.environ), check=False,
-    )  # fmt: skip
+        sbd_command(disks, *arguments),
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        errors="replace",
+        env=untranslated(os.environ),
+        check=False,
+    )
     if result.returncode:
         reason = " ".join(result.stderr.split()[:60])
         raise Failed(f"sbd {' '.join(arguments)}: {reason}", "See its log: journalctl -t sbd")

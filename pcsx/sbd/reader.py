@@ -43,9 +43,12 @@ class SbdReader:
     """Reads the disks of *settings*. *self_fence* resets or powers off the machine."""
 
     def __init__(
-        self, settings: SbdSettings, daemon_link: DaemonLink, kernel_boot: bytes,
+        self,
+        settings: SbdSettings,
+        daemon_link: DaemonLink,
+        kernel_boot: bytes,
         self_fence: Callable[[DiskMessage], None],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._settings, self._daemon_link = settings, daemon_link
         self._kernel_boot, self._reset_machine = kernel_boot, self_fence
         self.mailboxes = [

@@ -66,9 +66,14 @@ def run_locked(command: Sequence[str], env: Mapping[str, str], is_lost: IsLost) 
 
 
 def _run_keeper(
-    command: Sequence[str], env: Mapping[str, str], is_lost: IsLost, signals: list[int], *,
-    parent: int, report: int,
-) -> NoReturn:  # fmt: skip
+    command: Sequence[str],
+    env: Mapping[str, str],
+    is_lost: IsLost,
+    signals: list[int],
+    *,
+    parent: int,
+    report: int,
+) -> NoReturn:
     """The keeper's main function: run *command*, write the outcome to *report*, and exit."""
     try:
         _prctl(_PR_SET_CHILD_SUBREAPER, 1)

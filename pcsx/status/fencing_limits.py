@@ -36,7 +36,9 @@ def limits_object(work: WorkingSet, cib: Cib) -> FenceLimits:
         ],
         "postponed": [
             {
-                "node": node.name, "resource": rsc.base_id, "action": task,
+                "node": node.name,
+                "resource": rsc.base_id,
+                "action": task,
                 "watchdog_only": WATCHDOG_ONLY in node.attrs,
             }
             for rsc, node, task in fencing_failures(work)
@@ -44,7 +46,10 @@ def limits_object(work: WorkingSet, cib: Cib) -> FenceLimits:
         ],
         "unusable": [
             {
-                "device": id, "why": fault.why, "advice": fault.advice, "text": fault.sentence(id),
+                "device": id,
+                "why": fault.why,
+                "advice": fault.advice,
+                "text": fault.sentence(id),
                 "severity": "warning" if has_others else "critical",
             }
             for id, fault in unusable.items()
@@ -54,7 +59,7 @@ def limits_object(work: WorkingSet, cib: Cib) -> FenceLimits:
             for name, report in (reader_reports(cib) if sbd_devices(cib) else {}).items()
             if report is not None and report.fault
         ],
-    }  # fmt: skip
+    }
 
 
 def _uses_template(cib: Cib, rsc: Primitive, templates: Collection[str]) -> bool:

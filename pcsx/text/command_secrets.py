@@ -23,9 +23,14 @@ _OPTION: Final = r"--(?!(?:no|show|hide|ask|skip|with|without|use|keep)-)([\w-]+
 _HEADER: Final = r"(?i)(?:--header=|-H)?([\w-]++):\s*+(?:(?:basic|bearer|token|digest)\s++)?"
 _LOGIN: Final = r"(?:-u|--user=)?[^:\s]*+:"
 _PASSWORD_OPTIONS: Final = {
-    "redis-cli": "-a", "valkey-cli": "-a", "ipmitool": "-P", "sshpass": "-p", "mongosh": "-p",
-    "ldapsearch": "-w", "ldapwhoami": "-w",
-}  # fmt: skip
+    "redis-cli": "-a",
+    "valkey-cli": "-a",
+    "ipmitool": "-P",
+    "sshpass": "-p",
+    "mongosh": "-p",
+    "ldapsearch": "-w",
+    "ldapwhoami": "-w",
+}
 """The short option that takes the password, for programs that are common in health checks."""
 
 

@@ -14,9 +14,11 @@ _WORD: Final = re.compile(r""""((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|(\S+)""")
 _ESCAPES: Final = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"b": b"\b", b"a": b"\a"}
 _REPEATED: Final = ("include", "rename-command")
 _ALIASES: Final = {
-    "primaryauth": "masterauth", "primaryuser": "masteruser", "slaveof": "replicaof",
+    "primaryauth": "masterauth",
+    "primaryuser": "masteruser",
+    "slaveof": "replicaof",
     "min-slaves-to-write": "min-replicas-to-write",
-}  # fmt: skip
+}
 
 
 def parse_settings(path: str, lines_of: Callable[[str], Iterable[str]], depth: int = 0) -> Settings:

@@ -47,9 +47,11 @@ from pcsx.tools.markup import element, joined
 from pcsx.tools.port import ToolResult, shown
 
 _STATUS: Final = {
-    EditFailure.INVALID: INVALID, EditFailure.MISSING: NO_SUCH, EditFailure.EXISTS: EXISTS,
+    EditFailure.INVALID: INVALID,
+    EditFailure.MISSING: NO_SUCH,
+    EditFailure.EXISTS: EXISTS,
     EditFailure.OLD: OLD,
-}  # fmt: skip
+}
 _COMMANDS: Final = ("query", "empty", "bump", "upgrade", "md5-sum", "md5-sum-versioned", *EDITS)
 _NEED_FORCE: Final = ("erase", "upgrade", "delete-all")
 _DENIED: Final = ToolResult(DENIED, stderr="Call failed: Permission denied\n")

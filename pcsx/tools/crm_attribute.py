@@ -31,9 +31,13 @@ OPTIONS: Final = """
     default|d= score wait|W? all|a quiet|q|Q resource|r= force|f inhibit-policy-engine|!
 """
 _SCOPES: Final = {
-    "reboot": "status", "forever": "nodes", "status": "status", "nodes": "nodes",
-    "crm_config": "crm_config", **{name: name for name in DEFAULTS},
-}  # fmt: skip
+    "reboot": "status",
+    "forever": "nodes",
+    "status": "status",
+    "nodes": "nodes",
+    "crm_config": "crm_config",
+    **{name: name for name in DEFAULTS},
+}
 
 
 def crm_attribute(call: ToolCall) -> ToolResult:

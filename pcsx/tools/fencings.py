@@ -47,9 +47,12 @@ def event_xml(case: FencingCase) -> list[str]:
     """Return a fencing action as an XML element."""
     status = event_status(case)
     values = {
-        "action": case["action"], "target": case["target"], "client": case["origin"],
-        "origin": case["delegate"] or case["origin"], "status": status,
-    }  # fmt: skip
+        "action": case["action"],
+        "target": case["target"],
+        "client": case["origin"],
+        "origin": case["delegate"] or case["origin"],
+        "status": status,
+    }
     if status == "pending":
         return element("fence_event", values | {"extended-status": "pending"})
     completion = {"delegate": case["delegate"] or None, "completed": ended_at(case)}

@@ -33,9 +33,17 @@ _TITLES: Final = (
 
 ServiceOutage = TypedDict(
     "ServiceOutage",
-    {"service": str, "from": str, "to": str, "began": int, "started": int, "back": int,
-     "down": bool, "promoted": bool},
-)  # fmt: skip
+    {
+        "service": str,
+        "from": str,
+        "to": str,
+        "began": int,
+        "started": int,
+        "back": int,
+        "down": bool,
+        "promoted": bool,
+    },
+)
 """The interruptions of one service's resources. `back` is 0 unless all of them have recovered."""
 
 
@@ -187,12 +195,18 @@ def _services(
     services: list[ServiceOutage] = []
     for service, outages in outages_by_service.items():
         last = max(outages, key=lambda outage: (not outage.back_ms, outage.back_ms))
-        services.append({
-            "service": service, "from": last.node, "to": last.to, "began": last.began_ms,
-            "started": min(outage.started_ms for outage in outages), "back": last.back_ms,
-            "down": service in down and any(outage.is_open for outage in outages),
-            "promoted": all(PROMOTED_SERVICE.matches(outage.name) for outage in outages),
-        })  # fmt: skip
+        services.append(
+            {
+                "service": service,
+                "from": last.node,
+                "to": last.to,
+                "began": last.began_ms,
+                "started": min(outage.started_ms for outage in outages),
+                "back": last.back_ms,
+                "down": service in down and any(outage.is_open for outage in outages),
+                "promoted": all(PROMOTED_SERVICE.matches(outage.name) for outage in outages),
+            }
+        )
     return services
 
 

@@ -41,10 +41,16 @@ from pcsx.web.overview_model import (
 UP_PHASES: Final = ("online", "silent", "heard", "standby", "maintenance")
 """The phases in which a node's services are running, as far as this node knows."""
 PHASE_SEVERITIES: Final[dict[str, RowLevel]] = {
-    "online": "good", "heard": "good", "standby": "warning", "maintenance": "warning",
-    "joining": "warning", "silent": "warning", "lost": "critical", "fencing": "critical",
+    "online": "good",
+    "heard": "good",
+    "standby": "warning",
+    "maintenance": "warning",
+    "joining": "warning",
+    "silent": "warning",
+    "lost": "critical",
+    "fencing": "critical",
     "off": "warning",
-}  # fmt: skip
+}
 PHASE_LABELS: Final = {"heard": "online", "silent": "not responding", "fencing": "being fenced"}
 
 

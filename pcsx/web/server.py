@@ -211,12 +211,15 @@ class PageServer:
         status, warned = 0, False
         for words in commands:
             process = await asyncio.create_subprocess_exec(
-                *python_command(), "-m", "pcsx", *words,
+                *python_command(),
+                "-m",
+                "pcsx",
+                *words,
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.PIPE,
                 env={**os.environ, "PCSX_SOCKET": self.cluster.path, "NO_COLOR": "1"},
-            )  # fmt: skip
+            )
             out, errors = await process.communicate()
             texts += [output.decode(errors="replace").strip() for output in (out, errors)]
             status, warned = process.returncode or 0, warned or bool(errors.strip())

@@ -108,11 +108,17 @@ def event_items(events: Iterable[EventJson]) -> list[TimelineItem]:
             for member in grouped
         ]
         more = f"; and {len(grouped) - ACTIONS_MAX} more" if len(grouped) > ACTIONS_MAX else ""
-        items.append({
-            "at": grouped[-1]["at_ms"], "kind": kind,
-            "id": f"event-{grouped[0]['number']}", "who": grouped[0]["who"],
-            "text": "; ".join(texts[:ACTIONS_MAX]) + more, "trial_until": 0, "can_undo": False,
-        })  # fmt: skip
+        items.append(
+            {
+                "at": grouped[-1]["at_ms"],
+                "kind": kind,
+                "id": f"event-{grouped[0]['number']}",
+                "who": grouped[0]["who"],
+                "text": "; ".join(texts[:ACTIONS_MAX]) + more,
+                "trial_until": 0,
+                "can_undo": False,
+            }
+        )
     return items
 
 

@@ -79,13 +79,21 @@ def test_without_anything_installed_ours_are_all(tmp_path: Path):
     host = Host(ocf_root=nowhere, fence_dir=nowhere, init_dir=nowhere)
     found = [str(name) for name in InstalledAgents(host, ()).agents()]
     assert found == [
-        "ocf:pacemaker:controld", "ocf:pacemaker:ping",
-        "ocf:pcsx:app", "ocf:pcsx:dummy", "ocf:pcsx:http", "ocf:pcsx:nfsstate",
+        "ocf:pacemaker:controld",
+        "ocf:pacemaker:ping",
+        "ocf:pcsx:app",
+        "ocf:pcsx:dummy",
+        "ocf:pcsx:http",
+        "ocf:pcsx:nfsstate",
         "ocf:pcsx:postgresql",
-        "ocf:pcsx:redis", "ocf:pcsx:stateful", "ocf:pcsx:virtual-ip", "ocf:pcsx:vm",
+        "ocf:pcsx:redis",
+        "ocf:pcsx:stateful",
+        "ocf:pcsx:virtual-ip",
+        "ocf:pcsx:vm",
         "stonith:fence_pcsx_demo",
-        "stonith:fence_pcsx_ipmi", "stonith:fence_pcsx_redfish",
-    ]  # fmt: skip
+        "stonith:fence_pcsx_ipmi",
+        "stonith:fence_pcsx_redfish",
+    ]
 
 
 def test_every_agent_that_is_listed_is_found_by_its_name(installed: InstalledAgents):

@@ -79,7 +79,7 @@ def test_keys_and_conditions_of_a_later_release_are_ignored():
         ("critical: it is not migrating", "critical", ""),
         ("note: a user's own agent", "", ""),
     ],
-)  # fmt: skip
+)
 def test_line_of_a_released_agent_is_translated(line: str, severity: str, conditions: str):
     health = received(line)
     assert (health.line, health.severity) == (line, severity)

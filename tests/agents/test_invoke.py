@@ -19,7 +19,7 @@ from pcsx.agents import (
     metadata_invocation,
     parse_agent,
     parse_metadata,
-)  # fmt: skip
+)
 
 HOST = Host(node="a", run_dir="/run/x", compat_dir="/run/x/compat", python="/usr/bin/python3")
 
@@ -42,12 +42,15 @@ def env(call: Call, host: Host = HOST) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("agent", "task", "argv"),
     [
-        (("ocf", "heartbeat", "Dummy"), "start",
-         ("/usr/lib/ocf/resource.d/heartbeat/Dummy", "start")),
+        (
+            ("ocf", "heartbeat", "Dummy"),
+            "start",
+            ("/usr/lib/ocf/resource.d/heartbeat/Dummy", "start"),
+        ),
         (("lsb", "", "cron"), "monitor", ("/etc/init.d/cron", "status")),
         (("lsb", "", "cron"), "stop", ("/etc/init.d/cron", "stop")),
     ],
-)  # fmt: skip
+)
 def test_an_agent_is_its_file_and_one_word(
     agent: tuple[str, str, str], task: str, argv: tuple[str, ...]
 ):
@@ -68,9 +71,16 @@ def test_units_services_and_our_own_are_run_by_an_interpreter():
 
 @pytest.mark.parametrize(
     "agent",
-    [("ocf", "heartbeat", "../../../../bin/sh"), ("ocf", "", "x"), ("lsb", "", "a/b"),
-     ("upstart", "", "x"), ("ocf", "pcsx", "nothing"), ("lsb", "", ""), ("stonith", "", "fence_x")],
-)  # fmt: skip
+    [
+        ("ocf", "heartbeat", "../../../../bin/sh"),
+        ("ocf", "", "x"),
+        ("lsb", "", "a/b"),
+        ("upstart", "", "x"),
+        ("ocf", "pcsx", "nothing"),
+        ("lsb", "", ""),
+        ("stonith", "", "fence_x"),
+    ],
+)
 def test_what_names_no_agent_is_not_run(agent: tuple[str, str, str]):
     outcome = invocation_of(call(agent=agent), HOST)
     assert isinstance(outcome, Outcome)
@@ -96,8 +106,13 @@ def test_an_ocf_agent_is_told_who_it_is_and_its_parameters():
 
 def test_meta_values_are_told_with_timeout_interval_name_and_node():
     variables = env(call("monitor", meta=(("clone-max", "3"),), interval_ms=0, timeout_ms=5000))
-    wanted = {"clone_max": "3", "timeout": "5000", "interval": "0", "name": "monitor",
-              "on_node": "a"}  # fmt: skip
+    wanted = {
+        "clone_max": "3",
+        "timeout": "5000",
+        "interval": "0",
+        "name": "monitor",
+        "on_node": "a",
+    }
     assert {f"OCF_RESKEY_CRM_meta_{k}": v for k, v in wanted.items()}.items() <= variables.items()
 
 
@@ -110,9 +125,14 @@ def test_what_is_promoted_is_told_in_the_words_that_agents_read():
     )
     variables = env(call("notify", meta=meta))
     prefix = "OCF_RESKEY_CRM_meta_"
-    for name, value in (("master_max", "1"), ("master_node_max", "1"), ("promotable", "true"),
-                        ("notify_master_uname", "b"), ("notify_slave_resource", "r:0"),
-                        ("notify_promoted_uname", "b")):  # fmt: skip
+    for name, value in (
+        ("master_max", "1"),
+        ("master_node_max", "1"),
+        ("promotable", "true"),
+        ("notify_master_uname", "b"),
+        ("notify_slave_resource", "r:0"),
+        ("notify_promoted_uname", "b"),
+    ):
         assert variables[prefix + name] == value
 
 
@@ -152,8 +172,10 @@ def test_whatever_a_parameter_is_called_the_environment_can_be_given_to_a_child(
 
 
 def test_metadata_is_asked_for_in_the_words_of_the_standard():
-    for text, words in (("ocf:heartbeat:Dummy", ("meta-data",)),
-                        ("stonith:fence_ipmilan", ("-o", "metadata"))):  # fmt: skip
+    for text, words in (
+        ("ocf:heartbeat:Dummy", ("meta-data",)),
+        ("stonith:fence_ipmilan", ("-o", "metadata")),
+    ):
         name = parse_agent(text)
         assert name is not None
         invocation = metadata_invocation(name, HOST)
@@ -218,8 +240,12 @@ def test_a_value_that_would_be_two_lines_is_not_passed():
     assert fenced({"x": "1\naction=on"}, metadata=NONE) == ["action=off", "nodename=n1"]
 
 
-GIVEN = (("PATH", "/opt/bin"), ("https_proxy", "http://me:hush-hush@proxy:3128"), ("LANG", "de_DE"),
-         ("AWS_SECRET_ACCESS_KEY", "abcd1234"))  # fmt: skip
+GIVEN = (
+    ("PATH", "/opt/bin"),
+    ("https_proxy", "http://me:hush-hush@proxy:3128"),
+    ("LANG", "de_DE"),
+    ("AWS_SECRET_ACCESS_KEY", "abcd1234"),
+)
 
 
 def test_a_fence_agent_leaves_the_time_limit_to_us():

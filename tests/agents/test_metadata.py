@@ -85,8 +85,10 @@ def test_what_is_not_reloadable_restarts():
 def test_actions_have_their_advised_times_and_roles():
     promoted = OCF.actions[1]
     assert (promoted.timeout_ms, promoted.interval_ms, promoted.start_delay_ms) == (
-        5000, 10_000, 1000,
-    )  # fmt: skip
+        5000,
+        10_000,
+        1000,
+    )
     assert promoted.role is RoleName.PROMOTED and promoted.depth == "10"
     assert OCF.actions[2].role is RoleName.UNPROMOTED
     on = FENCE.action("on")
@@ -99,9 +101,16 @@ def test_a_fence_agents_target_goes_by_plug_or_else_by_port():
 
 
 @pytest.mark.parametrize(
-    "text", [b"", b"no xml", b"<?xml version='1.0'?><resource-agent", b"<cib/>", b"\xff\xfe",
-             b"<resource-agents/>"],
-)  # fmt: skip
+    "text",
+    [
+        b"",
+        b"no xml",
+        b"<?xml version='1.0'?><resource-agent",
+        b"<cib/>",
+        b"\xff\xfe",
+        b"<resource-agents/>",
+    ],
+)
 def test_what_describes_no_agent_is_refused(text: bytes):
     with pytest.raises(Refused) as refused:
         parse_metadata(text)

@@ -29,9 +29,21 @@ def test_a_full_name_has_three_parts(text: str, parts: tuple[str, str, str]):
 
 @pytest.mark.parametrize(
     "text",
-    ["", "IPaddr2", "ocf:IPaddr2", "ocf:heartbeat:", "ocf:a:b:c", "nagios:x", "lsb:", "lsb:../x",
-     "ocf:heartbeat:../../x", "lsb:a/b", "stonith:.hidden", "lsb:a b"],
-)  # fmt: skip
+    [
+        "",
+        "IPaddr2",
+        "ocf:IPaddr2",
+        "ocf:heartbeat:",
+        "ocf:a:b:c",
+        "nagios:x",
+        "lsb:",
+        "lsb:../x",
+        "ocf:heartbeat:../../x",
+        "lsb:a/b",
+        "stonith:.hidden",
+        "lsb:a b",
+    ],
+)
 def test_what_is_no_full_name_names_nothing(text: str):
     assert parse_agent(text) is None
 

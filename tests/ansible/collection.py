@@ -55,9 +55,14 @@ class StandInModule:
             words = [os.path.expanduser(os.path.expandvars(word)) for word in words]
         self.commands.append(words)
         ran = subprocess.run(
-            words, input=data or "", capture_output=True, text=True, timeout=120, check=False,
+            words,
+            input=data or "",
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
             env={**os.environ, **(environ_update or {})},
-        )  # fmt: skip
+        )
         return ran.returncode, ran.stdout, ran.stderr
 
     def log(self, msg: str, log_args: dict | None = None) -> None:

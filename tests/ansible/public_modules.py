@@ -65,9 +65,12 @@ def part(action: str, *options: str) -> dict[str, Any]:
 def fence(name: str, *options: str, **more: Any) -> dict[str, Any]:
     """Return the options that create a fence device."""
     return {
-        "name": name, "state": "present", "stonith_type": "fence_pcsx_demo",
-        "stonith_options": list(options), "wait": 60,
-    } | more  # fmt: skip
+        "name": name,
+        "state": "present",
+        "stonith_type": "fence_pcsx_demo",
+        "stonith_options": list(options),
+        "wait": 60,
+    } | more
 
 
 def things(switches: str) -> list[list[Call]]:
@@ -96,11 +99,23 @@ def things(switches: str) -> list[list[Call]]:
             Call("cloned", RESOURCE, {"state": "cloned", "name": "a3"}, NEW),
         ],
         [
-            Call("two meta", RESOURCE,
-                 make("a4", resource_meta=["priority=2", "resource-stickiness=5"]), NEW),
-            Call("cloned by id", RESOURCE,
-                 {"state": "cloned", "name": "a4", "resource_clone_ids": ["a4-copies"],
-                  "resource_clone_meta": ["clone-max=2"]}, NEW),
+            Call(
+                "two meta",
+                RESOURCE,
+                make("a4", resource_meta=["priority=2", "resource-stickiness=5"]),
+                NEW,
+            ),
+            Call(
+                "cloned by id",
+                RESOURCE,
+                {
+                    "state": "cloned",
+                    "name": "a4",
+                    "resource_clone_ids": ["a4-copies"],
+                    "resource_clone_meta": ["clone-max=2"],
+                },
+                NEW,
+            ),
         ],
         [
             Call("group", RESOURCE, make("g1", **part("group", "g")), NEW),
@@ -111,15 +126,26 @@ def things(switches: str) -> list[list[Call]]:
         [
             Call("clone", RESOURCE, make("c1", **part("clone", "interleave=true")), NEW),
             Call("absent clone", RESOURCE, {"state": "absent", "name": "c1"}, NEW),
-            Call("clone by id", RESOURCE,
-                 make("c2", resource_clone_ids=["c2-copies"], resource_clone_meta=["clone-max=2"]),
-                 NEW),
+            Call(
+                "clone by id",
+                RESOURCE,
+                make("c2", resource_clone_ids=["c2-copies"], resource_clone_meta=["clone-max=2"]),
+                NEW,
+            ),
         ],
         [
-            Call("promotable", RESOURCE,
-                 make("p1", "Stateful", **part("promotable", "notify=true")), NEW),
-            Call("master, pcs's older word", RESOURCE,
-                 make("p2", "Stateful", **part("master", "notify=true")), NEW),
+            Call(
+                "promotable",
+                RESOURCE,
+                make("p1", "Stateful", **part("promotable", "notify=true")),
+                NEW,
+            ),
+            Call(
+                "master, pcs's older word",
+                RESOURCE,
+                make("p2", "Stateful", **part("master", "notify=true")),
+                NEW,
+            ),
         ],
         [
             Call("cleanup of nothing", RESOURCE, {"state": "cleanup", "name": "nothing"}, BAD),
@@ -130,9 +156,12 @@ def things(switches: str) -> list[list[Call]]:
         ],
         [
             Call("fence device", STONITH, fence("f1", *works), NEW),
-            Call("operation and meta", STONITH,
-                 fence("f2", *works, stonith_operations=watched, stonith_metas=["priority=1"]),
-                 NEW),
+            Call(
+                "operation and meta",
+                STONITH,
+                fence("f2", *works, stonith_operations=watched, stonith_metas=["priority=1"]),
+                NEW,
+            ),
             Call("disabled", STONITH, {"state": "disabled", "name": "f2"}, NEW),
             Call("enabled", STONITH, {"state": "enabled", "name": "f2"}, NEW),
             Call("absent", STONITH, {"state": "absent", "name": "f2"}, NEW),
@@ -141,7 +170,7 @@ def things(switches: str) -> list[list[Call]]:
             Call("validated", STONITH, fence("f3", *works, agent_validation=True), NEW),
             Call("absent", STONITH, {"state": "absent", "name": "f3"}, NEW),
         ],
-    ]  # fmt: skip
+    ]
 
 
 WHOLE = [
@@ -212,19 +241,24 @@ class Runner:
     def run(self, call: Call, *, check: bool) -> tuple[str, str]:
         """Return `ok`, `changed` or `failed`, and the message of a failure."""
         options = {
-            **call.options, "_ansible_check_mode": check, "_ansible_remote_tmp": str(self.place),
-        }  # fmt: skip
+            **call.options,
+            "_ansible_check_mode": check,
+            "_ansible_remote_tmp": str(self.place),
+        }
         ran = subprocess.run(
             ["/usr/bin/python3", "-m", f"{HOME}plugins/modules/{call.module}".replace("/", ".")],
-            input=json.dumps({"ANSIBLE_MODULE_ARGS": options}), capture_output=True, text=True,
+            input=json.dumps({"ANSIBLE_MODULE_ARGS": options}),
+            capture_output=True,
+            text=True,
             check=False,
             env={
-                **os.environ, "PYTHONDONTWRITEBYTECODE": "",
+                **os.environ,
+                "PYTHONDONTWRITEBYTECODE": "",
                 "PATH": f"{self.place}/bin:/usr/sbin:/usr/bin:/sbin:/bin",
                 "PCSX_SOCKET": self.town[call.at].socket,
                 "PYTHONPATH": f"{self.place}:{Path(__file__).parents[2]}",
             },
-        )  # fmt: skip
+        )
         try:
             answer = json.loads(ran.stdout.splitlines()[-1])
         except (IndexError, ValueError):

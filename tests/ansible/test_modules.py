@@ -68,10 +68,15 @@ def test_a_constraint_is_found_by_what_it_binds(cluster: Collection, task: str):
 
 def test_a_resource_is_made_and_changed(cluster: Collection):
     task: dict[str, Any] = {
-        "id": "r", "agent": "ocf:pcsx:dummy", "params": {"state": "/run/r", "passwd": "geheim"},
-        "operations": [{"name": "monitor", "interval": "7s"}], "meta": {"priority": 2},
-        "utilization": {"cpu": 2}, "group": "g", "force": True,
-    }  # fmt: skip
+        "id": "r",
+        "agent": "ocf:pcsx:dummy",
+        "params": {"state": "/run/r", "passwd": "geheim"},
+        "operations": [{"name": "monitor", "interval": "7s"}],
+        "meta": {"priority": 2},
+        "utilization": {"cpu": 2},
+        "group": "g",
+        "force": True,
+    }
     assert cluster.run("resource", check=True, **task)["changed"]
     made = cluster.run("resource", **task)
     assert made["changed"] and made["hidden"] == {"geheim"}
@@ -130,8 +135,14 @@ def test_removing_a_node_needs_its_name(tmp_path: Path):
     assert ran["failed"] and "name" in ran["msg"]
 
 
-LOST = {"name": "n3", "online": False, "unclean": False, "lost": True, "uncovered": False,
-        "takeover_s": None}  # fmt: skip
+LOST = {
+    "name": "n3",
+    "online": False,
+    "unclean": False,
+    "lost": True,
+    "uncovered": False,
+    "takeover_s": None,
+}
 FENCED = {**LOST, "unclean": True, "lost": False}
 OFF = {**LOST, "lost": False}
 TOOL = """\

@@ -106,21 +106,29 @@ class Site:
         """Run one of Ansible's programs with the collection."""
         return subprocess.run(
             [self.programs / program, *words],
-            cwd=self.place, capture_output=True, text=True, timeout=600, check=False,
+            cwd=self.place,
+            capture_output=True,
+            text=True,
+            timeout=600,
+            check=False,
             env={
-                **os.environ, "ANSIBLE_COLLECTIONS_PATH": str(self.place / "collections"),
-                "ANSIBLE_HOME": str(self.place / "home"), "LC_ALL": "C.UTF-8",
-                "ANSIBLE_NOCOLOR": "1", "ANSIBLE_REMOTE_TMP": str(self.place / "remote"),
+                **os.environ,
+                "ANSIBLE_COLLECTIONS_PATH": str(self.place / "collections"),
+                "ANSIBLE_HOME": str(self.place / "home"),
+                "LC_ALL": "C.UTF-8",
+                "ANSIBLE_NOCOLOR": "1",
+                "ANSIBLE_REMOTE_TMP": str(self.place / "remote"),
             },
-        )  # fmt: skip
+        )
 
     def inventory(self, socket: str) -> dict[str, Any]:
         """Return what the inventory plugin reads from the member at *socket*."""
         source = {
-            "plugin": "pcsx.cluster.pcsx", "members": ["localhost"],
+            "plugin": "pcsx.cluster.pcsx",
+            "members": ["localhost"],
             "command": f"env PCSX_SOCKET={socket} {self.place / 'pcsx'}",
             "keyed_groups": [{"key": "pcsx.type", "prefix": "pcsx"}],
-        }  # fmt: skip
+        }
         (self.place / "web.pcsx.yml").write_text(json.dumps(source))
         ran = self.run("ansible-inventory", "-i", "web.pcsx.yml", "--list")
         assert ran.returncode == 0, ran.stderr
@@ -216,11 +224,19 @@ def test_the_role_install_has_a_check_mode(town: Town, tmp_path: Path, programs:
 
 def test_the_collection_builds(tmp_path: Path):
     ran = subprocess.run(
-        [shutil.which("ansible-galaxy") or "", "collection", "build", str(ROOT),
-         "--output-path", str(tmp_path)],
+        [
+            shutil.which("ansible-galaxy") or "",
+            "collection",
+            "build",
+            str(ROOT),
+            "--output-path",
+            str(tmp_path),
+        ],
         env={**os.environ, "ANSIBLE_HOME": str(tmp_path / "home"), "LC_ALL": "C.UTF-8"},
-        capture_output=True, text=True, check=False,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert ran.returncode == 0, ran.stdout + ran.stderr
     (built,) = tmp_path.glob("pcsx-cluster-*.tar.gz")
     with tarfile.open(built) as archive:

@@ -17,10 +17,16 @@ PCS = "pcs -f new.xml --"
 SECTIONS = " or ".join(
     f"self::{name}"
     for name in (
-        "acls", "alerts", "constraints", "fencing-topology", "op_defaults", "resources",
-        "rsc_defaults", "tags",
+        "acls",
+        "alerts",
+        "constraints",
+        "fencing-topology",
+        "op_defaults",
+        "resources",
+        "rsc_defaults",
+        "tags",
     )
-)  # fmt: skip
+)
 
 BUILD = f"""\
 cibadmin --query >new.xml
@@ -209,10 +215,14 @@ class Lab:
         self.place = place
         names = link_names(place)
         self.env = {
-            **os.environ, "PATH": f"{names}:/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL": "C.UTF-8",
-            "PCSX_SOCKET": town["n1"].socket, "SWITCHES": str(town.nodes.switches),
-            "PYTHONPATH": str(Path(__file__).parents[2]), "HOME": str(place),
-        }  # fmt: skip
+            **os.environ,
+            "PATH": f"{names}:/usr/sbin:/usr/bin:/sbin:/bin",
+            "LC_ALL": "C.UTF-8",
+            "PCSX_SOCKET": town["n1"].socket,
+            "SWITCHES": str(town.nodes.switches),
+            "PYTHONPATH": str(Path(__file__).parents[2]),
+            "HOME": str(place),
+        }
 
     def wrong(self, lines: str) -> list[str]:
         """Run each line; return those that fail or do not print what is expected."""
@@ -220,9 +230,15 @@ class Lab:
         for line in lines.strip().splitlines():
             command, _, wanted = line.partition(" => ")
             ran = subprocess.run(
-                ["/bin/bash", "-c", command], cwd=self.place, env=self.env, text=True,
-                stdin=subprocess.DEVNULL, capture_output=True, timeout=100, check=False,
-            )  # fmt: skip
+                ["/bin/bash", "-c", command],
+                cwd=self.place,
+                env=self.env,
+                text=True,
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                timeout=100,
+                check=False,
+            )
             if ran.returncode or not re.search(wanted, ran.stdout, re.MULTILINE):
                 output = (ran.stdout + ran.stderr).strip()[:600]
                 found.append(f"{command}\n  status {ran.returncode}, not {wanted!r}: {output}")

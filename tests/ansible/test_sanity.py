@@ -55,8 +55,12 @@ def test_ansible_accepts_the_collection(place: Path):
     shutil.copytree(ROOT, collection)
     ran = subprocess.run(
         [PROGRAM or "", "sanity", "--python", "3.11", "--color", "no"],
-        cwd=collection, env={**os.environ, "HOME": str(place), "LC_ALL": "C.UTF-8"},
-        stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
-    )  # fmt: skip
+        cwd=collection,
+        env={**os.environ, "HOME": str(place), "LC_ALL": "C.UTF-8"},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert ran.returncode == 0, ran.stdout + ran.stderr
     assert 'Running sanity test "validate-modules"' in ran.stdout + ran.stderr

@@ -28,8 +28,15 @@ from tests.live.lab import Lab, Machine, until
 
 AGENT: Final = Path(__file__).with_name("slow_agent.sh")
 HANGING: Final = (
-    "start", "stop", "promote", "demote", "notify", "probe", "monitor", "migrate_to",
-)  # fmt: skip
+    "start",
+    "stop",
+    "promote",
+    "demote",
+    "notify",
+    "probe",
+    "monitor",
+    "migrate_to",
+)
 CASES: Final = ("quiet", *HANGING, "fault", "saturated", "many")
 CRASHES: Final = 5
 MONITOR_S: Final = 0.5

@@ -83,9 +83,12 @@ def _run(words: list[str], **environment: str) -> None:
     ours = {name: text for name, text in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
     ours["PATH"] = os.environ["PATH"] + ":/usr/sbin"
     subprocess.run(
-        words, capture_output=True, check=False, env={**ours, **environment},
+        words,
+        capture_output=True,
+        check=False,
+        env={**ours, **environment},
         stdin=subprocess.DEVNULL,
-    )  # fmt: skip
+    )
 
 
 # --- running clusters -----------------------------------------------------------------------------
@@ -97,8 +100,10 @@ def on_clusters(program: str, runs: int) -> None:
         made = Cluster(lab)
         made.form()
         made.fencing()
-        made.pcsx("resource create vip ocf:heartbeat:IPaddr2 ip=10.79.0.200 cidr_netmask=24 "
-                  "op monitor interval=10s --group g")  # fmt: skip
+        made.pcsx(
+            "resource create vip ocf:heartbeat:IPaddr2 ip=10.79.0.200 cidr_netmask=24 "
+            "op monitor interval=10s --group g"
+        )
         made.pcsx("resource create dum ocf:pacemaker:Dummy op monitor interval=10s --group g")
         for number in range(EXTRA):
             made.pcsx(f"resource create r{number} ocf:pacemaker:Dummy op monitor interval=60s")

@@ -63,8 +63,10 @@ def bridged_ring(count: int) -> Iterator[tuple[list[Enter], list[str]]]:
             machine.spawn(f"{PCSX} corosync", "bridge.log")
         for machine in lab.machines:
             until(machine.path("/run/pcsx/corosync.json").exists, 60, "the bridge serves")
-        entries = [lambda words, machine=machine: machine._inside(shlex.join(words))
-                   for machine in lab.machines]  # fmt: skip
+        entries = [
+            lambda words, machine=machine: machine._inside(shlex.join(words))
+            for machine in lab.machines
+        ]
         yield entries, [str(machine.path("/run/pcsx/pcsx.sock")) for machine in lab.machines]
 
 

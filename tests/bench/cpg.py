@@ -41,9 +41,16 @@ DELIVER = ctypes.CFUNCTYPE(
     ctypes.c_size_t,
 )
 CHANGED = ctypes.CFUNCTYPE(
-    None, ctypes.c_uint64, ctypes.POINTER(Name), ctypes.c_void_p, ctypes.c_size_t,
-    ctypes.c_void_p, ctypes.c_size_t, ctypes.c_void_p, ctypes.c_size_t,
-)  # fmt: skip
+    None,
+    ctypes.c_uint64,
+    ctypes.POINTER(Name),
+    ctypes.c_void_p,
+    ctypes.c_size_t,
+    ctypes.c_void_p,
+    ctypes.c_size_t,
+    ctypes.c_void_p,
+    ctypes.c_size_t,
+)
 
 
 class Callbacks(ctypes.Structure):

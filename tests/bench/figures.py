@@ -45,8 +45,18 @@ def compared(rows: Sequence[Row]) -> str:
         mine, its = median(ours), median(theirs)
         ratio = mine / its if its else float("nan")
         met = "" if not its or not goal else "met" if ratio <= goal else "MISSED"
-        table.append((name, f"{mine:.3f}", _range(ours), other, f"{its:.3f}", f"{ratio:.2f}",
-                      f"{goal:g}" if goal else "", met))  # fmt: skip
+        table.append(
+            (
+                name,
+                f"{mine:.3f}",
+                _range(ours),
+                other,
+                f"{its:.3f}",
+                f"{ratio:.2f}",
+                f"{goal:g}" if goal else "",
+                met,
+            )
+        )
     return tabulate(
         table,
         ("ours", "median", "min … max", "theirs", "median", "ratio", "at most", ""),

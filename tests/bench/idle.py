@@ -44,9 +44,12 @@ class Demo:
     def run(self, *words: str) -> None:
         """Run `pcsx WORDS`, which must succeed."""
         subprocess.run(
-            [sys.executable, "-m", "pcsx", *words], cwd=self._source, check=True,
-            env=self._environment, stdout=subprocess.DEVNULL,
-        )  # fmt: skip
+            [sys.executable, "-m", "pcsx", *words],
+            cwd=self._source,
+            check=True,
+            env=self._environment,
+            stdout=subprocess.DEVNULL,
+        )
 
     def seconds(self) -> float:
         """Return the processor time that the daemons have used."""

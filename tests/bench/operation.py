@@ -123,11 +123,21 @@ def main(count: int) -> None:
     """Measure and print."""
     executor, wall, cpu = asyncio.run(measured(count))
     rows: list[Row] = [
-        ("one operation, ms", [x * 1000 for x in executor.wall], "the agent by hand",
-         [x * 1000 for x in wall], 0.0),
-        ("our own CPU for it, ms", [x * 1000 for x in executor.cpu], "to begin and await it",
-         [x * 1000 for x in cpu], 0.0),
-    ]  # fmt: skip
+        (
+            "one operation, ms",
+            [x * 1000 for x in executor.wall],
+            "the agent by hand",
+            [x * 1000 for x in wall],
+            0.0,
+        ),
+        (
+            "our own CPU for it, ms",
+            [x * 1000 for x in executor.cpu],
+            "to begin and await it",
+            [x * 1000 for x in cpu],
+            0.0,
+        ),
+    ]
     print(compared(rows))
 
 

@@ -136,8 +136,10 @@ def _theirs(case: Case) -> float:
         state = bench.DUM.format("dum")
         bench.wait_for(
             lambda: any(node.alive and os.path.exists(node.path(state)) for node in others),
-            LIMIT_S, 0.01, "takeover",
-        )  # fmt: skip
+            LIMIT_S,
+            0.01,
+            "takeover",
+        )
         time.sleep(2)
         found = [outage for outage in bench.Probe.outages(probe.stop()) if outage[1] > struck]
         took_s = float(found[-1][1] - struck)
@@ -154,9 +156,11 @@ def _replace_device(peer: Any, case: Case, dies: str) -> None:
 
     def device(name: str, **more: str) -> str:
         values = {
-            "sockets": f"{peer.lab.dir}/power.sock", "call": f"{case.call_s}",
-            "pcmk_host_list": hosts, **more,
-        }  # fmt: skip
+            "sockets": f"{peer.lab.dir}/power.sock",
+            "call": f"{case.call_s}",
+            "pcmk_host_list": hosts,
+            **more,
+        }
         pairs = "".join(
             f'<nvpair id="{name}-{key}" name="{key}" value="{value}"/>'
             for key, value in values.items()

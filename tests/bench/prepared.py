@@ -49,10 +49,17 @@ def records_of(cib: Cib) -> tuple[NodeStateRecord, ...]:
     """Return the state of each node in *cib*, all of them online."""
     return tuple(
         NodeStateRecord(
-            state.id or "", state.uname or "", True, True, "member", "member", (),
+            state.id or "",
+            state.uname or "",
+            True,
+            True,
+            "member",
+            "member",
+            (),
             tuple(
                 ResourceHistory(
-                    history.id, history.agent,
+                    history.id,
+                    history.agent,
                     tuple(
                         OperationRecord(
                             op.id, tuple((n, v) for n, v in op.attributes.items() if n != "id")
@@ -64,7 +71,7 @@ def records_of(cib: Cib) -> tuple[NodeStateRecord, ...]:
             ),
         )
         for state in Document(cib).states
-    )  # fmt: skip
+    )
 
 
 def wait_for_first(worker: int) -> None:

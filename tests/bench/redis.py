@@ -208,10 +208,15 @@ def main() -> None:
                 results.append(kind(lab).measure())
             print(kind.__name__, *results[-1], flush=True)
     rows = [
-        (name, [run[index].outage_s for run in ours], "Sentinel",
-         [run[index].outage_s for run in theirs], goal)
+        (
+            name,
+            [run[index].outage_s for run in ours],
+            "Sentinel",
+            [run[index].outage_s for run in theirs],
+            goal,
+        )
         for index, (name, goal) in enumerate(GOALS.items())
-    ]  # fmt: skip
+    ]
     print(compared(rows))
     lost, their_lost = (sum(run[0].lost_writes for run in runs) for runs in (ours, theirs))
     is_met = median(rows[0][1]) <= SWITCHOVER_MAX_S and not lost

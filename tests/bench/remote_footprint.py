@@ -74,11 +74,12 @@ def row(
     after, took_s = used(nodes, remotes), time.monotonic() - began
     count = len(nodes)
     return [
-        what, f"{(after.cpu_s - before.cpu_s) / took_s / count:.2%}",
+        what,
+        f"{(after.cpu_s - before.cpu_s) / took_s / count:.2%}",
         f"{after.pss_kb / 1024 / count:.1f}",
         f"{(after.messages - before.messages) / took_s / count:.1f}",
         f"{(after.sent - before.sent) / took_s / count:.0f}",
-    ]  # fmt: skip
+    ]
 
 
 def cib_at(socket: str) -> Cib | None:

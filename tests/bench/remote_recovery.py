@@ -172,9 +172,20 @@ def unpack_remoted(folder: Path) -> None:
 
 
 FOLDERS: Final = (
-    "usr", "etc", "tmp", "run", "proc", "dev", "sys", "var", "var/log", "var/lib",
-    "var/lib/pacemaker", "var/lib/pacemaker/cores", "var/lib/pacemaker/blackbox",
-)  # fmt: skip
+    "usr",
+    "etc",
+    "tmp",
+    "run",
+    "proc",
+    "dev",
+    "sys",
+    "var",
+    "var/log",
+    "var/lib",
+    "var/lib/pacemaker",
+    "var/lib/pacemaker/cores",
+    "var/lib/pacemaker/blackbox",
+)
 
 
 def image() -> bytes:

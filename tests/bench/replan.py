@@ -60,10 +60,24 @@ def records_of(state: NodeState) -> Iterator[OpRecord]:
     for history in state.histories:
         for op in sorted(history.operations, key=lambda op: op.call_id):
             yield OpRecord(
-                history.id, history.agent, op.get("operation_key"), op.task, op.interval_ms,
-                op.call_id, op.exit_code, op.status, "", 1, op.transition, 1, op.expected,
-                op.changed_s, 10, 0, op.get("op-digest"),
-            )  # fmt: skip
+                history.id,
+                history.agent,
+                op.get("operation_key"),
+                op.task,
+                op.interval_ms,
+                op.call_id,
+                op.exit_code,
+                op.status,
+                "",
+                1,
+                op.transition,
+                1,
+                op.expected,
+                op.changed_s,
+                10,
+                0,
+                op.get("op-digest"),
+            )
 
 
 class Daemon:
@@ -191,9 +205,13 @@ class Beating:
 
 
 async def measure(
-    daemon: Daemon, worker: int, planner: Planner, answers: asyncio.Queue[Any], heart: Beating,
+    daemon: Daemon,
+    worker: int,
+    planner: Planner,
+    answers: asyncio.Queue[Any],
+    heart: Beating,
     failures: int,
-) -> list[Row]:  # fmt: skip
+) -> list[Row]:
     """Return a row for the first plan and for each failure."""
     turns = Turns()
     async with asyncio.TaskGroup() as group:
@@ -217,8 +235,9 @@ async def measure(
             TransitionRun(planned.transition)
             await asyncio.sleep(0)
             took, mine, longest = cpu_s_of(worker) - before, turns.all_s, turns.longest_s
-            rows.append((what, mine, took, longest, await heart.late_ms(),
-                         len(planned.transition.actions)))  # fmt: skip
+            rows.append(
+                (what, mine, took, longest, await heart.late_ms(), len(planned.transition.actions))
+            )
         for task in tasks:
             task.cancel()
     return rows
@@ -253,13 +272,22 @@ def main() -> None:
             os.waitpid(pid, 0)
     print(
         tabulate(
-            [(w, f"{b:.3f}", f"{p:.3f}", f"{b + p:.3f}", f"{1000 * t:.0f}", late, n)
-             for w, b, p, t, late, n in rows],
-            ("after", "brain, s", "worker, s", "both, s", "longest turn, ms", "beat late, ms",
-             "actions"),
+            [
+                (w, f"{b:.3f}", f"{p:.3f}", f"{b + p:.3f}", f"{1000 * t:.0f}", late, n)
+                for w, b, p, t, late, n in rows
+            ],
+            (
+                "after",
+                "brain, s",
+                "worker, s",
+                "both, s",
+                "longest turn, ms",
+                "beat late, ms",
+                "actions",
+            ),
             disable_numparse=True,
         )
-    )  # fmt: skip
+    )
     again = rows[1:]
     cpu_s = statistics.median(b + p for _, b, p, *_ in again)
     late_ms = max(row[4] for row in again)

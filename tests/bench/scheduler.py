@@ -33,8 +33,11 @@ OURS: Final = str(Path(sys.executable).with_name("pcsx"))
 SIZES: Final = ("5x100", "16x500", "32x1000", "32x5000")
 VARIANTS: Final = ("empty", "stable", "failed")
 GOALS: Final = {
-    "5x100": 2.5, "16x500": 1.0, "32x1000": 0.3, "32x5000": 0.2,
-}  # fmt: skip
+    "5x100": 2.5,
+    "16x500": 1.0,
+    "32x1000": 0.3,
+    "32x5000": 0.2,
+}
 """The highest ratio of user CPU to the peer's."""
 SKIPPED: Final = {("32x5000", "empty"), ("32x5000", "stable")}
 """These take the peer more than half an hour, or tell no more than the lost node does."""
@@ -79,10 +82,19 @@ def document(folder: Path, size: str, variant: str) -> Path:
     file = folder / f"{size}-{variant}.xml"
     with file.open("wb") as out:
         subprocess.run(
-            [sys.executable, str(GENERATOR), "--nodes", nodes, "--resources", resources,
-             "--variant", variant],
-            stdout=out, check=True,
-        )  # fmt: skip
+            [
+                sys.executable,
+                str(GENERATOR),
+                "--nodes",
+                nodes,
+                "--resources",
+                resources,
+                "--variant",
+                variant,
+            ],
+            stdout=out,
+            check=True,
+        )
     return file
 
 
@@ -105,8 +117,14 @@ def row_of(size: str, variant: str, mine: Cost, its: Cost | None) -> tuple[str, 
     ratio = mine.user_s / its.user_s
     goal = GOALS.get(size)
     met = "" if goal is None else "met" if ratio <= goal else "MISSED"
-    return (*row, f"{its.user_s:.2f}", f"{its.peak_mb:.0f}", f"{ratio:.2f}",
-            f"{goal:g}" if goal else "", met)  # fmt: skip
+    return (
+        *row,
+        f"{its.user_s:.2f}",
+        f"{its.peak_mb:.0f}",
+        f"{ratio:.2f}",
+        f"{goal:g}" if goal else "",
+        met,
+    )
 
 
 def growth(costs: dict[tuple[str, str], Cost]) -> list[str]:

@@ -86,10 +86,24 @@ class Dc:
     def record(self, number: int, task: str, action: int = 0) -> OpRecord:
         """Return what a node says of an operation of resource *number*."""
         return OpRecord(
-            resource=f"r{number}", agent=DUMMY, key=f"r{number}_{task}_0", task=task, interval_ms=0,
-            call=number + 1, rc=0, status=0, reason="", term=1, transition=1, action=action,
-            target_rc=0, changed_s=0, exec_ms=5, queue_ms=0, digest="",
-        )  # fmt: skip
+            resource=f"r{number}",
+            agent=DUMMY,
+            key=f"r{number}_{task}_0",
+            task=task,
+            interval_ms=0,
+            call=number + 1,
+            rc=0,
+            status=0,
+            reason="",
+            term=1,
+            transition=1,
+            action=action,
+            target_rc=0,
+            changed_s=0,
+            exec_ms=5,
+            queue_ms=0,
+            digest="",
+        )
 
     def event(self) -> None:
         """Take an event that changes nothing, as most do."""
@@ -100,11 +114,16 @@ class Dc:
         """Have the nodes that are left start every resource; return how many were ordered."""
         actions = tuple(
             GraphAction(
-                id=n, kind=ActionKind.RSC, task="start", key=f"r{n}_start_0", node=f"n{n % 2 + 1}",
-                resource=f"r{n}", agent=DUMMY,
+                id=n,
+                kind=ActionKind.RSC,
+                task="start",
+                key=f"r{n}_start_0",
+                node=f"n{n % 2 + 1}",
+                resource=f"r{n}",
+                agent=DUMMY,
             )
             for n in range(1, self.size + 1)
-        )  # fmt: skip
+        )
         effects = self.controller.step(Planned(self.job, Transition(actions)), self.now)
         orders = [
             e.message

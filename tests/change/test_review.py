@@ -35,9 +35,11 @@ def is_held(cib) -> bool:
 
 
 HOLDS = (
-    "property set maintenance-mode={}", "node attribute n1 maintenance={}",
-    "resource meta a maintenance={}", "resource meta g maintenance={}",
-)  # fmt: skip
+    "property set maintenance-mode={}",
+    "node attribute n1 maintenance={}",
+    "resource meta a maintenance={}",
+    "resource meta g maintenance={}",
+)
 RESTORES = {way: WAYS[way] for way in ("load", "restore", "checkpoint")} | {
     "replace": lambda trial: f"configure load replace {trial.crm()}",
     "xml": lambda trial: f"configure load xml replace {trial.xml(trial.target)}",

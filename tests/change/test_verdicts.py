@@ -101,13 +101,18 @@ CASES = {name.replace(" ", "-"): Case("", START, *lines) for name, lines in FAUL
     )
 }  # fmt: skip
 CASES["remote-address"] = Case(
-    "hazard", REMOTE, "resource update far server=192.0.2.77", f"{REMOTE} params server=192.0.2.77",
+    "hazard",
+    REMOTE,
+    "resource update far server=192.0.2.77",
+    f"{REMOTE} params server=192.0.2.77",
     running="far",
-)  # fmt: skip
+)
 CASES["estimated-wait"] = Case(
-    "fencing-missing", f"{A}\nproperty stonith-enabled=true",
-    "property set stonith-enabled=false", "property stonith-enabled=false",
-)  # fmt: skip
+    "fencing-missing",
+    f"{A}\nproperty stonith-enabled=true",
+    "property set stonith-enabled=false",
+    "property stonith-enabled=false",
+)
 TABLE = Path(__file__).with_name("verdicts.txt").read_text().splitlines()
 VERDICTS = {
     name: dict(zip(WAYS, cells, strict=True))

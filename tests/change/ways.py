@@ -90,9 +90,14 @@ class RunningCluster:
 
     def _judge(self, replica: Replica, base: Cib, new: Cib, **options) -> None:
         proposal = propose(
-            bare(base), bare(new), user="root", command="pcsx x", wall="2026-01-01T00:00:00+00:00",
-            client_id=f"c{len(self._changes)}", seq=1,
-        )  # fmt: skip
+            bare(base),
+            bare(new),
+            user="root",
+            command="pcsx x",
+            wall="2026-01-01T00:00:00+00:00",
+            client_id=f"c{len(self._changes)}",
+            seq=1,
+        )
         if isinstance(change := replica.judge(replace(proposal, **options)), Change):
             self._changes.append(change)
         self._tip = replica.tip

@@ -45,16 +45,19 @@ def test_a_sound_change_passes() -> None:
 
 def test_shape_and_sense_are_judged_together() -> None:
     assert codes("<primitive id='a' class='lsb' type='x' odd='1' template='t'/>") == [
-        "schema", "reference-unknown", "fencing-missing",
-    ]  # fmt: skip
+        "schema",
+        "reference-unknown",
+        "fencing-missing",
+    ]
 
 
 def test_who_has_no_right_is_told_so_first() -> None:
     locked = with_child(
-        start(), "crm_config",
+        start(),
+        "crm_config",
         "<cluster_property_set id='o'><nvpair id='p' name='enable-acl' value='true'/>"
         "</cluster_property_set>",
-    )  # fmt: skip
+    )
     proposal = wish(locked, with_child(locked, "resources", "<odd/>"))
     with pytest.raises(NotAuthorised):
         Replica(locked, checks=CHECKS).judge(replace(proposal, user="ann"))
@@ -77,10 +80,43 @@ FULL = Cib.from_bytes(b"""<cib epoch="1"><configuration><crm_config>
 <rsc_defaults><meta_attributes id="d1"><nvpair id="d2" name="resource-stickiness" value="1"/>
 </meta_attributes><meta_attributes id="d3"><nvpair id="d4" name="target-role" value="Started"/>
 </meta_attributes></rsc_defaults></configuration></cib>""")
-VALUES = ("a", "b", "f", "t", "g", "n", "o1", "true", "false", "7", "x y", "stonith", "remote-node",
-          "stonith-enabled", "10", "20", "")  # fmt: skip
-NAMES = ("id", "name", "value", "class", "template", "type", "first", "then", "node", "score",
-         "index", "devices", "interval", "id-ref", "uname", "odd")  # fmt: skip
+VALUES = (
+    "a",
+    "b",
+    "f",
+    "t",
+    "g",
+    "n",
+    "o1",
+    "true",
+    "false",
+    "7",
+    "x y",
+    "stonith",
+    "remote-node",
+    "stonith-enabled",
+    "10",
+    "20",
+    "",
+)
+NAMES = (
+    "id",
+    "name",
+    "value",
+    "class",
+    "template",
+    "type",
+    "first",
+    "then",
+    "node",
+    "score",
+    "index",
+    "devices",
+    "interval",
+    "id-ref",
+    "uname",
+    "odd",
+)
 
 
 @settings(max_examples=300, deadline=None, suppress_health_check=[HealthCheck.too_slow])

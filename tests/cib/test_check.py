@@ -242,12 +242,15 @@ def test_a_bundle_of_rkt_is_said_not_to_run():
     assert finding.code == "bundle-engine" and finding.severity is Severity.WARNING
 
 
-@pytest.mark.parametrize(("network", "codes"), [
-    ("", ["bundle-unreachable"]),
-    ('<network host-netmask="24"/>', ["bundle-unreachable"]),
-    ('<network control-port="3121"/>', []),
-    ('<network ip-range-start="192.0.2.70"/>', []),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("network", "codes"),
+    [
+        ("", ["bundle-unreachable"]),
+        ('<network host-netmask="24"/>', ["bundle-unreachable"]),
+        ('<network control-port="3121"/>', []),
+        ('<network ip-range-start="192.0.2.70"/>', []),
+    ],
+)
 def test_a_service_in_a_bundle_needs_a_way_to_reach_it(network: str, codes: list[str]) -> None:
     service = '<primitive id="a" class="ocf" provider="heartbeat" type="Dummy"/>'
     text = f'<bundle id="b"><podman image="i"/>{network}{service}</bundle>'

@@ -110,7 +110,7 @@ def fencing_for_all(cib):
         ([block("w", "stonith-enabled=false", PRESENT)], True),
         ([own("fencing-enabled=false"), block("w", "stonith-enabled=true", PAST)], True),
     ],
-)  # fmt: skip
+)
 def test_all_readers_agree_whether_fencing_is_enabled(blocks, enabled):
     cib = cib_of(*blocks)
     assert fencing_for_all(cib) is enabled

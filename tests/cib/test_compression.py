@@ -16,10 +16,11 @@ from tests.pe.small import cluster, primitive, started, stopped
 def _cib() -> Cib:
     names = ("web", "db", "ümlaut")
     return cluster(
-        "".join(map(primitive, names)), nodes="a b c d",
+        "".join(map(primitive, names)),
+        nodes="a b c d",
         histories={"a": started("web"), "b": "".join(map(stopped, names)), "d": started("db")},
         attributes={"c": "standby=on"},
-    )  # fmt: skip
+    )
 
 
 def test_what_is_packed_unpacks_to_the_document() -> None:

@@ -97,9 +97,11 @@ def test_application_parameters_need_write_access_to_the_whole_resource(resource
 
 def test_role_for_attributes_still_changes_ordinary_ones():
     for changed in (
-        meta("web", "resource-stickiness"), meta("web", "pcsx-reserve"),
-        node_attribute("n1", "standby"), node_attribute("n1", "pcsx-rolling"),
-    ):  # fmt: skip
+        meta("web", "resource-stickiness"),
+        meta("web", "pcsx-reserve"),
+        node_attribute("n1", "standby"),
+        node_attribute("n1", "pcsx-rolling"),
+    ):
         assert may(Subject("alice"), changed)
 
 

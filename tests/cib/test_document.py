@@ -52,8 +52,12 @@ def test_what_is_remembered_of_sections_follows_them_alone() -> None:
         return Cib.from_bytes(text.encode())
 
     assert [count(with_tags(n, e)) for n, e in ((1, 1), (1, 2), (2, 3), (1, 4), (0, 5))] == [
-        1, 1, 2, 1, 0,
-    ]  # fmt: skip
+        1,
+        1,
+        2,
+        1,
+        0,
+    ]
     assert len(asked) == 3
 
 

@@ -48,11 +48,22 @@ def holds(text: str, **attributes: str) -> bool:
 @pytest.mark.parametrize(
     ("text", "ms"),
     [
-        ("10", 10_000), ("10s", 10_000), ("3.9s", 3_000), ("500ms", 500), ("2min", 120_000),
-        ("1h", 3_600_000), ("PT2M", 120_000), ("P30S", 30_000), ("P1M", 2_592_000_000),
-        ("1d", 86_400_000), ("-5s", 0), ("x", 0), ("", 0), ("P1X", 0),
+        ("10", 10_000),
+        ("10s", 10_000),
+        ("3.9s", 3_000),
+        ("500ms", 500),
+        ("2min", 120_000),
+        ("1h", 3_600_000),
+        ("PT2M", 120_000),
+        ("P30S", 30_000),
+        ("P1M", 2_592_000_000),
+        ("1d", 86_400_000),
+        ("-5s", 0),
+        ("x", 0),
+        ("", 0),
+        ("P1X", 0),
     ],
-)  # fmt: skip
+)
 def test_a_duration_is_read_as_the_field_reads_it(text: str, ms: int) -> None:
     assert duration_ms_of(text) == ms
 
@@ -65,11 +76,17 @@ def test_a_duration_in_seconds_is_never_rounded_to_nothing(ms: int, seconds: int
 @pytest.mark.parametrize(
     ("text", "score"),
     [
-        ("INFINITY", INFINITY), ("-INFINITY", -INFINITY), ("+INFINITY", INFINITY),
-        ("infinity", INFINITY), ("10abc", 10), ("-3", -3), ("99999999999", INFINITY), ("", 7),
+        ("INFINITY", INFINITY),
+        ("-INFINITY", -INFINITY),
+        ("+INFINITY", INFINITY),
+        ("infinity", INFINITY),
+        ("10abc", 10),
+        ("-3", -3),
+        ("99999999999", INFINITY),
+        ("", 7),
         (None, 7),
     ],
-)  # fmt: skip
+)
 def test_a_score_is_read_as_the_field_reads_it(text: str | None, score: int) -> None:
     assert score_of(text, 7) == score
 

@@ -52,7 +52,9 @@ def bundle(primaries: int) -> str:
         (
             f'<template id="t">{meta("promoted-max=2")}</template>'
             f'<master id="c"><meta_attributes id-ref="m"/>{db()}</master>',
-            "", "db", "",
+            "",
+            "db",
+            "",
         ),
         (bundle(1), "", "db", "promote"),
         (bundle(2), "", "db", ""),
@@ -60,7 +62,7 @@ def bundle(primaries: int) -> str:
         (bundle(1), "", "box-ip-10.0.0.2", "run"),
         (bundle(1), "", "box-1", ""),
     ],
-)  # fmt: skip
+)
 def test_resource_is_exclusive_unless_its_configuration_allows_a_copy(
     resources, defaults, id, once
 ):

@@ -84,8 +84,12 @@ def test_a_history_entry_tells_what_was_expected() -> None:
         )
     )
     assert (entry.task, entry.exit_code, entry.expected, entry.transition, entry.uuid) == (
-        "monitor", 7, 7, 12, "uuid",
-    )  # fmt: skip
+        "monitor",
+        7,
+        7,
+        12,
+        "uuid",
+    )
     assert (entry.call_id, entry.changed_s, entry.status) == (3, 99, 0)
 
 
@@ -109,9 +113,14 @@ def test_no_golden_document_loses_anything() -> None:
     for path in sorted(SCHEDULER_CASES.glob("xml/*.xml"))[::8]:
         document = Document(Cib.from_bytes(path.read_bytes()))
         objects: list[XmlObject] = [
-            *document.crm_config, *document.nodes, *document.resources, *document.constraints,
-            *document.tags, *document.states, *document.tickets,
-        ]  # fmt: skip
+            *document.crm_config,
+            *document.nodes,
+            *document.resources,
+            *document.constraints,
+            *document.tags,
+            *document.states,
+            *document.tickets,
+        ]
         for value in objects:
             element = value.to_xml()
             again = type(value).from_xml(element).to_xml()

@@ -231,10 +231,16 @@ def test_the_order_of_attributes_is_no_difference() -> None:
 @pytest.mark.parametrize(
     "text",
     (
-        b"", b"[]", b"nonsense", b"\xff", b"[2,[0,0,0],[0,0,0],null]", b"[1,[0,0],[0,0,0],null]",
-        b'[1,[0,0,0],[0,0,0],[["cib","",0],[[1,2,3]],[],[],[]]]', b"[" * 100_000,
+        b"",
+        b"[]",
+        b"nonsense",
+        b"\xff",
+        b"[2,[0,0,0],[0,0,0],null]",
+        b"[1,[0,0],[0,0,0],null]",
+        b'[1,[0,0,0],[0,0,0],[["cib","",0],[[1,2,3]],[],[],[]]]',
+        b"[" * 100_000,
     ),
-)  # fmt: skip
+)
 def test_garbage_is_refused(text: bytes) -> None:
     with pytest.raises(Refused):
         Patch.from_bytes(text)

@@ -25,9 +25,14 @@ def with_resource(cib: Cib, name: str, kind: str = "Dummy") -> Cib:
 
 def wish(base: Cib, new: Cib, seq: int = 1, client: str = "shell", **more: object) -> Proposal:
     made = propose(
-        base, new, user="root", command="pcsx resource create", wall="2026-01-01T00:00:00Z",
-        client_id=client, seq=seq,
-    )  # fmt: skip
+        base,
+        new,
+        user="root",
+        command="pcsx resource create",
+        wall="2026-01-01T00:00:00Z",
+        client_id=client,
+        seq=seq,
+    )
     return replace(made, **more)  # type: ignore[arg-type]
 
 

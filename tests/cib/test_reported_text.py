@@ -17,9 +17,15 @@ from pcsx.cib.status import (
 def test_characters_that_xml_lacks_are_replaced():
     operation = OperationRecord("a_last_0", (("exit-reason", "\0\ufffe"),))
     state = NodeStateRecord(
-        "1", "n1", True, True, "member", "member", (("col\x01our", "\x1b[32mok\n"),),
+        "1",
+        "n1",
+        True,
+        True,
+        "member",
+        "member",
+        (("col\x01our", "\x1b[32mok\n"),),
         (ResourceHistory("a\0", ("ocf", "\x1b", "dummy\x01"), (operation,)),),
-    )  # fmt: skip
+    )
     cib = Cib.from_bytes(Situation(Cib.from_bytes(b"<cib/>"), (state,)).document().to_bytes())
     pairs = [(each.get("name"), each.get("value")) for each in cib.tree.iter("nvpair")]
     assert pairs == [("col?our", "?[32mok\n")]

@@ -24,12 +24,21 @@ def restored(text: str, at_ms: int = 2000) -> tuple[tuple[str, str], ...]:
 @pytest.mark.parametrize(
     ("name", "expected"),
     [
-        ("pingd", True), ("#set:own:pingd", True), ("#health-disk", True), ("#check-gw", True),
-        ("#private:lsn", True), ("fail-count-web#start_0", True), ("#node-unfenced", True),
-        ("left-out", True), ("shutdown", False), ("terminate", False), ("#watchdog", False),
-        ("#sbd", False), ("#private:#forecast", False),
+        ("pingd", True),
+        ("#set:own:pingd", True),
+        ("#health-disk", True),
+        ("#check-gw", True),
+        ("#private:lsn", True),
+        ("fail-count-web#start_0", True),
+        ("#node-unfenced", True),
+        ("left-out", True),
+        ("shutdown", False),
+        ("terminate", False),
+        ("#watchdog", False),
+        ("#sbd", False),
+        ("#private:#forecast", False),
     ],
-)  # fmt: skip
+)
 def test_only_state_of_the_machine_and_its_resources_is_carried(name, expected):
     assert is_carried(name) is expected
 

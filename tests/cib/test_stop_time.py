@@ -26,8 +26,9 @@ def pair(name: str, value: str) -> str:
 
 
 def test_members_of_a_group_stop_one_after_the_other_last_first():
-    found = stop_rules_of(document(f'<group id="g">{primitive("a", "5s")}{primitive("b", "7s")}'
-                                 "</group>"))  # fmt: skip
+    found = stop_rules_of(
+        document(f'<group id="g">{primitive("a", "5s")}{primitive("b", "7s")}</group>')
+    )
     assert found.before == (("b", "a"),)
     assert found.chain_ms(dict(found.limits), parallel=8) == 12_000
 
@@ -74,8 +75,13 @@ def test_without_a_limit_of_its_own_the_default_counts():
 
 
 def test_policies_and_maintenance_say_whether_it_stops_at_all():
-    for policy, stops in (("stop", True), ("fence", True), ("freeze", False), ("ignore", False),
-                          ("demote", False)):  # fmt: skip
+    for policy, stops in (
+        ("stop", True),
+        ("fence", True),
+        ("freeze", False),
+        ("ignore", False),
+        ("demote", False),
+    ):
         assert stop_rules_of(document(properties=pair("no-quorum-policy", policy))).stops is stops
     assert not stop_rules_of(document(properties=pair("maintenance-mode", "true"))).stops
     unmanaged = f'<meta_attributes id="m">{pair("is-managed", "false")}</meta_attributes>'
@@ -86,8 +92,12 @@ def test_the_worst_is_no_shorter_and_no_bolder_than_any():
     one = stop_rules_of(
         document(primitive("a", "5s"), properties=pair("unfenced-takeover", "likely"))
     )
-    other = stop_rules_of(document(primitive("a", "9s") + primitive("b", "1s"),
-                                 properties=pair("unfenced-takeover", "never")))  # fmt: skip
+    other = stop_rules_of(
+        document(
+            primitive("a", "9s") + primitive("b", "1s"),
+            properties=pair("unfenced-takeover", "never"),
+        )
+    )
     worst = worst_of((one, other))
     assert worst.limits == (("a", 9000), ("b", 1000))
     assert worst.takeover == "never" and worst.stops

@@ -61,11 +61,16 @@ def test_undo_after_any_transaction_gives_the_same_digest(edits: list[Edit]) -> 
         base = replica.cib
         made = replica.judge(
             Proposal(
-                base=base.version, base_digest=base.digest, patch=diff(base, new).to_bytes(),
-                user="root", command=command, wall="2026-01-01T00:00:00+00:00",
-                client_id=command, seq=len(history.newest()),
+                base=base.version,
+                base_digest=base.digest,
+                patch=diff(base, new).to_bytes(),
+                user="root",
+                command=command,
+                wall="2026-01-01T00:00:00+00:00",
+                client_id=command,
+                seq=len(history.newest()),
             )
-        )  # fmt: skip
+        )
         if not isinstance(made, Change):
             return False
         replica.apply(made)

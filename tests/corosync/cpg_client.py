@@ -36,9 +36,16 @@ class Ring(Structure):
 
 DELIVER = CFUNCTYPE(None, c_uint64, POINTER(Name), c_uint32, c_uint32, c_void_p, c_size_t)
 CHANGE = CFUNCTYPE(
-    None, c_uint64, POINTER(Name), POINTER(Address), c_size_t, POINTER(Address), c_size_t,
-    POINTER(Address), c_size_t,
-)  # fmt: skip
+    None,
+    c_uint64,
+    POINTER(Name),
+    POINTER(Address),
+    c_size_t,
+    POINTER(Address),
+    c_size_t,
+    POINTER(Address),
+    c_size_t,
+)
 
 
 class Callbacks(Structure):
@@ -61,8 +68,12 @@ def change(_handle, _group, members, count, left, left_count, joined, joined_cou
     reasons = {
         each[i].reason for each, n in ((left, left_count), (joined, joined_count)) for i in range(n)
     }
-    report(members=people(members, count), left=people(left, left_count),
-        joined=people(joined, joined_count), reasons=sorted(reasons))  # fmt: skip
+    report(
+        members=people(members, count),
+        left=people(left, left_count),
+        joined=people(joined, joined_count),
+        reasons=sorted(reasons),
+    )
 
 
 def main():

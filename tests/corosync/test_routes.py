@@ -48,9 +48,13 @@ class Node:
             order.extend((id, message) for message in messages)
 
         self.members = SimpleNamespace(
-            client=SimpleNamespace(arrived=self._arrived), decode_update=json.loads, in_flight=0,
-            send_all=send_all, is_subscribed_to_data=True, subscribe_data=lambda on: None,
-        )  # fmt: skip
+            client=SimpleNamespace(arrived=self._arrived),
+            decode_update=json.loads,
+            in_flight=0,
+            send_all=send_all,
+            is_subscribed_to_data=True,
+            subscribe_data=lambda on: None,
+        )
         self.bridge = Bridge()
         self.bridge._open_services(id)
         self.bridge._group_stream = self.members

@@ -24,9 +24,16 @@ def load(tmp_path: Path, data: bytes) -> Settings:
 @pytest.mark.parametrize("encoding", ENCODINGS)
 @pytest.mark.parametrize(
     "change",
-    [("\n", "\r\n"), ("\n", "\r"), (" ", "\xa0"), ('"n1"', "n1  # me"), ("false", "No"),
-     ('"n1"', '"n1 "'), ("false\n", "off\n\x1a")],
-)  # fmt: skip
+    [
+        ("\n", "\r\n"),
+        ("\n", "\r"),
+        (" ", "\xa0"),
+        ('"n1"', "n1  # me"),
+        ("false", "No"),
+        ('"n1"', '"n1 "'),
+        ("false\n", "off\n\x1a"),
+    ],
+)
 def test_saved_and_typed_forms_give_the_same_settings(tmp_path: Path, encoding: str, change):
     data = TEXT.replace(*change).encode(encoding)
     assert load(tmp_path, data) == Settings(name="n1", port=5999, discovery=False)

@@ -33,9 +33,19 @@ BASE = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" 
 LENIENT = "Specified option '--force' is not supported"
 """What pcs refuses and we take: --force where there is nothing to force."""
 FREE = (
-    "nodes", "crm_config", "constraints", "acls", "tags", "alerts", "resources", "operations",
-    "instance_attributes", "meta_attributes", "utilization", "cluster_property_set",
-)  # fmt: skip
+    "nodes",
+    "crm_config",
+    "constraints",
+    "acls",
+    "tags",
+    "alerts",
+    "resources",
+    "operations",
+    "instance_attributes",
+    "meta_attributes",
+    "utilization",
+    "cluster_property_set",
+)
 
 
 def canonical(path: Path) -> bytes:
@@ -63,9 +73,14 @@ def theirs(path: Path, words: list[str]) -> tuple[int, str, str]:
     """Return how pcs ends on *path*."""
     env = dict(os.environ, LC_ALL="C.UTF-8", HOME=str(path.parent))
     done = subprocess.run(
-        ["pcs", "-f", str(path), *words], env=env, text=True, capture_output=True, timeout=60,
-        stdin=subprocess.DEVNULL, check=False,
-    )  # fmt: skip
+        ["pcs", "-f", str(path), *words],
+        env=env,
+        text=True,
+        capture_output=True,
+        timeout=60,
+        stdin=subprocess.DEVNULL,
+        check=False,
+    )
     return done.returncode, done.stdout, done.stderr
 
 

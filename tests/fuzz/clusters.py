@@ -80,20 +80,26 @@ def _promotable(d: Draft) -> None:
         if d.rng.random() < 0.6:
             d.transient(node, "master-p", d.rng.choice(("5", "10", "-1")))
     if d.rng.random() < 0.5:
-        d.add("configuration/constraints",
-              f'<rsc_colocation id="with-p" rsc="{d.top()}" with-rsc="pc" with-rsc-role="Promoted" '
-              f'score="{d.rng.choice(("INFINITY", "100", "-INFINITY"))}"/>')  # fmt: skip
-        d.add("configuration/constraints",
-              f'<rsc_order id="after-p" first="pc" first-action="promote" then="{d.top()}" '
-              'then-action="start"/>')  # fmt: skip
+        d.add(
+            "configuration/constraints",
+            f'<rsc_colocation id="with-p" rsc="{d.top()}" with-rsc="pc" with-rsc-role="Promoted" '
+            f'score="{d.rng.choice(("INFINITY", "100", "-INFINITY"))}"/>',
+        )
+        d.add(
+            "configuration/constraints",
+            f'<rsc_order id="after-p" first="pc" first-action="promote" then="{d.top()}" '
+            'then-action="start"/>',
+        )
 
 
 def _bundle(d: Draft) -> None:
     inner = small.primitive("s") if d.rng.random() < 0.6 else ""
     network = '<network control-port="3121"/>' if inner else ""
-    d.add("configuration/resources",
-          f'<bundle id="b"><podman image="i" replicas="{d.rng.randint(1, 2)}"/>{network}{inner}'
-          "</bundle>")  # fmt: skip
+    d.add(
+        "configuration/resources",
+        f'<bundle id="b"><podman image="i" replicas="{d.rng.randint(1, 2)}"/>{network}{inner}'
+        "</bundle>",
+    )
     if d.rng.random() < 0.5:
         started = small.operation("b-podman-0", "start", 2)
         agent = "ocf heartbeat podman"
@@ -102,18 +108,25 @@ def _bundle(d: Draft) -> None:
 
 def _ticket(d: Draft) -> None:
     policy = d.rng.choice(("stop", "demote", "fence", "freeze"))
-    d.add("configuration/constraints",
-          f'<rsc_ticket id="t" rsc="{d.top()}" ticket="T" loss-policy="{policy}"/>')  # fmt: skip
+    d.add(
+        "configuration/constraints",
+        f'<rsc_ticket id="t" rsc="{d.top()}" ticket="T" loss-policy="{policy}"/>',
+    )
     if d.rng.random() < 0.7:
-        d.add("status/tickets", f'<ticket_state id="T" granted="{d.rng.choice(("true", "false"))}" '
-              f'standby="{d.rng.choice(("true", "false"))}"/>')  # fmt: skip
+        d.add(
+            "status/tickets",
+            f'<ticket_state id="T" granted="{d.rng.choice(("true", "false"))}" '
+            f'standby="{d.rng.choice(("true", "false"))}"/>',
+        )
 
 
 def _capacity(d: Draft) -> None:
     d.option("placement-strategy", d.rng.choice(("utilization", "balanced", "minimal")))
     for node in d.nodes:
-        d.add(f"configuration/nodes/node[@uname='{node}']",
-              small.pairs("utilization", node, f"cpu={d.rng.randint(0, 3)}"))  # fmt: skip
+        d.add(
+            f"configuration/nodes/node[@uname='{node}']",
+            small.pairs("utilization", node, f"cpu={d.rng.randint(0, 3)}"),
+        )
     for body in d.tree.iterfind("configuration/resources//primitive"):
         if body.get("class") != "stonith" and d.rng.random() < 0.7:
             text = small.pairs("utilization", body.get("id", ""), f"cpu={d.rng.randint(1, 2)}")
@@ -138,14 +151,18 @@ def _sets(d: Draft) -> None:
 
 
 def _templates(d: Draft) -> None:
-    d.add("configuration/resources",
-          '<template id="tpl" class="ocf" provider="pacemaker" type="Dummy"><operations>'
-          '<op id="tpl-m" name="monitor" interval="10s"/></operations></template>'
-          '<primitive id="t1" template="tpl"/><primitive id="t2" template="tpl"/>')  # fmt: skip
+    d.add(
+        "configuration/resources",
+        '<template id="tpl" class="ocf" provider="pacemaker" type="Dummy"><operations>'
+        '<op id="tpl-m" name="monitor" interval="10s"/></operations></template>'
+        '<primitive id="t1" template="tpl"/><primitive id="t2" template="tpl"/>',
+    )
     d.add("configuration/tags", f'<tag id="tag"><obj_ref id="t1"/><obj_ref id="{d.top()}"/></tag>')
     name = d.rng.choice(("tpl", "tag"))
-    d.add("configuration/constraints",
-          f'<rsc_location id="tagged" rsc="{name}" node="{d.node()}" score="50"/>')  # fmt: skip
+    d.add(
+        "configuration/constraints",
+        f'<rsc_location id="tagged" rsc="{name}" node="{d.node()}" score="50"/>',
+    )
 
 
 def _remote(d: Draft) -> None:
@@ -155,8 +172,11 @@ def _remote(d: Draft) -> None:
         entry = small.operation("rem", "start", 2)
         d.history(d.nodes[0], small.history("rem", entry, agent="ocf pacemaker remote"))
         found = small.started(d.top()) if d.rng.random() < 0.5 else ""
-        d.add("status", '<node_state id="rem" uname="rem" remote_node="true"><lrm id="rem">'
-              f"<lrm_resources>{found}</lrm_resources></lrm></node_state>")  # fmt: skip
+        d.add(
+            "status",
+            '<node_state id="rem" uname="rem" remote_node="true"><lrm id="rem">'
+            f"<lrm_resources>{found}</lrm_resources></lrm></node_state>",
+        )
 
 
 def _guest(d: Draft) -> None:
@@ -176,12 +196,16 @@ def _rules(d: Draft) -> None:
         '<date_expression id="e" operation="date_spec"><date_spec id="ds" hours="9-17"/>'
         "</date_expression>",
     )
-    d.add("configuration/constraints",
-          f'<rsc_location id="ruled" rsc="{d.top()}"><rule id="rule" '
-          f'score="{d.rng.choice(("INFINITY", "-INFINITY", "30"))}">{d.rng.choice(tests)}</rule>'
-          "</rsc_location>")  # fmt: skip
-    d.add(f"configuration/nodes/node[@uname='{d.node()}']",
-          small.pairs("instance_attributes", "ruled", "kind=fast size=3"))  # fmt: skip
+    d.add(
+        "configuration/constraints",
+        f'<rsc_location id="ruled" rsc="{d.top()}"><rule id="rule" '
+        f'score="{d.rng.choice(("INFINITY", "-INFINITY", "30"))}">{d.rng.choice(tests)}</rule>'
+        "</rsc_location>",
+    )
+    d.add(
+        f"configuration/nodes/node[@uname='{d.node()}']",
+        small.pairs("instance_attributes", "ruled", "kind=fast size=3"),
+    )
 
 
 def _health(d: Draft) -> None:
@@ -191,16 +215,20 @@ def _health(d: Draft) -> None:
 
 def _topology(d: Draft) -> None:
     d.add("configuration/resources", '<primitive id="f2" class="stonith" type="fence_dummy"/>')
-    d.add("configuration/fencing-topology",
-          f'<fencing-level id="fl" target="{d.node()}" index="1" devices="f2"/>')  # fmt: skip
+    d.add(
+        "configuration/fencing-topology",
+        f'<fencing-level id="fl" target="{d.node()}" index="1" devices="f2"/>',
+    )
     d.option("priority-fencing-delay", d.rng.choice(("0", "15s")))
 
 
 def _discovery(d: Draft) -> None:
     how = d.rng.choice(("never", "exclusive"))
-    d.add("configuration/constraints",
-          f'<rsc_location id="disc" rsc="{d.top()}" node="{d.node()}" score="10" '
-          f'resource-discovery="{how}"/>')  # fmt: skip
+    d.add(
+        "configuration/constraints",
+        f'<rsc_location id="disc" rsc="{d.top()}" node="{d.node()}" score="10" '
+        f'resource-discovery="{how}"/>',
+    )
 
 
 def _lock(d: Draft) -> None:
@@ -218,9 +246,11 @@ def _failures(d: Draft) -> None:
 def _migration(d: Draft) -> None:
     d.add("configuration/resources", small.primitive("live", meta="allow-migrate=true"))
     d.history(d.nodes[0], small.started("live"))
-    d.add("configuration/constraints",
-          f'<rsc_location id="away" rsc="live" node="{d.nodes[0]}" score="-INFINITY"/>'
-          f'<rsc_order id="live-after" first="{d.top()}" then="live"/>')  # fmt: skip
+    d.add(
+        "configuration/constraints",
+        f'<rsc_location id="away" rsc="live" node="{d.nodes[0]}" score="-INFINITY"/>'
+        f'<rsc_order id="live-after" first="{d.top()}" then="live"/>',
+    )
 
 
 def _defaults(d: Draft) -> None:
@@ -239,9 +269,24 @@ def _stopped_role(d: Draft) -> None:
 
 
 FEATURES: Final[tuple[Feature, ...]] = (
-    _promotable, _bundle, _ticket, _capacity, _sets, _templates, _remote, _guest, _rules, _health,
-    _topology, _discovery, _lock, _failures, _migration, _defaults, _stopped_role,
-)  # fmt: skip
+    _promotable,
+    _bundle,
+    _ticket,
+    _capacity,
+    _sets,
+    _templates,
+    _remote,
+    _guest,
+    _rules,
+    _health,
+    _topology,
+    _discovery,
+    _lock,
+    _failures,
+    _migration,
+    _defaults,
+    _stopped_role,
+)
 
 
 def rich_cluster(plain: Cib, seed: int) -> Cib:

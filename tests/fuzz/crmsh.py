@@ -84,13 +84,21 @@ class Peer:
             name: str(directory / f"peer.{name}") for name in ("stdin", "stdout", "stderr")
         }
         env = dict(
-            os.environ, CIB_file=str(self.path), HOME=str(directory), LC_ALL="C.UTF-8", TERM="dumb",
+            os.environ,
+            CIB_file=str(self.path),
+            HOME=str(directory),
+            LC_ALL="C.UTF-8",
+            TERM="dumb",
             NO_COLOR="1",
-        )  # fmt: skip
+        )
         self.process = subprocess.Popen(
-            ["/usr/bin/python3", "-c", _SERVER], env=env, text=True, cwd=directory,
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-        )  # fmt: skip
+            ["/usr/bin/python3", "-c", _SERVER],
+            env=env,
+            text=True,
+            cwd=directory,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        )
 
     def run(self, words: list[str], text: str = "") -> Ended:
         """Return how `crm` ends with *words*, given *text* on standard input."""

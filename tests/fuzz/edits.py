@@ -61,15 +61,21 @@ def _replaced(history: etree._Element, *entries: tuple[str, int, int, int]) -> N
     for call, (task, interval, expected, code) in enumerate(entries, 50):
         name = f"{history.get('id')}_" + ("last_0" if interval == 0 else f"{task}_{interval}")
         etree.SubElement(
-            made, "lrm_rsc_op", {
-                "id": name, "operation": task, "call-id": str(call), "rc-code": str(code),
-                "op-status": "0", "interval": str(interval),
+            made,
+            "lrm_rsc_op",
+            {
+                "id": name,
+                "operation": task,
+                "call-id": str(call),
+                "rc-code": str(code),
+                "op-status": "0",
+                "interval": str(interval),
                 "operation_key": f"{history.get('id')}_{task}_{interval}",
                 "transition-key": f"1:1:{expected}:u",
                 "transition-magic": f"0:{code};1:1:{expected}:u",
                 "last-rc-change": "1780300000",
             },
-        )  # fmt: skip
+        )
     parent = history.getparent()
     assert parent is not None
     parent.replace(history, made)
@@ -140,9 +146,16 @@ def _set_attribute(rng: random.Random, tree: etree._Element) -> frozenset[str]:
     if state is None:
         return frozenset()
     name, value = rng.choice(
-        (("standby", "on"), ("standby", "off"), ("site", "x"), ("#health-disk", "red"),
-         ("maintenance", "true"), ("maintenance", "false"), ("shutdown", "0"))
-    )  # fmt: skip
+        (
+            ("standby", "on"),
+            ("standby", "off"),
+            ("site", "x"),
+            ("#health-disk", "red"),
+            ("maintenance", "true"),
+            ("maintenance", "false"),
+            ("shutdown", "0"),
+        )
+    )
     _set(state, name, value)
     return _name(state)
 
@@ -153,9 +166,11 @@ def _lose_or_find(rng: random.Random, tree: etree._Element) -> frozenset[str]:
         return frozenset()
     up = state.get("in_ccm") in ("false", "0")
     for name, value in {
-        "in_ccm": "true" if up else "false", "crmd": "online" if up else "offline",
-        "join": "member" if up else "down", "expected": "member",
-    }.items():  # fmt: skip
+        "in_ccm": "true" if up else "false",
+        "crmd": "online" if up else "offline",
+        "join": "member" if up else "down",
+        "expected": "member",
+    }.items():
         state.set(name, value)
     return _name(state)
 
@@ -169,9 +184,14 @@ def _reconfigure(rng: random.Random, tree: etree._Element) -> None:
             meta = etree.Element("meta_attributes", id=f"{chosen.get('id')}-new")
             chosen.insert(0, meta)
         name, value = rng.choice(
-            (("target-role", "Stopped"), ("migration-threshold", "1"), ("priority", "3"),
-             ("resource-stickiness", "7"), ("failure-timeout", "60s"))
-        )  # fmt: skip
+            (
+                ("target-role", "Stopped"),
+                ("migration-threshold", "1"),
+                ("priority", "3"),
+                ("resource-stickiness", "7"),
+                ("failure-timeout", "60s"),
+            )
+        )
         etree.SubElement(meta, "nvpair", id=f"{meta.get('id')}-{name}", name=name, value=value)
 
 
@@ -182,5 +202,9 @@ def _turn_quorum(rng: random.Random, tree: etree._Element) -> frozenset[str]:
 
 _LOCAL: tuple[Edit, ...] = (_fail, _fail, _fail, _come_out, _come_out, _clean)
 _WIDE: tuple[Edit, ...] = (
-    _find_orphan, _set_attribute, _lose_or_find, _reconfigure, _turn_quorum,
-)  # fmt: skip
+    _find_orphan,
+    _set_attribute,
+    _lose_or_find,
+    _reconfigure,
+    _turn_quorum,
+)

@@ -98,9 +98,28 @@ class Language:
 
     def value(self) -> str:
         return self.one(
-            "1", "x", "10.0.0.1", '"two words"', '"a;b"', '""', "/a/b", '"it\'s"', "a=b", "a,b",
-            "'single'", '"q\\"q"', "$x", "@x", "a:b", "#1", "*", "50%", "(x)", "{y}", "a\\b",
-        )  # fmt: skip
+            "1",
+            "x",
+            "10.0.0.1",
+            '"two words"',
+            '"a;b"',
+            '""',
+            "/a/b",
+            '"it\'s"',
+            "a=b",
+            "a,b",
+            "'single'",
+            '"q\\"q"',
+            "$x",
+            "@x",
+            "a:b",
+            "#1",
+            "*",
+            "50%",
+            "(x)",
+            "{y}",
+            "a\\b",
+        )
 
     def params(self) -> str:
         names = self.some("fake", "state", "op_sleep", "passwd", "envfile", "fail_start_on")
@@ -109,11 +128,18 @@ class Language:
     def meta(self) -> str:
         return " ".join(
             self.some(
-                "target-role=Stopped", "priority=5", "is-managed=false", "failure-timeout=60s",
-                "migration-threshold=3", "resource-stickiness=INFINITY", "allow-migrate=true",
-                "target-role=Started", "remote-node=guest1", "multiple-active=stop_start",
+                "target-role=Stopped",
+                "priority=5",
+                "is-managed=false",
+                "failure-timeout=60s",
+                "migration-threshold=3",
+                "resource-stickiness=INFINITY",
+                "allow-migrate=true",
+                "target-role=Started",
+                "remote-node=guest1",
+                "multiple-active=stop_start",
             )
-        )  # fmt: skip
+        )
 
     def rule(self) -> str:
         lead = self.opt(0.15, "$id=" + self.new("rl")) + self.opt(0.2, self.role())
@@ -131,14 +157,17 @@ class Language:
             f"{self.one('defined', 'not_defined')} pingd",
             f"pingd {self.one('lt', 'gt', 'lte', 'gte', 'eq', 'ne')} {self.one('9', 'abc', '1.5')}",
             f"x {self.one('string:', 'number:', 'version:', 'integer:')}{self.one('eq', 'gt')} 5",
-            "#uname eq node1", "#kind ne container", "#is_dc eq true", '#site eq "a b"',
+            "#uname eq node1",
+            "#kind ne container",
+            "#is_dc eq true",
+            '#site eq "a b"',
             f"date {self.one('lt', 'gt')} {self.date()}",
             f"date in start={self.date()} end={self.date()}",
             f"date in start={self.date()} {self.one('months=1', 'years=1')}",
             f"date in_range start={self.date()} end={self.date()}",
             f"date spec {self.spec()}",
             f"date date_spec {self.spec()}",
-        )  # fmt: skip
+        )
 
     def date(self) -> str:
         return self.one("2026-01-01", '"2026-06-01 12:00:00"', "2026-06-01T12:00:00Z", "20260101")
@@ -146,10 +175,19 @@ class Language:
     def spec(self) -> str:
         return " ".join(
             self.some(
-                "hours=9-16", "weekdays=1-5", "months=1-3", "monthdays=1", "years=2026", "moon=4",
-                "weeks=2", "yearsdays=5-9", "weekyears=2026", "minutes=5", "yeardays=1",
+                "hours=9-16",
+                "weekdays=1-5",
+                "months=1-3",
+                "monthdays=1",
+                "years=2026",
+                "moon=4",
+                "weeks=2",
+                "yearsdays=5-9",
+                "weekyears=2026",
+                "minutes=5",
+                "yeardays=1",
             )
-        )  # fmt: skip
+        )
 
     def set(self, word: str, contents: str) -> str:
         lead = self.opt(0.08, "$id=" + self.new("s"))
@@ -158,12 +196,25 @@ class Language:
     def op(self) -> str:
         name = self.one("monitor", "monitor", "monitor", "start", "stop", "promote", "notify")
         words = self.some(
-            "interval=10s", "interval=11", "timeout=30s", "timeout=60", "role=Promoted",
-            "role=Master", "role=Slave", "on-fail=restart", "enabled=false", "start-delay=5s",
-            "OCF_CHECK_LEVEL=10", "record-pending=true", "requires=quorum", "description=x",
-            '$id="opid"', "depth=1", "interval-origin=2026-01-01",
+            "interval=10s",
+            "interval=11",
+            "timeout=30s",
+            "timeout=60",
+            "role=Promoted",
+            "role=Master",
+            "role=Slave",
+            "on-fail=restart",
+            "enabled=false",
+            "start-delay=5s",
+            "OCF_CHECK_LEVEL=10",
+            "record-pending=true",
+            "requires=quorum",
+            "description=x",
+            '$id="opid"',
+            "depth=1",
+            "interval-origin=2026-01-01",
             least=0,
-        )  # fmt: skip
+        )
         tail = self.opt(0.05, "op_params", "z=1") + self.opt(0.05, "op_meta", "y=2")
         return " ".join(["op", name, *words]) + tail
 
@@ -172,9 +223,15 @@ class Language:
     def primitive(self, name: str) -> str:
         self.free.append(name)
         agent = self.one(
-            "ocf:pacemaker:Dummy", "ocf:pacemaker:Dummy", "Dummy", "ocf:pacemaker:Stateful",
-            "ocf:heartbeat:Dummy", "systemd:cron", "ocf:Dummy", "Stateful",
-        )  # fmt: skip
+            "ocf:pacemaker:Dummy",
+            "ocf:pacemaker:Dummy",
+            "Dummy",
+            "ocf:pacemaker:Stateful",
+            "ocf:heartbeat:Dummy",
+            "systemd:cron",
+            "ocf:Dummy",
+            "Stateful",
+        )
         parts = [f"primitive {name} {agent}"]
         if self.maybe(0.3):
             parts.append(
@@ -213,14 +270,25 @@ class Language:
         return f"group {name} {' '.join(members)}{tail}{self.opt(0.1, 'description=d')}"
 
     def make_clone(self) -> str:
-        member = self.one(*(n for n in self.named if n[0] == "g")) if self.maybe(0.2) and any(
-            n[0] == "g" for n in self.named) else self.taken()  # fmt: skip
+        member = (
+            self.one(*(n for n in self.named if n[0] == "g"))
+            if self.maybe(0.2) and any(n[0] == "g" for n in self.named)
+            else self.taken()
+        )
         word = self.one("clone", "clone", "ms", "master")
         meta = self.some(
-            "clone-max=2", "interleave=true", "notify=true", "master-max=1", "promotable=true",
-            "globally-unique=false", "clone-node-max=1", "master-node-max=1", "promoted-max=1",
-            "target-role=Started", "ordered=true",
-        )  # fmt: skip
+            "clone-max=2",
+            "interleave=true",
+            "notify=true",
+            "master-max=1",
+            "promotable=true",
+            "globally-unique=false",
+            "clone-node-max=1",
+            "master-node-max=1",
+            "promoted-max=1",
+            "target-role=Started",
+            "ordered=true",
+        )
         name = self.new(self.one("k", "m"))
         return (
             f"{word} {name} {member}{self.opt(0.6, 'meta', *meta)}{self.opt(0.05, 'params', 'x=1')}"
@@ -248,9 +316,12 @@ class Language:
 
     def make_location(self) -> str:
         located = self.one(
-            self.resource(), self.resource(), "/web-.*/", f"{{ {' '.join(self.resources())} }}",
+            self.resource(),
+            self.resource(),
+            "/web-.*/",
+            f"{{ {' '.join(self.resources())} }}",
             f"{{ {' '.join(self.resources())} sequential=false }}",
-        )  # fmt: skip
+        )
         options = self.opt(0.15, f"role={self.one(*ROLES)}")
         options += self.opt(0.15, f"resource-discovery={self.one('always', 'never', 'exclusive')}")
         if self.maybe(0.45):
@@ -270,12 +341,19 @@ class Language:
             words = " ".join(name + suffix for name in names)
             found.append(
                 self.one(
-                    words, words, f"( {words} )", f"[ {words} ]", f"({words})",
-                    f"( {words} sequential=true )", f"[ {words} sequential=true ]",
-                    f"( {words} require-all=false )", f"{{ {words} }}",
-                    f"( {words} require-all=true )", f"[ {words} require-all=true ]",
+                    words,
+                    words,
+                    f"( {words} )",
+                    f"[ {words} ]",
+                    f"({words})",
+                    f"( {words} sequential=true )",
+                    f"[ {words} sequential=true ]",
+                    f"( {words} require-all=false )",
+                    f"{{ {words} }}",
+                    f"( {words} require-all=true )",
+                    f"[ {words} require-all=true ]",
                 )
-            )  # fmt: skip
+            )
         return " ".join(found)
 
     def make_colocation(self) -> str:
@@ -300,19 +378,26 @@ class Language:
 
     def make_ticket(self) -> str:
         what = self.one(
-            self.with_suffix(self.resource(), *ROLES), self.sets(*ROLES),
+            self.with_suffix(self.resource(), *ROLES),
+            self.sets(*ROLES),
             " ".join(self.resources(2, 3)),
-        )  # fmt: skip
+        )
         loss = f"loss-policy={self.one('stop', 'demote', 'fence', 'freeze')}"
         return f"rsc_ticket {self.new('y')} ticketA: {what}{self.opt(0.4, loss)}"
 
     def make_property(self) -> str:
         lead = self.opt(0.2, self.one("$id=own", "own:", "cib-bootstrap-options:"))
         pairs = self.some(
-            "batch-limit=3", "stonith-enabled=false", "no-quorum-policy=freeze",
-            "maintenance-mode=true", "cluster-delay=90s", "symmetric-cluster=false", "my-own=1",
-            "cluster-name=demo", "pe-input-series-max=50",
-        )  # fmt: skip
+            "batch-limit=3",
+            "stonith-enabled=false",
+            "no-quorum-policy=freeze",
+            "maintenance-mode=true",
+            "cluster-delay=90s",
+            "symmetric-cluster=false",
+            "my-own=1",
+            "cluster-name=demo",
+            "pe-input-series-max=50",
+        )
         return f"property{lead}{self.opt(0.08, self.rule())} {' '.join(pairs)}"
 
     def make_defaults(self) -> str:
@@ -342,28 +427,47 @@ class Language:
             "node1:", "node2:", "pattern:node.*", "attr:rack=1", 'pattern:"a b"', least=0, most=2
         )
         words = " ".join(f"{target} {' '.join(devices)}" for target in targets) or " ".join(devices)
-        made = "\n".join(
-            f"primitive {name} stonith:fence_xvm" for name in ("s1", "s2", "s3")
-        )  # fmt: skip
+        made = "\n".join(f"primitive {name} stonith:fence_xvm" for name in ("s1", "s2", "s3"))
         return f"{made}\nfencing_topology {words}"
 
     def make_acl(self) -> str:
         role = self.new("r")
         what = (
-            'xpath:"//x[@id=\'a\']"', "ref:a", "tag:primitive", "type:primitive", "cib", "status",
-            "meta:a", "meta:a:target-role", "params:a", "params:a:ip", "utilization:a",
-            "location:a", "property", "property:batch-limit", "node", "node:node1", "nodeattr",
-            "nodeattr:site", "nodeutil", "xpath:/cib", "tag:node attribute:name",
-            'xpath:"//nodes" attribute:uname', "ref:a attr:value", "nosuch",
-        )  # fmt: skip
+            "xpath:\"//x[@id='a']\"",
+            "ref:a",
+            "tag:primitive",
+            "type:primitive",
+            "cib",
+            "status",
+            "meta:a",
+            "meta:a:target-role",
+            "params:a",
+            "params:a:ip",
+            "utilization:a",
+            "location:a",
+            "property",
+            "property:batch-limit",
+            "node",
+            "node:node1",
+            "nodeattr",
+            "nodeattr:site",
+            "nodeutil",
+            "xpath:/cib",
+            "tag:node attribute:name",
+            'xpath:"//nodes" attribute:uname',
+            "ref:a attr:value",
+            "nosuch",
+        )
         rules = " ".join(
             f"{self.one('read', 'write', 'deny')} {self.one(*what)}"
             for _ in range(self.random.randint(1, 3))
         )
         users = self.one(
-            f"acl_target {self.new('w')} {role}", f"acl_group {self.new('w')} {role}", "",
+            f"acl_target {self.new('w')} {role}",
+            f"acl_group {self.new('w')} {role}",
+            "",
             f"acl_target {self.new('w')} {role} {role}",
-        )  # fmt: skip
+        )
         return f"role {role} {rules}\n{users}".rstrip()
 
     def make_tag(self) -> str:
@@ -423,13 +527,21 @@ class Language:
         other = self.one(*self.named) if self.named else "a"
         group = self.one(*(n for n in self.named if n[0] == "g"), "g0")
         return self.one(
-            f"delete {name}", f"delete {other}", f"rename {name} {name}new", f"rename {other} new",
+            f"delete {name}",
+            f"delete {other}",
+            f"rename {name} {name}new",
+            f"rename {other} new",
             f"modgroup {group} add {self.one(*self.free) if self.free else 'a'}",
             f"modgroup {group} add {name} {self.one('before', 'after')} {self.resource()}",
             f"modgroup {group} remove {name}",
-            f"set {name}.fake 7", f"set {name}.priority 9", f"set {name}.nosuch 1",
+            f"set {name}.fake 7",
+            f"set {name}.priority 9",
+            f"set {name}.nosuch 1",
             f"property {self.one('batch-limit=7', 'my-own=2')}",
-            f"monitor {name} 77s", f"location late {name} 5: node2",
-            "filter 's/Dummy/Stateful/'", f"filter 's/priority=5/priority=6/' {name}",
-            f"delete {name} {self.resource()}", "erase",
-        )  # fmt: skip
+            f"monitor {name} 77s",
+            f"location late {name} 5: node2",
+            "filter 's/Dummy/Stateful/'",
+            f"filter 's/priority=5/priority=6/' {name}",
+            f"delete {name} {self.resource()}",
+            "erase",
+        )

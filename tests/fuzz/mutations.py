@@ -62,8 +62,16 @@ _CLONE_META: Final = {
     "promotable": ("true",),
     "clone-min": ("1", "2"),
 }
-_ON_FAIL: Final = ("ignore", "block", "stop", "restart", "standby", "fence", "demote",
-                   "restart-container")  # fmt: skip
+_ON_FAIL: Final = (
+    "ignore",
+    "block",
+    "stop",
+    "restart",
+    "standby",
+    "fence",
+    "demote",
+    "restart-container",
+)
 _RESULTS: Final = (
     ("0", "0"), ("1", "0"), ("7", "0"), ("8", "0"), ("9", "0"), ("5", "0"), ("6", "0"),
     ("190", "0"), ("1", "4"), ("1", "2"), ("193", "-1"), ("5", "7"),
@@ -88,9 +96,10 @@ def _set_pair(
         found = etree.Element(block, {"id": f"fuzz-{owner.get('id') or 'options'}-{block}"})
         owner.insert(0, found) if first else owner.append(found)
     etree.SubElement(
-        found, "nvpair",
+        found,
+        "nvpair",
         {"id": f"fuzz-{owner.get('id') or 'options'}-{name}", "name": name, "value": value},
-    )  # fmt: skip
+    )
 
 
 def _resources(tree: etree._Element, *tags: str) -> list[etree._Element]:
@@ -177,9 +186,14 @@ def _on_fail(tree: etree._Element, rng: random.Random) -> str:
 def _operation(tree: etree._Element, rng: random.Random) -> str:
     return _set(
         "configuration/resources//op",
-        *rng.choice((("interval", ("0", "7s")), ("enabled", ("false",)),
-                     ("role", ("Started", "Stopped", "Master", "Slave")))),
-    )(tree, rng)  # fmt: skip
+        *rng.choice(
+            (
+                ("interval", ("0", "7s")),
+                ("enabled", ("false",)),
+                ("role", ("Started", "Stopped", "Master", "Slave")),
+            )
+        ),
+    )(tree, rng)
 
 
 def _parameter(tree: etree._Element, rng: random.Random) -> str:
@@ -222,8 +236,15 @@ def _node_attribute(tree: etree._Element, rng: random.Random) -> str:
     if not found:
         return ""
     chosen = rng.choice(found)
-    name, value = rng.choice((("standby", "on"), ("maintenance", "true"), ("standby", "off"),
-                              ("#health", "red"), ("#health", "yellow")))  # fmt: skip
+    name, value = rng.choice(
+        (
+            ("standby", "on"),
+            ("maintenance", "true"),
+            ("standby", "off"),
+            ("#health", "red"),
+            ("#health", "yellow"),
+        )
+    )
     _set_pair(chosen, "instance_attributes", name, value)
     return f"node {chosen.get('uname')}: {name}={value}"
 
@@ -304,8 +325,11 @@ def _constraint(tree: etree._Element, rng: random.Random) -> str:
         if rng.random() < 0.15:
             given["influence"] = "false"
     else:
-        given |= {"first": one, "then": other,
-                  "kind": rng.choice(("Mandatory", "Optional", "Serialize"))}  # fmt: skip
+        given |= {
+            "first": one,
+            "then": other,
+            "kind": rng.choice(("Mandatory", "Optional", "Serialize")),
+        }
         if rng.random() < 0.3:
             given["first-action"] = rng.choice(("promote", "stop", "demote", "start"))
             given["then-action"] = rng.choice(("promote", "stop", "demote", "start"))
@@ -365,11 +389,13 @@ def _set_of(tree: etree._Element, rng: random.Random) -> str:
     if home is None or len(names) < 3:
         return ""
     picked = rng.sample(names, min(len(names), 4))
-    kind, more = rng.choice((
-        ("rsc_order", {"kind": rng.choice(("Mandatory", "Optional", "Serialize"))}),
-        ("rsc_colocation", {"score": rng.choice(_SCORES)}),
-        ("rsc_ticket", {"ticket": "ticketA", "loss-policy": rng.choice(("stop", "demote"))}),
-    ))  # fmt: skip
+    kind, more = rng.choice(
+        (
+            ("rsc_order", {"kind": rng.choice(("Mandatory", "Optional", "Serialize"))}),
+            ("rsc_colocation", {"score": rng.choice(_SCORES)}),
+            ("rsc_ticket", {"ticket": "ticketA", "loss-policy": rng.choice(("stop", "demote"))}),
+        )
+    )
     name = f"fuzz-{len(home)}"
     constraint = etree.SubElement(home, kind, {"id": name, **more})
     for number, part in enumerate((picked[:2], picked[2:])):

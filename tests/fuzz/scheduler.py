@@ -76,8 +76,18 @@ def random_cluster(seed: int, *, most: int = 5) -> Cib:
 
 
 def _meta(rng: random.Random) -> str:
-    return rng.choice(("", "", "", "priority=5", "target-role=Stopped", "is-managed=false",
-                       "resource-stickiness=50", "migration-threshold=1"))  # fmt: skip
+    return rng.choice(
+        (
+            "",
+            "",
+            "",
+            "priority=5",
+            "target-role=Stopped",
+            "is-managed=false",
+            "resource-stickiness=50",
+            "migration-threshold=1",
+        )
+    )
 
 
 def _constraints(rng: random.Random, tops: list[str], nodes: list[str]) -> Iterator[str]:
@@ -86,14 +96,19 @@ def _constraints(rng: random.Random, tops: list[str], nodes: list[str]) -> Itera
         kind = rng.choice(("location", "colocation", "order"))
         score = rng.choice(_SCORES)
         if kind == "location":
-            yield (f'<rsc_location id="l{number}" rsc="{one}" node="{rng.choice(nodes)}" '
-                   f'score="{score}"/>')  # fmt: skip
+            yield (
+                f'<rsc_location id="l{number}" rsc="{one}" node="{rng.choice(nodes)}" '
+                f'score="{score}"/>'
+            )
         elif one != other and kind == "colocation":
-            yield (f'<rsc_colocation id="k{number}" rsc="{one}" with-rsc="{other}" '
-                   f'score="{score}"/>')  # fmt: skip
+            yield (
+                f'<rsc_colocation id="k{number}" rsc="{one}" with-rsc="{other}" score="{score}"/>'
+            )
         elif one != other:
-            yield (f'<rsc_order id="o{number}" first="{one}" then="{other}" '
-                   f'kind="{rng.choice(("Mandatory", "Optional", "Serialize"))}"/>')  # fmt: skip
+            yield (
+                f'<rsc_order id="o{number}" first="{one}" then="{other}" '
+                f'kind="{rng.choice(("Mandatory", "Optional", "Serialize"))}"/>'
+            )
 
 
 def _histories(
@@ -147,8 +162,13 @@ def golden(count: int, seed: int) -> Iterator[Case]:
 
 def shrunk(tree: etree._Element, differs: Callable[[etree._Element], bool]) -> etree._Element:
     """Return the smallest document that is found to differ still."""
-    paths = ("configuration/constraints/*", "configuration/resources/*", "status/*/lrm/*/*",
-             "configuration/resources//nvpair", "configuration/resources//op")  # fmt: skip
+    paths = (
+        "configuration/constraints/*",
+        "configuration/resources/*",
+        "status/*/lrm/*/*",
+        "configuration/resources//nvpair",
+        "configuration/resources//op",
+    )
     for path in paths:
         for index in reversed(range(len(tree.findall(path)))):
             smaller = deepcopy(tree)

@@ -63,9 +63,15 @@ class Words:
 
     def meta(self) -> list[str]:
         return self.some(
-            "priority=5", "target-role=Stopped", "migration-threshold=3", "is-managed=false",
-            "resource-stickiness=7", "priority=", "failure-timeout=1min", "colour=red",
-        )  # fmt: skip
+            "priority=5",
+            "target-role=Stopped",
+            "migration-threshold=3",
+            "is-managed=false",
+            "resource-stickiness=7",
+            "priority=",
+            "failure-timeout=1min",
+            "colour=red",
+        )
 
     def op(self) -> list[str]:
         words = [self.one("monitor", "monitor", "start", "stop", "promote", "status")]
@@ -125,9 +131,14 @@ class Words:
 
     def make_create(self) -> list[str]:
         agent = self.one(
-            "ocf:pacemaker:Dummy", "ocf:pacemaker:Dummy", "ocf:pacemaker:Stateful",
-            "ocf:heartbeat:IPaddr2", "Dummy", "ocf:heartbeat:Nothing", "systemd:haproxy",
-        )  # fmt: skip
+            "ocf:pacemaker:Dummy",
+            "ocf:pacemaker:Dummy",
+            "ocf:pacemaker:Stateful",
+            "ocf:heartbeat:IPaddr2",
+            "Dummy",
+            "ocf:heartbeat:Nothing",
+            "systemd:haproxy",
+        )
         words = ["resource", "create", self.one(*PRIMITIVES, "1x", "sp ace"), agent]
         if agent.endswith("IPaddr2"):
             words += self.opt(0.8, "ip=10.0.0.1") + self.opt(0.2, "nic=eth0")
@@ -137,13 +148,22 @@ class Words:
         words += ["meta", *self.meta()] if self.maybe(0.3) else []
         words += self.random.choice(
             (
-                [], [], [],
-                ["clone"], ["clone", "interleave=true"], ["clone", "myc", "meta", "clone-max=2"],
-                ["promotable"], ["promotable", "promoted-max=1"],
-                ["--group", "g"], ["--group", "g", "--before", "a"], ["--group", "h"],
-                ["bundle", "bu"], ["--disabled"], ["--no-default-ops"],
+                [],
+                [],
+                [],
+                ["clone"],
+                ["clone", "interleave=true"],
+                ["clone", "myc", "meta", "clone-max=2"],
+                ["promotable"],
+                ["promotable", "promoted-max=1"],
+                ["--group", "g"],
+                ["--group", "g", "--before", "a"],
+                ["--group", "h"],
+                ["bundle", "bu"],
+                ["--disabled"],
+                ["--no-default-ops"],
             )
-        )  # fmt: skip
+        )
         return words
 
     def make_create_again(self) -> list[str]:
@@ -309,10 +329,15 @@ class Words:
             words += self.opt(
                 0.4,
                 self.one(
-                    "sequential=false", "require-all=true", "role=Started", "action=start",
-                    "action=jump", "role=Boss", "sequential=x",
+                    "sequential=false",
+                    "require-all=true",
+                    "role=Started",
+                    "action=start",
+                    "action=jump",
+                    "role=Boss",
+                    "sequential=x",
                 ),
-            )  # fmt: skip
+            )
         words += ["setoptions"] if kind == "ticket" or self.maybe() else []
         if words[-1] == "setoptions":
             options = {
@@ -410,10 +435,17 @@ class Words:
     def make_property(self) -> list[str]:
         if self.maybe(0.7):
             pairs = self.some(
-                "stonith-enabled=false", "batch-limit=3", "batch-limit=x", "cluster-delay=9s",
-                "no-quorum-policy=freeze", "no-quorum-policy=", "nosuch=1",
-                "maintenance-mode=maybe", "cluster-infrastructure=x", "stop-all-resources=on",
-            )  # fmt: skip
+                "stonith-enabled=false",
+                "batch-limit=3",
+                "batch-limit=x",
+                "cluster-delay=9s",
+                "no-quorum-policy=freeze",
+                "no-quorum-policy=",
+                "nosuch=1",
+                "maintenance-mode=maybe",
+                "cluster-infrastructure=x",
+                "stop-all-resources=on",
+            )
             return ["property", "set", *pairs]
         return ["property", "unset", *self.some("batch-limit", "stonith-enabled", "nosuch")]
 

@@ -236,23 +236,37 @@ def _language() -> Iterator[str]:
     yield from _section("PLACEHOLDERS")
     yield from _items(
         [
-            ("ID", "A name that starts with a letter or an underscore, and contains only letters, "
-             "digits, underscores, dots and hyphens."),
-            ("AGENT", "CLASS:PROVIDER:TYPE or @TEMPLATE. For ocf:heartbeat agents, the type alone "
-             "is sufficient."),
+            (
+                "ID",
+                "A name that starts with a letter or an underscore, and contains only letters, "
+                "digits, underscores, dots and hyphens.",
+            ),
+            (
+                "AGENT",
+                "CLASS:PROVIDER:TYPE or @TEMPLATE. For ocf:heartbeat agents, the type alone "
+                "is sufficient.",
+            ),
             ("SCORE", "A number, inf (always) or -inf (never)."),
             ("RESOURCE[:ROLE]", "A resource with an optional role, such as Started or Promoted."),
-            ("EXPRESSION", "A comparison (ATTRIBUTE lt|gt|lte|gte|eq|ne VALUE), an existence test "
-             "(defined|not_defined ATTRIBUTE) or a date test (date lt|gt|in|spec ...). Expressions "
-             'can be combined with "and" or "or", and grouped with parentheses.'),
-            ("( A B )", "In a colocation or order constraint, a set of resources that do not "
-             "depend on each other."),
-            ("[ A B ]", "In an order constraint, a set in which only one resource has to be "
-             "running."),
+            (
+                "EXPRESSION",
+                "A comparison (ATTRIBUTE lt|gt|lte|gte|eq|ne VALUE), an existence test "
+                "(defined|not_defined ATTRIBUTE) or a date test (date lt|gt|in|spec ...). Expressions "
+                'can be combined with "and" or "or", and grouped with parentheses.',
+            ),
+            (
+                "( A B )",
+                "In a colocation or order constraint, a set of resources that do not "
+                "depend on each other.",
+            ),
+            (
+                "[ A B ]",
+                "In an order constraint, a set in which only one resource has to be running.",
+            ),
             ("DEVICES", "A comma-separated list of fence devices that form one fencing level."),
             ("SELECTOR", "xpath:PATH, ref:ID, tag:ELEMENT or type:KIND."),
         ]
-    )  # fmt: skip
+    )
     yield from _see(["pcsx-configure(8)", "pcsx-options(7)"])
 
 

@@ -74,9 +74,12 @@ class Bmc:
         words = ["ipmi_sim", "-n", "-c", "lan.conf", "-f", "sim.emu", "-s", "state"]
         with (self.place / "log").open("ab") as log:
             self._process = subprocess.Popen(
-                ["ip", "netns", "exec", self.lab.outside, *words], cwd=self.place,
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-            )  # fmt: skip
+                ["ip", "netns", "exec", self.lab.outside, *words],
+                cwd=self.place,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
         listening = f":{self.port:04X} "
         table = Path(f"/proc/{self._process.pid}/net/udp")
         until(lambda: listening in table.read_text(), 20, f"the BMC of {self.machine.name}")

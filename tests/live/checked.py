@@ -22,8 +22,26 @@ def serve(cluster: Cluster) -> None:
     sh(["ip", "-n", lab.switch, "link", "add", "br1", "up", "type", "bridge"])
     ends = {each.number: each.space for each in lab.machines} | {250: lab.outside}
     for number, space in ends.items():
-        sh(["ip", "-n", lab.switch, "link", "add", f"c{number}", "master", "br1", "up",
-            "type", "veth", "peer", "name", "eth1", "netns", space])  # fmt: skip
+        sh(
+            [
+                "ip",
+                "-n",
+                lab.switch,
+                "link",
+                "add",
+                f"c{number}",
+                "master",
+                "br1",
+                "up",
+                "type",
+                "veth",
+                "peer",
+                "name",
+                "eth1",
+                "netns",
+                space,
+            ]
+        )
         batch = f"addr add {CLIENTS}.{number}/24 dev eth1\nlink set eth1 up\n"
         sh(["ip", "-n", space, "-b", "-"], input=batch)
     for machine in lab.machines:

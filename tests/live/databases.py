@@ -181,10 +181,15 @@ class LabPostgresql(LabDatabase):
         first = self.lab.machines[0]
         self.run_program(first, "initdb --no-sync --auth=reject /srv/data")
         append(
-            first, self.config, f"listen_addresses = '{first.address}'",
-            f"port = {self.port}", "unix_socket_directories = '.'",
-            "unix_socket_permissions = 0700", "statement_timeout = '2h'", "log_connections = on",
-        )  # fmt: skip
+            first,
+            self.config,
+            f"listen_addresses = '{first.address}'",
+            f"port = {self.port}",
+            "unix_socket_directories = '.'",
+            "unix_socket_permissions = 0700",
+            "statement_timeout = '2h'",
+            "log_connections = on",
+        )
         first.run(": >/srv/data/pg_hba.conf")
         rules = ("local postgres daemon peer", "host postgres app samenet scram-sha-256", *ACCESS)
         append(first, "/srv/data/pg_hba.conf", *rules)
@@ -242,13 +247,24 @@ class LabGalera(LabDatabase):
                 machine, "/srv", "/var/lib/mysql", "/etc/mysql/mariadb.conf.d", owner="mysql"
             )
             append(
-                machine, self.config, "[client-server]",
-                f"socket={socket}", "[mysqld]", f"datadir={data}", "innodb_log_file_size=8M",
-                f"local_infile={int(not self.is_hardened)}", "[galera]", "wsrep_on=ON",
-                "wsrep_provider=/usr/lib/galera/libgalera_smm.so", "wsrep_sst_method=mariabackup",
-                'wsrep_provider_options="gcache.size=8M;pc.recovery=false"', "binlog_format=row",
-                "wsrep_cluster_address=gcomm://n1", "bind_address=0.0.0.0", "skip_name_resolve",
-            )  # fmt: skip
+                machine,
+                self.config,
+                "[client-server]",
+                f"socket={socket}",
+                "[mysqld]",
+                f"datadir={data}",
+                "innodb_log_file_size=8M",
+                f"local_infile={int(not self.is_hardened)}",
+                "[galera]",
+                "wsrep_on=ON",
+                "wsrep_provider=/usr/lib/galera/libgalera_smm.so",
+                "wsrep_sst_method=mariabackup",
+                'wsrep_provider_options="gcache.size=8M;pc.recovery=false"',
+                "binlog_format=row",
+                "wsrep_cluster_address=gcomm://n1",
+                "bind_address=0.0.0.0",
+                "skip_name_resolve",
+            )
             machine.run("install -d -o mysql /var/log/mysql")
             machine.run("mariadb-install-db --user=mysql --skip-test-db")
         return f"nodes={','.join(machine.name for machine in self.lab.machines)}"

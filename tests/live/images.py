@@ -9,9 +9,20 @@ from pathlib import Path
 from tests.live.lab import HERE
 
 APPLETS = (
-    "sh", "cat", "echo", "httpd", "kill", "mkdir", "mkfifo", "nc", "printf", "rm", "setsid",
-    "sleep", "true",
-)  # fmt: skip
+    "sh",
+    "cat",
+    "echo",
+    "httpd",
+    "kill",
+    "mkdir",
+    "mkfifo",
+    "nc",
+    "printf",
+    "rm",
+    "setsid",
+    "sleep",
+    "true",
+)
 
 
 def image() -> bytes:

@@ -94,8 +94,23 @@ class Machine:
         self.place.mkdir(exist_ok=True)
         sh(["ip", "netns", "add", self.space])
         plug, switch = f"p{self.number}", self.lab.switch
-        sh(["ip", "link", "add", plug, "netns", switch, "type", "veth", "peer", "name", "eth0",
-            "netns", self.space])  # fmt: skip
+        sh(
+            [
+                "ip",
+                "link",
+                "add",
+                plug,
+                "netns",
+                switch,
+                "type",
+                "veth",
+                "peer",
+                "name",
+                "eth0",
+                "netns",
+                self.space,
+            ]
+        )
         sh(["ip", "-n", switch, "link", "set", plug, "master", "br0", "up"])
         batch = f"link set lo up\naddr add {self.address}/24 dev eth0\nlink set eth0 up\n"
         sh(["ip", "-n", self.space, "-b", "-"], input=batch)
@@ -112,11 +127,30 @@ class Machine:
         ready.unlink(missing_ok=True)
         with (self.place / "console").open("ab") as console:
             self._holder = subprocess.Popen(
-                ["ip", "netns", "exec", self.space, "unshare", "-m", "-p", "-u", "--fork",
-                 "--kill-child", "--mount-proc", "bash", str(HERE / "boot.sh"), self.name,
-                 str(self.place), str(self.lab.agents), *OWN],
-                stdin=subprocess.DEVNULL, stdout=console, stderr=console, start_new_session=True,
-            )  # fmt: skip
+                [
+                    "ip",
+                    "netns",
+                    "exec",
+                    self.space,
+                    "unshare",
+                    "-m",
+                    "-p",
+                    "-u",
+                    "--fork",
+                    "--kill-child",
+                    "--mount-proc",
+                    "bash",
+                    str(HERE / "boot.sh"),
+                    self.name,
+                    str(self.place),
+                    str(self.lab.agents),
+                    *OWN,
+                ],
+                stdin=subprocess.DEVNULL,
+                stdout=console,
+                stderr=console,
+                start_new_session=True,
+            )
         until(ready.exists, 20, f"{self.name} boots")
         children = Path(f"/proc/{self._holder.pid}/task/{self._holder.pid}/children").read_text()
         self.init = int(children.split()[0])
@@ -159,9 +193,14 @@ class Machine:
     def run(self, command: str, *, check: bool = True, timeout_s: float = 120) -> Ran:
         """Run a shell command inside and wait for it."""
         done = subprocess.run(
-            self._inside(command), capture_output=True, text=True, timeout=timeout_s, check=False,
-            stdin=subprocess.DEVNULL, env=self.lab.environment,
-        )  # fmt: skip
+            self._inside(command),
+            capture_output=True,
+            text=True,
+            timeout=timeout_s,
+            check=False,
+            stdin=subprocess.DEVNULL,
+            env=self.lab.environment,
+        )
         if check and done.returncode:
             output = f"{done.stdout[-3000:]}{done.stderr[-3000:]}"
             failure = waiting.failure_of(done.returncode)
@@ -271,11 +310,40 @@ class Lab:
         self._sweep()
         for space in (self.switch, self.outside):
             sh(["ip", "netns", "add", space])
-        sh(["ip", "-n", self.switch, "link", "add", "br0", "type", "bridge", "stp_state", "0",
-            "mcast_snooping", "0"])  # fmt: skip
+        sh(
+            [
+                "ip",
+                "-n",
+                self.switch,
+                "link",
+                "add",
+                "br0",
+                "type",
+                "bridge",
+                "stp_state",
+                "0",
+                "mcast_snooping",
+                "0",
+            ]
+        )
         sh(["ip", "-n", self.switch, "link", "set", "br0", "up"])
-        sh(["ip", "link", "add", "pout", "netns", self.switch, "type", "veth", "peer", "name",
-            "eth0", "netns", self.outside])  # fmt: skip
+        sh(
+            [
+                "ip",
+                "link",
+                "add",
+                "pout",
+                "netns",
+                self.switch,
+                "type",
+                "veth",
+                "peer",
+                "name",
+                "eth0",
+                "netns",
+                self.outside,
+            ]
+        )
         sh(["ip", "-n", self.switch, "link", "set", "pout", "master", "br0", "up"])
         batch = f"link set lo up\naddr add {NET}.250/24 dev eth0\nlink set eth0 up\n"
         sh(["ip", "-n", self.outside, "-b", "-"], input=batch)
@@ -452,8 +520,9 @@ class Probe:
         self._lab, self._address = lab, address
         self._process = subprocess.Popen(
             ["ip", "netns", "exec", lab.outside, sys.executable, str(HERE / "probe.py"), address],
-            stdout=subprocess.PIPE, text=True,
-        )  # fmt: skip
+            stdout=subprocess.PIPE,
+            text=True,
+        )
         self._over = threading.Event()
         self._doubled: list[tuple[float, tuple[str, ...]]] = []
         self._watcher = threading.Thread(target=self._watch, daemon=True)

@@ -42,8 +42,11 @@ class SystemdMachine(Machine):
         """Have the rig do something with this machine."""
         done = subprocess.run(
             [str(RIG), words[0], str(self.place), *words[1:]],
-            capture_output=True, text=True, timeout=60, check=False,
-        )  # fmt: skip
+            capture_output=True,
+            text=True,
+            timeout=60,
+            check=False,
+        )
         assert done.returncode == 0, f"{self.name}: {words}: {done.stdout}{done.stderr}"
         return done.stdout
 

@@ -91,5 +91,6 @@ def test_libsam_restarts_a_program_that_hangs(lab: Lab):
     assert log.read_text().splitlines() == ["1 ", "2 kept"]
     until(
         lambda: ".state (str) = running" in machine.run("corosync-cmapctl resources.process").out,
-        10, "its state is in the cmap",
-    )  # fmt: skip
+        10,
+        "its state is in the cmap",
+    )

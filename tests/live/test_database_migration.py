@@ -144,9 +144,12 @@ def test_sentinel_set_is_adopted_without_a_restart_and_released():
             append(machine, database.config, "appendonly no", 'save ""', *source)
             machine.spawn(f"{start} {database.config}", "redis.log")
             append(
-                machine, "/srv/sentinel.conf", f"sentinel monitor db {primary.address} 6379 2",
-                f"sentinel auth-pass db {PASSWORD}", "dir /srv",
-            )  # fmt: skip
+                machine,
+                "/srv/sentinel.conf",
+                f"sentinel monitor db {primary.address} 6379 2",
+                f"sentinel auth-pass db {PASSWORD}",
+                "dir /srv",
+            )
             machine.spawn(f"{PROGRAM} /srv/sentinel.conf --sentinel", "sentinel.log")
         database.await_write(primary.address)
         database.await_copies()

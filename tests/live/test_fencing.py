@@ -118,8 +118,9 @@ def is_shown_waiting(made: Powered, victim: Machine, reason: str) -> None:
             waits = f"It is waiting for {victim.name} to be fenced."
             until(
                 lambda at=machine, waits=waits: waits in made.pcsx("why vip", at).out,
-                10, "the reason",
-            )  # fmt: skip
+                10,
+                "the reason",
+            )
             why = made.pcsx("why vip", machine).out
             assert re.search(reason, why), why
             status = made.pcsx("status", machine).out
@@ -172,8 +173,9 @@ def test_nobody_takes_the_address_before_a_slow_bmc_has_cut_its_holder_off(made:
             case["target"] == victim.name
             for case in made.raw_status(survivor)["cluster"]["fencing"]["open"]
         ),
-        30, "its fencing is under way",
-    )  # fmt: skip
+        30,
+        "its fencing is under way",
+    )
     is_shown_waiting(made, victim, "Fencing is in progress")
     until(lambda: victim.init != life or elsewhere(made, victim), 60, "it is cut off")
     assert not elsewhere(made, victim)
@@ -218,9 +220,10 @@ def test_a_bmc_that_cannot_be_used_recovers_nothing_until_it_can_or_a_person_vou
     until(lambda: victim.name not in made.online(survivor), 30, "it is lost")
     begun = time.time()
     until(
-        lambda: made.history(victim.name)["began_s"] >= int(begun) and failed(made, victim), 60,
+        lambda: made.history(victim.name)["began_s"] >= int(begun) and failed(made, victim),
+        60,
         "the cluster's own fencing has begun",
-    )  # fmt: skip
+    )
     is_shown_waiting(made, victim, reason)
     assert not elsewhere(made, victim)
     if by_hand:

@@ -101,8 +101,11 @@ def test_a_node_in_standby_is_seen_alike(made: Cluster, tmp_path: Path):
 
 def test_a_resource_that_failed_is_seen_alike(made: Cluster, tmp_path: Path):
     # Without a threshold of its own, its start would be retried between the two readings.
-    made.pcsx("resource create f ocf:heartbeat:Filesystem device=/nowhere directory=/nowhere "
-              "fstype=ext4 meta migration-threshold=1 --wait=30", check=False)  # fmt: skip
+    made.pcsx(
+        "resource create f ocf:heartbeat:Filesystem device=/nowhere directory=/nowhere "
+        "fstype=ext4 meta migration-threshold=1 --wait=30",
+        check=False,
+    )
     made.settle()
     seen = ours(made)
     assert theirs(made, tmp_path) == seen

@@ -31,9 +31,19 @@ EMPTY: Final = (
     b"</configuration><status/></cib>"
 )
 FREE: Final = (
-    "nodes", "crm_config", "constraints", "acls", "tags", "alerts", "resources", "operations",
-    "instance_attributes", "meta_attributes", "utilization", "cluster_property_set",
-)  # fmt: skip
+    "nodes",
+    "crm_config",
+    "constraints",
+    "acls",
+    "tags",
+    "alerts",
+    "resources",
+    "operations",
+    "instance_attributes",
+    "meta_attributes",
+    "utilization",
+    "cluster_property_set",
+)
 """Elements whose children may stand in any order."""
 
 STORIES: Final = {
@@ -213,8 +223,10 @@ class Theirs:
         script = Path(__file__).with_name("pcs_words.py")
         self.child = subprocess.Popen(
             ["/usr/bin/python3", "-Es", script],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
-        )  # fmt: skip
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
 
     def __call__(self, words: list[str]) -> dict[str, Any]:
         assert self.child.stdin is not None and self.child.stdout is not None

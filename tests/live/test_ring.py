@@ -165,9 +165,19 @@ def test_a_replayed_capture_of_an_earlier_boot_changes_nothing(three: Cluster, f
     signal_to(victim, signal.SIGTERM)  # fencing would delay the handshake beyond the capture
     until(lambda: not daemons(victim), 60, "the daemon is gone")
     recorder = subprocess.Popen(
-        ["ip", "netns", "exec", three.lab.switch, sys.executable, str(HERE / "wire.py"),
-         "capture", str(kept), "6"], stdout=subprocess.PIPE,
-    )  # fmt: skip
+        [
+            "ip",
+            "netns",
+            "exec",
+            three.lab.switch,
+            sys.executable,
+            str(HERE / "wire.py"),
+            "capture",
+            str(kept),
+            "6",
+        ],
+        stdout=subprocess.PIPE,
+    )
     rejoin(three, victim)  # so that the capture has a handshake in it
     recorder.communicate(timeout=30)
     strike_daemons(victim, signal.SIGKILL)

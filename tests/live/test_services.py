@@ -129,9 +129,11 @@ def test_postgresql_is_promoted_fails_over_and_rejoins(made: Cluster, figure: Ca
     data = "/var/lib/pcsx/pg/data"
     first = lab.machines[0]
     for machine in lab.machines:
-        machine.run("mkdir -p /var/lib/pcsx/pg/tmp && chmod 711 /var/lib/pcsx && "
-                    "chown -R postgres /var/lib/pcsx/pg && mkdir -p /run/pg && "
-                    "chown postgres /run/pg")  # fmt: skip
+        machine.run(
+            "mkdir -p /var/lib/pcsx/pg/tmp && chmod 711 /var/lib/pcsx && "
+            "chown -R postgres /var/lib/pcsx/pg && mkdir -p /run/pg && "
+            "chown postgres /run/pg"
+        )
     first.run(f"su postgres -c '{bin}/initdb -A trust -D {data} >/dev/null'")
     settings = (
         "listen_addresses = '*'\nunix_socket_directories = '/run/pg'\nwal_level = replica\n"
@@ -270,8 +272,9 @@ def test_alerts_tell_each_recipient_what_they_select_and_a_hanging_one_is_ended(
     assert not heard(made, "quiet", "resource") and not heard(made, "quiet", "node")
     until(
         lambda: any(each.get("CRM_alert_desc") == "lost" for each in heard(made, "ops", "node")),
-        20, "ops is told of the node",
-    )  # fmt: skip
+        20,
+        "ops is told of the node",
+    )
     tested = made.pcsx("alert test tell attribute")
     assert tested.out.count(": ok") == 2
     hangs = made.pcsx("alert test hang", check=False)

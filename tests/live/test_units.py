@@ -113,9 +113,11 @@ def node() -> Iterator[Node]:
         booted = made.rig("start", "n1")
         assert booted.returncode == 0, booted.stderr
         try:
-            made.run("ip link set lo up; mkdir -p /etc/pcsx; head -c 32 /dev/urandom "
-                     ">/etc/pcsx/bootstrap.key; chmod 600 /etc/pcsx/bootstrap.key; "
-                     "groupadd --system --force pcsx; systemctl start pcsx")  # fmt: skip
+            made.run(
+                "ip link set lo up; mkdir -p /etc/pcsx; head -c 32 /dev/urandom "
+                ">/etc/pcsx/bootstrap.key; chmod 600 /etc/pcsx/bootstrap.key; "
+                "groupadd --system --force pcsx; systemctl start pcsx"
+            )
             made.pcsx("cluster setup one n1=127.0.0.1")
             made.pcsx("property set stonith-enabled=false")
             yield made

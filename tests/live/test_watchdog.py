@@ -201,11 +201,22 @@ def _with_python(root: Path) -> None:
         shutil.copy(library, root / library[1:])
     modules = root / f"usr/lib/{source.name}"
     shutil.copytree(
-        source, modules, ignore=shutil.ignore_patterns(
-            "test", "tests", "site-packages", "dist-packages", "__pycache__", "idlelib",
-            "lib2to3", "ensurepip", "config-*", "tkinter", "*.so",
-        )
-    )  # fmt: skip
+        source,
+        modules,
+        ignore=shutil.ignore_patterns(
+            "test",
+            "tests",
+            "site-packages",
+            "dist-packages",
+            "__pycache__",
+            "idlelib",
+            "lib2to3",
+            "ensurepip",
+            "config-*",
+            "tkinter",
+            "*.so",
+        ),
+    )
     (modules / "lib-dynload").mkdir(exist_ok=True)
     for file in extensions:
         shutil.copy(file, modules / "lib-dynload")

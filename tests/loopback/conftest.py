@@ -56,8 +56,12 @@ class Town:
         return subprocess.run(
             [sys.executable, "-m", "pcsx", *words],
             env={**os.environ, "PCSX_SOCKET": self[at].socket},
-            capture_output=True, text=True, timeout=120, check=False, stdin=subprocess.DEVNULL,
-        )  # fmt: skip
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+            stdin=subprocess.DEVNULL,
+        )
 
     def json(self, at: str, *words: str) -> Any:
         """Return the `data` of `pcsx WORDS --json`; it must succeed."""

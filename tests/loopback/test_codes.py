@@ -27,8 +27,11 @@ class Terminal:
         self.process = subprocess.Popen(
             [sys.executable, "-m", "pcsx", *words],
             env={**os.environ, "PCSX_SOCKET": town[at].socket},
-            stdin=theirs, stdout=theirs, stderr=theirs, start_new_session=True,
-        )  # fmt: skip
+            stdin=theirs,
+            stdout=theirs,
+            stderr=theirs,
+            start_new_session=True,
+        )
         os.close(theirs)
 
     def until(self, text: str) -> str:

@@ -18,12 +18,26 @@ def daemon(
     """Start a daemon that keeps everything in *place*."""
     return subprocess.Popen(
         [
-            sys.executable, "-m", "pcsx", "daemon", "--state-dir", str(place / "state"),
-            "--run-dir", str(place / "run"), "--address", address, "--discovery", "no", *words,
+            sys.executable,
+            "-m",
+            "pcsx",
+            "daemon",
+            "--state-dir",
+            str(place / "state"),
+            "--run-dir",
+            str(place / "run"),
+            "--address",
+            address,
+            "--discovery",
+            "no",
+            *words,
         ],
-        env={**os.environ, **environment}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-        text=True, start_new_session=True,
-    )  # fmt: skip
+        env={**os.environ, **environment},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        start_new_session=True,
+    )
 
 
 def test_it_says_ready_when_it_answers_and_stopping_when_it_ends(tmp_path: Path):
@@ -35,9 +49,12 @@ def test_it_says_ready_when_it_answers_and_stopping_when_it_ends(tmp_path: Path)
             words = systemd.recv(4096).decode()
             assert "READY=1" in words
             ran = subprocess.run(
-                [sys.executable, "-m", "pcsx", "cluster", "info"], capture_output=True, text=True,
-                env={**os.environ, "PCSX_SOCKET": str(tmp_path / "run/pcsx.sock")}, check=False,
-            )  # fmt: skip
+                [sys.executable, "-m", "pcsx", "cluster", "info"],
+                capture_output=True,
+                text=True,
+                env={**os.environ, "PCSX_SOCKET": str(tmp_path / "run/pcsx.sock")},
+                check=False,
+            )
             assert "name: n1" in ran.stdout, ran.stderr
             running.send_signal(signal.SIGTERM)
             assert "STOPPING=1" in systemd.recv(4096).decode()
@@ -50,17 +67,25 @@ def test_a_setting_comes_from_the_file_the_environment_and_options_in_rising_ord
     file = tmp_path / "pcsx.toml"
     file.write_text('name = "file"\nport = 5999\n')
     running = daemon(
-        tmp_path, "--config", str(file), "--port", "5452", PCSX_NAME="environment",
+        tmp_path,
+        "--config",
+        str(file),
+        "--port",
+        "5452",
+        PCSX_NAME="environment",
         address="127.77.1.2",
-    )  # fmt: skip
+    )
     try:
         assert running.stdout is not None
         while "waiting to join a cluster" not in (line := running.stdout.readline()):
             assert line, "it ended"
         ran = subprocess.run(
-            [sys.executable, "-m", "pcsx", "cluster", "info"], capture_output=True, text=True,
-            env={**os.environ, "PCSX_SOCKET": str(tmp_path / "run/pcsx.sock")}, check=False,
-        )  # fmt: skip
+            [sys.executable, "-m", "pcsx", "cluster", "info"],
+            capture_output=True,
+            text=True,
+            env={**os.environ, "PCSX_SOCKET": str(tmp_path / "run/pcsx.sock")},
+            check=False,
+        )
         assert "name: environment" in ran.stdout and "port: 5452" in ran.stdout, ran.stderr
     finally:
         running.send_signal(signal.SIGTERM)
@@ -117,16 +142,17 @@ def test_the_watchdog_is_the_device_that_the_settings_name(tmp_path: Path):
     os.mkfifo(device)
     file.write_text(f'name = "n1"\nwatchdog = "{device}"\nwatchdog_timeout = 30\n')
     reader = os.open(device, os.O_RDONLY | os.O_NONBLOCK)
-    running = daemon(
-        tmp_path, "--config", str(file), address="127.77.1.9", PCSX_TEST_WATCHDOG="1"
-    )  # fmt: skip
+    running = daemon(tmp_path, "--config", str(file), address="127.77.1.9", PCSX_TEST_WATCHDOG="1")
     environment = {**os.environ, "PCSX_SOCKET": str(tmp_path / "run/pcsx.sock")}
 
     def typed(*words: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            [sys.executable, "-m", "pcsx", *words], capture_output=True, text=True,
-            env=environment, check=False,
-        )  # fmt: skip
+            [sys.executable, "-m", "pcsx", *words],
+            capture_output=True,
+            text=True,
+            env=environment,
+            check=False,
+        )
 
     try:
         while typed("cluster", "info").returncode:

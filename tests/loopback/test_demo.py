@@ -33,9 +33,13 @@ def left_of(place: Path) -> list[str]:
 def begin(place: Path) -> subprocess.Popen[str]:
     # The place is told as TMPDIR in the daemons' environment too, so that they can be found.
     return subprocess.Popen(
-        DEMO, env={**os.environ, "TMPDIR": str(place)}, stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE, text=True, start_new_session=True,
-    )  # fmt: skip
+        DEMO,
+        env={**os.environ, "TMPDIR": str(place)},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+        start_new_session=True,
+    )
 
 
 def test_a_node_dies_and_its_service_lives(place: Path):
@@ -101,8 +105,11 @@ def test_nodes_of_a_kept_cluster_are_killed_and_started_by_hand(place: Path, tmp
     def typed(*words: str) -> str:
         ran = subprocess.run(
             [sys.executable, "-m", "pcsx", "demo", *words],
-            env=env, capture_output=True, text=True, timeout=120,
-        )  # fmt: skip
+            env=env,
+            capture_output=True,
+            text=True,
+            timeout=120,
+        )
         assert ran.returncode == 0, ran.stdout + ran.stderr
         return ran.stdout
 

@@ -122,9 +122,18 @@ def test_a_removal_that_would_take_quorum_changes_nothing_and_says_what_to_do_fi
 def test_setup_takes_the_words_of_its_usage_line_and_is_quiet_the_second_time(town: Town):
     town.start()
     words = (
-        "cluster", "setup", "web", *town.words(), "transport", "knet", "totem", "token=5000",
-        "join=60", "quorum", "wait_for_all=1",
-    )  # fmt: skip
+        "cluster",
+        "setup",
+        "web",
+        *town.words(),
+        "transport",
+        "knet",
+        "totem",
+        "token=5000",
+        "join=60",
+        "quorum",
+        "wait_for_all=1",
+    )
     assert "totem join has no effect" in done(town, "n1", *words)
     options = town.json("n1", "quorum", "status")["options"]
     assert options == {"failure_timeout": "5650ms", "wait_for_all": "1"}

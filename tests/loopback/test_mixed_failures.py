@@ -59,9 +59,15 @@ class MixedCluster(Town):
     def run(self, at: str, *words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
         environment = {"PCSX_SOCKET": self[at].socket, "OCF_ROOT": str(RIGS / "ocf")}
         return subprocess.run(
-            [sys.executable, "-m", "pcsx", *words], input=stdin, cwd=self.installed[at],
-            env=os.environ | environment, capture_output=True, text=True, timeout=300, check=False,
-        )  # fmt: skip
+            [sys.executable, "-m", "pcsx", *words],
+            input=stdin,
+            cwd=self.installed[at],
+            env=os.environ | environment,
+            capture_output=True,
+            text=True,
+            timeout=300,
+            check=False,
+        )
 
     def must(self, line: str, at: str = "n1", stdin: str = "") -> str:
         ran = self.run(at, *line.split(), stdin=stdin)
@@ -192,11 +198,12 @@ def matrix(*, in_gate: tuple[bool, ...] = ()):
     """Run a test with an old and with a new DC."""
     cases = [
         pytest.param(
-            is_dc_new, id="new-dc" if is_dc_new else "old-dc",
+            is_dc_new,
+            id="new-dc" if is_dc_new else "old-dc",
             marks=pytest.mark.gate if is_dc_new in in_gate else pytest.mark.slow,
         )
         for is_dc_new in (False, True)
-    ]  # fmt: skip
+    ]
     return pytest.mark.parametrize("is_dc_new", cases)
 
 

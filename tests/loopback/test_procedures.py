@@ -36,9 +36,12 @@ def refused(town: Town, line: str, at: str = "n1") -> str:
 def begun(town: Town, line: str, at: str = "n1") -> subprocess.Popen[str]:
     return subprocess.Popen(
         [sys.executable, "-m", "pcsx", *shlex.split(line)],
-        env={**os.environ, "PCSX_SOCKET": town[at].socket}, text=True,
-        stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-    )  # fmt: skip
+        env={**os.environ, "PCSX_SOCKET": town[at].socket},
+        text=True,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+    )
 
 
 def serving(town: Town) -> Town:

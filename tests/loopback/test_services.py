@@ -199,8 +199,9 @@ def begun(cluster: Town, at: str, *words: str) -> subprocess.Popen[str]:
     return subprocess.Popen(
         [sys.executable, "-m", "pcsx", *words],
         env={**os.environ, "PCSX_SOCKET": cluster[at].socket},
-        stdout=subprocess.PIPE, text=True,
-    )  # fmt: skip
+        stdout=subprocess.PIPE,
+        text=True,
+    )
 
 
 def test_watchers_see_all_of_it_and_no_command_goes_on_without_its_lock(
@@ -249,9 +250,16 @@ def test_watchers_see_all_of_it_and_no_command_goes_on_without_its_lock(
 
 def lose_the_holder(cluster: Town, number: signal.Signals, pid_file: Path) -> None:
     holder = begun(
-        cluster, "n1", "lock", "run", "backup", "--", "sh", "-c",
+        cluster,
+        "n1",
+        "lock",
+        "run",
+        "backup",
+        "--",
+        "sh",
+        "-c",
         f"echo $$ >{pid_file}.new; mv {pid_file}.new {pid_file}; exec sleep 60",
-    )  # fmt: skip
+    )
     limit = time.monotonic() + 30
     while not pid_file.exists() and time.monotonic() < limit:
         time.sleep(0.02)

@@ -48,9 +48,11 @@ def test_ctrl_c_undoes_a_cluster_that_waits_for_its_last_node(town: Town):
         taken.bind((town["n3"].address, 5450))
         setup = subprocess.Popen(
             [sys.executable, "-m", "pcsx", "cluster", "setup", "web", *town.words()],
-            env={**os.environ, "PCSX_SOCKET": town["n2"].socket}, stderr=subprocess.PIPE, text=True,
+            env={**os.environ, "PCSX_SOCKET": town["n2"].socket},
+            stderr=subprocess.PIPE,
+            text=True,
             preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
-        )  # fmt: skip
+        )
         assert any("is UDP port 5450 open" in line for line in setup.stderr)
         setup.send_signal(signal.SIGINT)
         assert "no cluster was created" in setup.communicate(timeout=60)[1]

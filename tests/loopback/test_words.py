@@ -43,13 +43,27 @@ def test_a_ticket_lets_run_what_needs_it_and_outlives_a_restart_of_the_node(clus
 @pytest.mark.slow
 def test_what_the_cluster_does_by_itself_says_so_and_ends_with_0(cluster: Town, tmp_path: Path):
     for words in (
-        "cluster sync", "cluster sync corosync", "cluster reload corosync", "cluster auth",
-        "host auth n1 n2 -u hacluster -p x", "host deauth n2", "pcsd certkey a b", "pcsd deauth",
-        "client local-auth", "cluster pcsd-status all", "status pcsd n1", "status corosync",
-        "status quorum", "status nodes both", "quorum config", "cluster start --all",
-        "stonith sbd status", "stonith sbd disable", "resource relocate run",
+        "cluster sync",
+        "cluster sync corosync",
+        "cluster reload corosync",
+        "cluster auth",
+        "host auth n1 n2 -u hacluster -p x",
+        "host deauth n2",
+        "pcsd certkey a b",
+        "pcsd deauth",
+        "client local-auth",
+        "cluster pcsd-status all",
+        "status pcsd n1",
+        "status corosync",
+        "status quorum",
+        "status nodes both",
+        "quorum config",
+        "cluster start --all",
+        "stonith sbd status",
+        "stonith sbd disable",
+        "resource relocate run",
         "cluster node add n4 addr=127.0.0.9",
-    ):  # fmt: skip
+    ):
         ran = cluster.run("n1", *words.split())
         assert ran.returncode == 0 and ran.stdout, (words, ran.stdout, ran.stderr)
     assert cluster.run("n1", "host", "auth", "n9").returncode == 1

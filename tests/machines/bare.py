@@ -166,7 +166,8 @@ class BareCluster:
         began = time.monotonic()
         until(
             lambda: self.machines.run(node, "true", check=False, timeout_s=5).status == 0,
-            120, f"{node} has power again",
-        )  # fmt: skip
+            120,
+            f"{node} has power again",
+        )
         self.boot([node])
         return time.monotonic() - began

@@ -75,10 +75,13 @@ def start(node: str) -> None:
         image = rig.json.load(file)["image"]
     with (home / "console").open("ab") as console:
         child = subprocess.Popen(
-            ["unshare", "--mount", "sh", "-c", START], stdin=subprocess.DEVNULL, stdout=console,
-            stderr=console, start_new_session=True,
+            ["unshare", "--mount", "sh", "-c", START],
+            stdin=subprocess.DEVNULL,
+            stdout=console,
+            stderr=console,
+            start_new_session=True,
             env=os.environ | {"inside": INSIDE, "image": image, "number": number, **_names(node)},
-        )  # fmt: skip
+        )
     (home / "pid").write_text(str(child.pid))
     until = time.monotonic() + 20
     while not (first := _first_process(child.pid)):

@@ -144,8 +144,9 @@ def wait_for_fencing(cluster: BareCluster, lost: str) -> float:
     pattern = rf"node {lost[1:]} X.* fence [1-9][\s\S]*failed 1"
     return until(
         lambda: re.search(pattern, cluster.run("dlm_tool status; dlm_tool ls", other)),
-        180, f"the lock manager goes on without {lost}",
-    )  # fmt: skip
+        180,
+        f"the lock manager goes on without {lost}",
+    )
 
 
 def compared(size: str) -> dict[str, list[str]]:

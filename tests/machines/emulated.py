@@ -99,16 +99,44 @@ def boot(root: Path, place: Path, kernel_options: str) -> Iterator[EmulatedMachi
     options = "console=ttyS0 quiet panic=-1 mitigations=off nokaslr cryptomgr.notests"
     port, guest_port = socket.socketpair()
     port.settimeout(TIMEOUT_S)
-    with port, guest_port, subprocess.Popen(
-        ["qemu-system-x86_64", "-machine", "q35", "-accel", "tcg", "-icount", "shift=0",
-         "-m", "1024", "-nodefaults", "-display", "none", "-no-reboot",
-         "-kernel", kernel_file, "-initrd", place / "initrd",
-         "-append", f"{options} systemd.unit=commands.service {kernel_options}",
-         "-drive", f"file={place}/disk,format=raw,if=virtio,cache=unsafe",
-         "-serial", f"file:{place}/console",
-         "-chardev", f"socket,id=commands,fd={guest_port.fileno()}", "-serial", "chardev:commands"],
-        stdin=subprocess.DEVNULL, pass_fds=[guest_port.fileno()], start_new_session=True,
-    ) as qemu:  # fmt: skip
+    with (
+        port,
+        guest_port,
+        subprocess.Popen(
+            [
+                "qemu-system-x86_64",
+                "-machine",
+                "q35",
+                "-accel",
+                "tcg",
+                "-icount",
+                "shift=0",
+                "-m",
+                "1024",
+                "-nodefaults",
+                "-display",
+                "none",
+                "-no-reboot",
+                "-kernel",
+                kernel_file,
+                "-initrd",
+                place / "initrd",
+                "-append",
+                f"{options} systemd.unit=commands.service {kernel_options}",
+                "-drive",
+                f"file={place}/disk,format=raw,if=virtio,cache=unsafe",
+                "-serial",
+                f"file:{place}/console",
+                "-chardev",
+                f"socket,id=commands,fd={guest_port.fileno()}",
+                "-serial",
+                "chardev:commands",
+            ],
+            stdin=subprocess.DEVNULL,
+            pass_fds=[guest_port.fileno()],
+            start_new_session=True,
+        ) as qemu,
+    ):
         guest_port.close()  # or the end of qemu would go unnoticed
         with contextlib.suppress(OSError):  # the priority of the other test machines
             Path(f"/proc/{qemu.pid}/autogroup").write_text(HURRY)

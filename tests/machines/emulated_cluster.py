@@ -23,9 +23,18 @@ NET: Final = "192.0.2"
 SHARED_PORT: Final = "/dev/ttyS2"
 """What any machine writes there is appended to one file, `EmulatedCluster.shared_output`."""
 _MODULES: Final = (
-    "watchdog", "i6300esb", "softdog", "virtio", "virtio_ring", "failover", "net_failover",
-    "virtio_net", "inet_diag", "tcp_diag", "unix_diag",
-)  # fmt: skip
+    "watchdog",
+    "i6300esb",
+    "softdog",
+    "virtio",
+    "virtio_ring",
+    "failover",
+    "net_failover",
+    "virtio_net",
+    "inet_diag",
+    "tcp_diag",
+    "unix_diag",
+)
 _OPTIONS: Final = (
     "console=ttyS0 quiet mitigations=off nokaslr norandmaps cryptomgr.notests net.ifnames=0 "
     "no_timer_check tsc=reliable systemd.wants=commands.service systemd.wants=address.service "
@@ -93,22 +102,51 @@ class EmulatedCluster:
         place = self._place
         with guest_port, guest_cable:
             self._processes[number] = subprocess.Popen(
-                ["qemu-system-x86_64", "-machine", "pc", *_choose_accelerators(),
-                 "-cpu", "Nehalem", "-m", "768", "-nodefaults", "-display", "none", "-no-reboot",
-                 "-kernel", self._kernel, "-initrd", place / "initrd", "-append", _OPTIONS,
-                 "-drive", f"file={place}/disk{number},format=raw,if=virtio,cache=unsafe",
-                 *watchdog, "-action", "watchdog=reset",
-                 "-netdev", f"socket,id=hub,fd={guest_cable.fileno()}",
-                 "-device", f"virtio-net-pci,netdev=hub,romfile=,mac=02:00:00:00:00:0{number}",
-                 "-chardev", f"file,id=console,path={place}/console{number},append=on",
-                 "-serial", "chardev:console",
-                 "-chardev", f"socket,id=commands,fd={guest_port.fileno()}",
-                 "-serial", "chardev:commands",
-                 "-chardev", f"file,id=shared,path={self.shared_output},append=on",
-                 "-serial", "chardev:shared"],
-                stdin=subprocess.DEVNULL, pass_fds=[guest_port.fileno(), guest_cable.fileno()],
+                [
+                    "qemu-system-x86_64",
+                    "-machine",
+                    "pc",
+                    *_choose_accelerators(),
+                    "-cpu",
+                    "Nehalem",
+                    "-m",
+                    "768",
+                    "-nodefaults",
+                    "-display",
+                    "none",
+                    "-no-reboot",
+                    "-kernel",
+                    self._kernel,
+                    "-initrd",
+                    place / "initrd",
+                    "-append",
+                    _OPTIONS,
+                    "-drive",
+                    f"file={place}/disk{number},format=raw,if=virtio,cache=unsafe",
+                    *watchdog,
+                    "-action",
+                    "watchdog=reset",
+                    "-netdev",
+                    f"socket,id=hub,fd={guest_cable.fileno()}",
+                    "-device",
+                    f"virtio-net-pci,netdev=hub,romfile=,mac=02:00:00:00:00:0{number}",
+                    "-chardev",
+                    f"file,id=console,path={place}/console{number},append=on",
+                    "-serial",
+                    "chardev:console",
+                    "-chardev",
+                    f"socket,id=commands,fd={guest_port.fileno()}",
+                    "-serial",
+                    "chardev:commands",
+                    "-chardev",
+                    f"file,id=shared,path={self.shared_output},append=on",
+                    "-serial",
+                    "chardev:shared",
+                ],
+                stdin=subprocess.DEVNULL,
+                pass_fds=[guest_port.fileno(), guest_cable.fileno()],
                 start_new_session=True,
-            )  # fmt: skip
+            )
         with contextlib.suppress(OSError):
             Path(f"/proc/{self._processes[number].pid}/autogroup").write_text(HURRY)
         self._sockets.enter_context(cable)

@@ -92,9 +92,14 @@ def missing() -> str:
 def sh(*words: str | Path, env: dict[str, str] | None = None, check: bool = True) -> str:
     """Run a command of the host; return its output."""
     ran = subprocess.run(
-        [str(word) for word in words], env=os.environ | (env or {}), stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
-    )  # fmt: skip
+        [str(word) for word in words],
+        env=os.environ | (env or {}),
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+    )
     assert not check or ran.returncode == 0, f"{words}: {ran.stdout[-3000:]}"
     return ran.stdout
 
@@ -116,9 +121,17 @@ class Machines:
     """See the module's paragraph."""
 
     def __init__(
-        self, count: int, name: str, *, bare: bool = False, light: bool = False,
-        release: int = RELEASE, packages: str = "", disk: str = "0", memory: str = "384M",
-    ) -> None:  # fmt: skip
+        self,
+        count: int,
+        name: str,
+        *,
+        bare: bool = False,
+        light: bool = False,
+        release: int = RELEASE,
+        packages: str = "",
+        disk: str = "0",
+        memory: str = "384M",
+    ) -> None:
         self.bare, self.release = bare, release
         self._packages, self._disk, self._memory = packages, disk, memory
         self._program = LIGHT_RIG if light else RIG
@@ -148,9 +161,11 @@ class Machines:
         return self
 
     def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None,
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
         trace: TracebackType | None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         if os.environ.get("PCSX_TEST_KEEP"):
             return
         sh(BMCS, "stop", self.place / "bmcs")
@@ -182,9 +197,13 @@ class Machines:
         # Its BMCs hold its output open: a file, not a pipe, so that nothing waits for them.
         with (self.place / "bmcs.log").open("w") as log:
             subprocess.run(
-                [*inside, BMCS, "start", bmcs, *specs], stdin=subprocess.DEVNULL,
-                stdout=log, stderr=log, start_new_session=True, check=True,
-            )  # fmt: skip
+                [*inside, BMCS, "start", bmcs, *specs],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+                check=True,
+            )
         hook = self.place / "hook"
         hook.write_text(
             HOOK.format(place=self.place, space=self.space, rig=self._program, hurry=HURRY)

@@ -14,9 +14,16 @@ from tests.machines.rig import sh
 
 ROOT: Final = Path(__file__).parents[2]
 SYSTEM_PROVIDES: Final = (
-    "python313", "python313-cryptography = 43", "python313-lxml = 5.4", "/usr/bin/python3.13",
-    "/bin/sh", "/usr/sbin/groupadd", "/usr/sbin/useradd", "findutils", "sed",
-)  # fmt: skip
+    "python313",
+    "python313-cryptography = 43",
+    "python313-lxml = 5.4",
+    "/usr/bin/python3.13",
+    "/bin/sh",
+    "/usr/sbin/groupadd",
+    "/usr/sbin/useradd",
+    "findutils",
+    "sed",
+)
 """What Debian has installed, but rpm's database does not know."""
 
 needs_rpmbuild: Final = pytest.mark.skipif(

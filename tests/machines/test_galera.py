@@ -38,8 +38,10 @@ def wait_for(cluster: Cluster, servers: list[str]) -> None:
     try:
         until(
             lambda: promoted(cluster) == servers and cluster.place("galera-ip"),
-            2 * PATIENCE_S, f"{servers} serve", 2,
-        )  # fmt: skip
+            2 * PATIENCE_S,
+            f"{servers} serve",
+            2,
+        )
     except BaseException as error:
         error.add_note(cluster.run("pcsx status --full || :"))
         raise

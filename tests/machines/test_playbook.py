@@ -59,18 +59,37 @@ class Site:
     def play(self, *options: str) -> tuple[dict[str, int], str]:
         """Run the playbook; return how many tasks changed at each machine, and the output."""
         ran = subprocess.run(
-            ["ip", "netns", "exec", self.machines.space, PLAYBOOK or "", "-i", "hosts.ini",
-             "site.yml", *options],
-            cwd=self.place, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
+            [
+                "ip",
+                "netns",
+                "exec",
+                self.machines.space,
+                PLAYBOOK or "",
+                "-i",
+                "hosts.ini",
+                "site.yml",
+                *options,
+            ],
+            cwd=self.place,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
             env={
-                **os.environ, "LC_ALL": "C.UTF-8", "MACHINES_DIR": str(self.machines.place),
+                **os.environ,
+                "LC_ALL": "C.UTF-8",
+                "MACHINES_DIR": str(self.machines.place),
                 "ANSIBLE_COLLECTIONS_PATH": str(self.place / "collections"),
                 "ANSIBLE_CONNECTION_PLUGINS": str(Path(__file__).parent / "connection"),
-                "ANSIBLE_GATHERING": "explicit", "ANSIBLE_HOME": str(self.place / "home"),
-                "ANSIBLE_NOCOLOR": "1", "ANSIBLE_PIPELINING": "1", "ANSIBLE_REMOTE_USER": "root",
-                "ANSIBLE_PYTHON_INTERPRETER": "/usr/bin/python3", "ANSIBLE_TRANSPORT": "machine",
+                "ANSIBLE_GATHERING": "explicit",
+                "ANSIBLE_HOME": str(self.place / "home"),
+                "ANSIBLE_NOCOLOR": "1",
+                "ANSIBLE_PIPELINING": "1",
+                "ANSIBLE_REMOTE_USER": "root",
+                "ANSIBLE_PYTHON_INTERPRETER": "/usr/bin/python3",
+                "ANSIBLE_TRANSPORT": "machine",
             },
-        )  # fmt: skip
+        )
         assert ran.returncode == 0, ran.stdout + ran.stderr
         recap = re.findall(r"^(\w+) +: ok=\d+ +changed=(\d+)", ran.stdout, re.M)
         return {name: int(changed) for name, changed in recap}, ran.stdout

@@ -52,8 +52,12 @@ def test_purge_keeps_the_state_only_in_a_cluster(tmp_path: Path, mark: str, kept
     words = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "bash", "-e", "-c"]
     done = subprocess.run(
         [*words, MACHINE, "bash", str(tmp_path), str(ROOT), script],
-        capture_output=True, text=True, timeout=300, check=True, env={**os.environ, "PATH": PATH},
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=300,
+        check=True,
+        env={**os.environ, "PATH": PATH},
+    )
     printed, _, left = done.stdout.rpartition("LEFT\n")
     assert set(left.split()) == ({*kept, f"/var/lib/{mark}"} if kept else set())
     assert ("pcsx: kept" in printed) is bool(kept)

@@ -41,9 +41,14 @@ def build_of(content: bytes) -> str:
 
 def launch(directory: Path, content: bytes, *argv: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        argv or ["pcsx"], executable=write_program(directory / "pcsx", content), umask=0o077,
-        env={"PCSX_CACHE": str(directory / "cache")}, capture_output=True, text=True, check=False,
-    )  # fmt: skip
+        argv or ["pcsx"],
+        executable=write_program(directory / "pcsx", content),
+        umask=0o077,
+        env={"PCSX_CACHE": str(directory / "cache")},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
 
 
 def test_launcher_passes_on_its_name_and_unpacks_for_all_users(content, tmp_path: Path):

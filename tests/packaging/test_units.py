@@ -71,8 +71,11 @@ class Node:
     def rig(self, *words: str) -> str:
         done = subprocess.run(
             [str(RIG), words[0], str(self.place), *words[1:]],
-            capture_output=True, text=True, timeout=300, check=False,
-        )  # fmt: skip
+            capture_output=True,
+            text=True,
+            timeout=300,
+            check=False,
+        )
         assert done.returncode == 0, f"{words}: {done.stdout}{done.stderr}"
         return done.stdout
 

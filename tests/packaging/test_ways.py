@@ -57,9 +57,12 @@ def machine(checkout: Path, tmp_path: Path) -> Iterator[Callable[[str], str]]:
         words = ["unshare", "--mount", "--pid", "--fork", "--kill-child"]
         done = subprocess.run(
             [*words, "bash", "-e", "-c", MACHINE, "bash", str(tmp_path), str(checkout), script],
-            capture_output=True, text=True, timeout=900, check=False,
+            capture_output=True,
+            text=True,
+            timeout=900,
+            check=False,
             env={**os.environ, "PATH": PATH},
-        )  # fmt: skip
+        )
         assert done.returncode == 0, done.stdout[-5000:] + done.stderr
         return done.stdout
 

@@ -74,9 +74,16 @@ def _plan(cib: Cib, args: list[str], *, scores: bool) -> ReplayPlan:
     wall, real, line = moment_for(cib, args)
     warnings = (_NO_SCHEMA,) if cib.tree.get("validate-with") == "none" else ()
     return ReplayPlan(
-        wall=wall, real=real, time_line=line, schedule=True, carry_out=not scores, scores=scores,
-        quiet=scores, warnings=warnings, sanitized=True,
-    )  # fmt: skip
+        wall=wall,
+        real=real,
+        time_line=line,
+        schedule=True,
+        carry_out=not scores,
+        scores=scores,
+        quiet=scores,
+        warnings=warnings,
+        sanitized=True,
+    )
 
 
 def outputs(case: dict[str, Any]) -> dict[str, str]:

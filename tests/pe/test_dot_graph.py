@@ -17,9 +17,10 @@ def drawn(cib: Cib, *, every: bool = False) -> list[str]:
 
 def two(**more: str) -> Cib:
     return cluster(
-        primitive("one") + primitive("two", **more), constraints=order("one", "two"),
+        primitive("one") + primitive("two", **more),
+        constraints=order("one", "two"),
         histories={"a": stopped("one") + stopped("two"), "b": stopped("one") + stopped("two")},
-    )  # fmt: skip
+    )
 
 
 def test_what_is_done_is_bold_and_green_and_so_is_its_order() -> None:

@@ -7,10 +7,19 @@ from tests.outside import needs_scheduler_cases
 from .graphs import case_names, expected_graph, read_graph
 
 STOP = GraphAction(
-    id=3, kind=ActionKind.RSC, task="stop", key="vip_stop_0", node="a", node_id="1",
-    resource="vip", agent=("ocf", "heartbeat", "IPaddr2"), params=(("1st", "x"), ("ip", 'a"<&>')),
-    meta=(("timeout", "20000"),), inputs=(), downed=("1",),
-)  # fmt: skip
+    id=3,
+    kind=ActionKind.RSC,
+    task="stop",
+    key="vip_stop_0",
+    node="a",
+    node_id="1",
+    resource="vip",
+    agent=("ocf", "heartbeat", "IPaddr2"),
+    params=(("1st", "x"), ("ip", 'a"<&>')),
+    meta=(("timeout", "20000"),),
+    inputs=(),
+    downed=("1",),
+)
 STOPPED = GraphAction(
     id=4, kind=ActionKind.PSEUDO, task="stopped", key="c_stopped_0", inputs=(3, 9), priority=7
 )

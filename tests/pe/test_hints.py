@@ -23,9 +23,11 @@ def hints_in(cib: Cib) -> tuple[dict[str, str], list[str]]:
 
 def test_the_status_tells_node_by_node_why_a_resource_has_no_place() -> None:
     cib = cluster(
-        primitive("web"), lost="b", attributes={"a": "standby=on"},
+        primitive("web"),
+        lost="b",
+        attributes={"a": "standby=on"},
         histories=dict.fromkeys("ab", stopped("web")),
-    )  # fmt: skip
+    )
     hints, lines = hints_in(cib)
     assert hints == {"web": "a: it is in standby; b: it is offline"}
     assert lines == ["web is not running: a: it is in standby; b: it is offline."]
@@ -77,9 +79,10 @@ def test_partner_of_a_disabled_resource_is_not_critical(constraint: str, severit
 def test_one_cause_of_many_is_one_line() -> None:
     names = [f"r{n}" for n in range(5)]
     cib = cluster(
-        "".join(map(primitive, names)), attributes=dict.fromkeys("ab", "standby=on"),
+        "".join(map(primitive, names)),
+        attributes=dict.fromkeys("ab", "standby=on"),
         histories=dict.fromkeys("ab", "".join(map(stopped, names))),
-    )  # fmt: skip
+    )
     hints, lines = hints_in(cib)
     assert list(hints) == names
     assert len(lines) == 1
@@ -98,9 +101,10 @@ def test_what_is_meant_to_rest_or_about_to_start_needs_no_hint() -> None:
         cib = cluster(primitive("web", meta=meta), histories=dict.fromkeys("ab", stopped("web")))
         assert hints_in(cib) == ({}, [])
     spare = cluster(
-        clone("c", primitive("web")), attributes={"a": "standby=on"},
+        clone("c", primitive("web")),
+        attributes={"a": "standby=on"},
         histories={"a": stopped("web"), "b": started("web")},
-    )  # fmt: skip
+    )
     assert hints_in(spare) == ({}, [])
 
 

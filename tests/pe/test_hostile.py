@@ -66,14 +66,22 @@ def nested(tag: str, depth: int, inner: str = "") -> str:
 
 def counted(number: int) -> str:
     """Return a unique clone that asks for *number* instances on each node and in all."""
-    return clone("c", primitive("A"), f"clone-max={number} clone-node-max={number} "
-                 "globally-unique=true")  # fmt: skip
+    return clone(
+        "c", primitive("A"), f"clone-max={number} clone-node-max={number} globally-unique=true"
+    )
 
 
 def absurd(value: str) -> str:
     """Return a document whose every number is *value*."""
-    names = ("cluster-delay", "batch-limit", "migration-limit", "stonith-timeout",
-             "node-health-red", "shutdown-lock-limit", "no-quorum-policy")  # fmt: skip
+    names = (
+        "cluster-delay",
+        "batch-limit",
+        "migration-limit",
+        "stonith-timeout",
+        "node-health-red",
+        "shutdown-lock-limit",
+        "no-quorum-policy",
+    )
     meta = ("resource-stickiness", "priority", "migration-threshold", "failure-timeout")
     pairs = "".join(f'<nvpair id="m-{n}" name="{n}" value="{value}"/>' for n in meta)
     return document(
@@ -228,8 +236,11 @@ DOCUMENTS = {
 
 
 @pytest.mark.sample(4)
-@pytest.mark.parametrize("words", [("simulate", "-R", "-s", "-x"), ("cluster", "verify", "-f")],
-                         ids=["simulate", "verify"])  # fmt: skip
+@pytest.mark.parametrize(
+    "words",
+    [("simulate", "-R", "-s", "-x"), ("cluster", "verify", "-f")],
+    ids=["simulate", "verify"],
+)
 @pytest.mark.parametrize("name", DOCUMENTS)
 def test_a_hostile_document_gives_a_decision_or_a_message(
     name: str, words: tuple[str, ...], tmp_path: Path, capsys: pytest.CaptureFixture[str]
@@ -303,9 +314,8 @@ def test_wishes_are_not_followed_for_ever_and_that_is_told(name: str, steps: Cou
     budget = FollowedPaths()
     everyone_once = colocations * 2
     assert steps["wishes"] <= (
-        budget.revisits + budget.revisits_later + budget.scans + budget.scans_later
-        + everyone_once
-    )  # fmt: skip
+        budget.revisits + budget.revisits_later + budget.scans + budget.scans_later + everyone_once
+    )
 
 
 def test_wishes_of_a_few_are_followed_on_every_way() -> None:

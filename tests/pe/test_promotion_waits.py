@@ -20,8 +20,11 @@ def problem(agent: str, params: str, **more) -> str:
     started = history("db", operation("db", "start", 2), agent=f"ocf heartbeat {agent}")
     cib = cluster(
         clone("all", server, "promotable=true"),
-        nodes="a b c", lost="c", histories=dict.fromkeys("ab", started), **more,
-    )  # fmt: skip
+        nodes="a b c",
+        lost="c",
+        histories=dict.fromkeys("ab", started),
+        **more,
+    )
     (found,) = (
         one for one in status_object(cib, None, NOON)[0]["problems"] if PLAIN in one["text"]
     )
@@ -64,8 +67,10 @@ def test_galera_that_waits_for_a_standby_offers_only_to_end_it():
     started = history("db", operation("db", "start", 2), agent="ocf heartbeat galera")
     cib = cluster(
         clone("all", server, "promotable=true"),
-        nodes="a b c", histories=dict.fromkeys("ab", started), attributes={"c": "standby=on"},
-    )  # fmt: skip
+        nodes="a b c",
+        histories=dict.fromkeys("ab", started),
+        attributes={"c": "standby=on"},
+    )
     (found,) = (p for p in status_object(cib, None, NOON)[0]["problems"] if PLAIN in p["text"])
     assert found["next"] == "pcsx node unstandby c" and "ban" not in found["text"]
 

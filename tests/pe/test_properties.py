@@ -146,9 +146,12 @@ def test_what_was_carried_out_soon_leaves_nothing_to_do(seed: int) -> None:
 def test_the_same_input_gives_the_same_bytes_whatever_the_hash_seed() -> None:
     answers = {
         subprocess.run(
-            [sys.executable, "-c", _PRINT], env={**os.environ, "PYTHONHASHSEED": seed},
-            check=True, capture_output=True, text=True,
+            [sys.executable, "-c", _PRINT],
+            env={**os.environ, "PYTHONHASHSEED": seed},
+            check=True,
+            capture_output=True,
+            text=True,
         ).stdout
         for seed in ("0", "1", "77")
-    }  # fmt: skip
+    }
     assert len(answers) == 1

@@ -30,9 +30,11 @@ def remotes(count: int, inner: str, *, runs: bool) -> Cib:
         for host in range(HOSTS)
     }
     document = cluster(
-        f'{connections}{clone("all", inner)}',
-        nodes=" ".join(histories), histories=histories, probed=False,
-    )  # fmt: skip
+        f"{connections}{clone('all', inner)}",
+        nodes=" ".join(histories),
+        histories=histories,
+        probed=False,
+    )
     names_inside = [name for name in ("a", "b") if f'id="{name}"' in inner]
     services = "".join(map(started, names_inside if runs else ()))
 
@@ -40,9 +42,11 @@ def remotes(count: int, inner: str, *, runs: bool) -> Cib:
         status = tree.find("status")
         for name in names:
             text = f'<lrm id="{name}"><lrm_resources>{services}</lrm_resources></lrm>'
-            status.append(etree.fromstring(
-                f'<node_state remote_node="true" id="{name}" uname="{name}">{text}</node_state>'
-            ))  # fmt: skip
+            status.append(
+                etree.fromstring(
+                    f'<node_state remote_node="true" id="{name}" uname="{name}">{text}</node_state>'
+                )
+            )
 
     return document.edited(connect)
 

@@ -130,8 +130,10 @@ def test_what_happens_to_golden_clusters_is_decided_in_part_as_in_whole() -> Non
 def test_every_cluster_option_is_classified_for_partial_plans() -> None:
     """An option that is in neither list would silently turn partial plans off once it is set."""
     needs_full_run = {
-        "shutdown_lock", "shutdown_lock_limit_ms", "fence_remote_without_quorum",
+        "shutdown_lock",
+        "shutdown_lock_limit_ms",
+        "fence_remote_without_quorum",
         "placement_strategy",
-    }  # fmt: skip
+    }
     unlisted = {field.name for field in fields(ClusterOptions)} - local_features._LOCAL_OPTIONS
     assert unlisted == needs_full_run, "Add the new option here or in pe/local_features.py."

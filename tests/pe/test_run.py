@@ -29,9 +29,16 @@ NOW = Now(0, datetime(2026, 1, 1, tzinfo=UTC))
 
 def action(id: int, *inputs: int, task: str = "start", priority: int = 0) -> GraphAction:
     return GraphAction(
-        id=id, kind=ActionKind.RSC, task=task, key=f"r{id}_{task}_0", node="n1",
-        resource=f"r{id}", inputs=inputs, priority=priority, timeout_ms=1000,
-    )  # fmt: skip
+        id=id,
+        kind=ActionKind.RSC,
+        task=task,
+        key=f"r{id}_{task}_0",
+        node="n1",
+        resource=f"r{id}",
+        inputs=inputs,
+        priority=priority,
+        timeout_ms=1000,
+    )
 
 
 def run(*actions: GraphAction, **limits: int) -> TransitionRun:
@@ -124,11 +131,13 @@ def test_two_guests_migrate_from_or_to_a_host_at_once_by_default() -> None:
     made = run(
         *(
             replace(
-                action(id, task="migrate_to"), node=source, agent=("ocf", "pcsx", "vm"),
+                action(id, task="migrate_to"),
+                node=source,
+                agent=("ocf", "pcsx", "vm"),
                 meta=(("migrate_target", target),),
             )
             for id, (source, target) in enumerate(routes, 1)
         )
-    )  # fmt: skip
+    )
     assert begun(made.step(RunBegins(), NOW)) == [1, 2, 4]
     assert begun(made.step(ActionConfirmed(1), NOW)) == [3, 5]

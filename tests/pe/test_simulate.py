@@ -22,9 +22,18 @@ def action(
     number: int, task: str, *inputs: int, rc: int | None = None, **more: object
 ) -> GraphAction:
     return GraphAction(
-        id=number, kind=ActionKind.RSC, task=task, key=f"vip_{task}_0", node="a", node_id="1",
-        resource="vip", agent=DUMMY, inputs=inputs, target_rc=rc, **more,  # type: ignore[arg-type]
-    )  # fmt: skip
+        id=number,
+        kind=ActionKind.RSC,
+        task=task,
+        key=f"vip_{task}_0",
+        node="a",
+        node_id="1",
+        resource="vip",
+        agent=DUMMY,
+        inputs=inputs,
+        target_rc=rc,
+        **more,  # type: ignore[arg-type]
+    )
 
 
 def lines_of(transition: Transition, *failures: str) -> list[str]:
@@ -99,9 +108,14 @@ def test_a_result_that_is_no_number_is_complained_about() -> None:
 
 def test_a_fenced_node_is_down_without_history() -> None:
     fence = GraphAction(
-        id=1, kind=ActionKind.CRM, task="stonith", key="stonith-a-reboot", node="a", node_id="1",
+        id=1,
+        kind=ActionKind.CRM,
+        task="stonith",
+        key="stonith-a-reboot",
+        node="a",
+        node_id="1",
         meta=(("stonith_action", "reboot"),),
-    )  # fmt: skip
+    )
     story = carry_out(EMPTY, Transition((fence,)), wall=NOON)
     (state,) = story.cib.tree.iterfind("status/node_state")
     assert (state.get("crmd"), state.get("join"), len(state)) == ("offline", "down", 0)

@@ -24,8 +24,11 @@ def work_of():
 
 def test_attributes_with_a_use_of_their_own_are_not_told():
     assert attribute_lines(work_of()) == [
-        "", "  * Node Attributes:", "    * Node: a:", f"      * {'site':<32}\t: {'lab':<10}",
-    ]  # fmt: skip
+        "",
+        "  * Node Attributes:",
+        "    * Node: a:",
+        f"      * {'site':<32}\t: {'lab':<10}",
+    ]
 
 
 def test_failures_are_told_with_their_counts_by_node():

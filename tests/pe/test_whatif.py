@@ -37,8 +37,10 @@ def test_a_node_without_state_that_goes_down_gets_the_state_of_one_that_is_down(
         ".//node_state[@uname='new']"
     )
     assert (state.get("in_ccm"), state.get("crmd"), state.get("join")) == (
-        "false", "offline", "down",
-    )  # fmt: skip
+        "false",
+        "offline",
+        "down",
+    )
 
 
 def test_what_is_carried_out_makes_the_document_newer_by_each_result() -> None:

@@ -211,9 +211,10 @@ def test_a_ticket_that_is_not_granted_is_named_and_granting_it_helps() -> None:
 
 def test_health_and_utilization_are_told_with_their_numbers() -> None:
     cib = cluster(
-        primitive("web"), options="node-health-strategy=migrate-on-red",
+        primitive("web"),
+        options="node-health-strategy=migrate-on-red",
         attributes={"a": "#health-disk=red", "b": "#health-disk=red"},
-    )  # fmt: skip
+    )
     assert "the node's health adds -INFINITY to the score" in why(cib, "web")
     cib = cluster(
         primitive("big").replace(
@@ -248,10 +249,12 @@ def test_too_little_capacity_is_told_in_numbers_and_the_advised_capacity_is_enou
         return primitive(name).replace("<operations>", f"{need}</utilization><operations>")
 
     cib = cluster(
-        big("one") + big("two"), nodes="a b", options="placement-strategy=utilization",
+        big("one") + big("two"),
+        nodes="a b",
+        options="placement-strategy=utilization",
         histories=dict.fromkeys("ab", rests("one", "two")),
         constraints='<rsc_location id="l" rsc="two" node="b" score="-INFINITY"/>',
-    )  # fmt: skip
+    )
     cib = _with_memory(cib, a=10)
     assert "memory 9 needed, 1 left" in why(cib, "two")
     assert "memory 9 needed, 0 left" in why(cib, "one", "b")
@@ -260,10 +263,11 @@ def test_too_little_capacity_is_told_in_numbers_and_the_advised_capacity_is_enou
 
 def test_ill_health_names_its_attributes_and_what_lets_a_resource_run_all_the_same() -> None:
     cib = cluster(
-        primitive("web"), options="node-health-strategy=only-green",
+        primitive("web"),
+        options="node-health-strategy=only-green",
         attributes=dict.fromkeys("ab", "#health-disk=yellow"),
         histories=dict.fromkeys("ab", rests("web")),
-    )  # fmt: skip
+    )
     assert "the node's health adds -INFINITY to the score (#health-disk is yellow)" in why(
         cib, "web", "a"
     )
@@ -276,10 +280,13 @@ def test_ill_health_names_its_attributes_and_what_lets_a_resource_run_all_the_sa
 
 def test_exclusive_discovery_names_the_location_that_leaves_a_node_out() -> None:
     cib = cluster(
-        primitive("web"), nodes="a b", lost="a", histories={"b": rests("web")},
+        primitive("web"),
+        nodes="a b",
+        lost="a",
+        histories={"b": rests("web")},
         constraints='<rsc_location id="x" rsc="web" node="a" score="9"'
         ' resource-discovery="exclusive"/>',
-    )  # fmt: skip
+    )
     explanation = "location constraint x restricts it to other nodes (resource-discovery=exclusive)"
     assert explanation in why(cib, "web", "b")
     assert explanation not in why(cib, "web", "a")
@@ -290,18 +297,21 @@ def test_a_shutdown_lock_names_the_node_that_it_waits_for_and_its_return_helps()
     down = f'<lrm_resource shutdown-lock="{int(NOON.timestamp()) - 60}" '
     locked = history("web", operation("web", "start", 2), operation("web", "stop", 3))
     cib = cluster(
-        primitive("web"), options="shutdown-lock=true", lost="a",
+        primitive("web"),
+        options="shutdown-lock=true",
+        lost="a",
         histories={"a": locked.replace("<lrm_resource ", down), "b": rests("web")},
-    )  # fmt: skip
+    )
     assert "it is locked to a, which was shut down (shutdown-lock)" in why(cib, "web", "b")
     assert helps(cib, "web") == {"pcsx cluster start a": True}
 
 
 def test_a_lost_ticket_tells_on_every_node_why_what_ran_is_stopped() -> None:
     cib = cluster(
-        primitive("web"), histories={"a": started("web"), "b": rests("web")},
+        primitive("web"),
+        histories={"a": started("web"), "b": rests("web")},
         constraints='<rsc_ticket id="t1" rsc="web" ticket="T" loss-policy="stop"/>',
-    )  # fmt: skip
+    )
     text = why(cib, "web")
     assert "web is running on a, and will be stopped." in text
     assert "depends on the ticket T (constraint t1), which is not granted" in text
@@ -313,7 +323,7 @@ def test_a_ticket_is_granted_through_booth_where_booth_runs() -> None:
     cib = cluster(
         primitive("web") + primitive("booth").replace("Dummy", "booth-site"),
         constraints='<rsc_ticket id="t1" rsc="web" ticket="T" loss-policy="stop"/>',
-    )  # fmt: skip
+    )
     assert helps(cib, "web") == {"booth grant T": True}
 
 
@@ -324,9 +334,10 @@ def test_a_guest_that_is_down_leads_to_the_machine_that_it_lives_in() -> None:
         for node in "ab"
     )
     cib = cluster(
-        guest + primitive("web"), constraints=bans,
+        guest + primitive("web"),
+        constraints=bans,
         histories=dict.fromkeys("ab", rests("vm", "web", "g")),
-    )  # fmt: skip
+    )
     assert "it runs in vm, which is stopped" in why(cib, "web", "g")
     assert helps(cib, "web")["pcsx resource enable vm"] is True
 
@@ -352,9 +363,10 @@ def test_a_bundle_that_is_disabled_or_banned_says_so_once_with_what_lets_it_run(
     assert "is disabled (target-role=Stopped, set on bun)" in why(off, "app")
     assert helps(off, "app") == {"pcsx resource enable bun": True}
     banned = cluster(
-        _bundle(primitive("app")), nodes="a",
+        _bundle(primitive("app")),
+        nodes="a",
         constraints='<rsc_location id="nb" rsc="bun" node="a" score="-INFINITY"/>',
-    )  # fmt: skip
+    )
     assert "location nb: -INFINITY" in why(banned, "bun")
     assert helps(banned, "bun") == {"pcsx constraint delete nb": True}
 
@@ -493,29 +505,34 @@ def test_the_same_input_gives_the_same_bytes_under_any_hash_seed() -> None:
         + clone("c", primitive("db2"), "promotable=true"),
         nodes="a b c d",
         constraints='<rsc_colocation id="c1" rsc="web" with-rsc="vip" score="INFINITY"/>'
-        + order("db", "web") + order("fs", "web"),
+        + order("db", "web")
+        + order("fs", "web"),
         histories={"b": started("web") + started("vip"), "a": failed("web")},
         lost="b",
         fencing=True,
-    )  # fmt: skip
+    )
     found = {
         subprocess.run(
             [sys.executable, "-c", _SAME],
-            input=cib.to_bytes(), capture_output=True, check=True,
-            cwd=Path(__file__).parents[2], env={**os.environ, "PYTHONHASHSEED": seed},
+            input=cib.to_bytes(),
+            capture_output=True,
+            check=True,
+            cwd=Path(__file__).parents[2],
+            env={**os.environ, "PYTHONHASHSEED": seed},
         ).stdout
         for seed in ("1", "4242")
-    }  # fmt: skip
+    }
     assert len(found) == 1
 
 
 def test_an_instance_is_told_which_one_leaves_no_room_and_where_the_other_clone_is() -> None:
     two = clone("front", primitive("f")) + clone("back", primitive("k"))
     cib = cluster(
-        two, nodes="a b c",
+        two,
+        nodes="a b c",
         constraints='<rsc_colocation id="both" rsc="front" with-rsc="back" score="INFINITY"/>'
         '<rsc_location id="not-c" rsc="back" node="c" score="-INFINITY"/>',
-    )  # fmt: skip
+    )
     explanation = why(cib, "f:1", "a") + why(cib, "f:1", "c")
     assert "f:0 is placed there instead" in explanation
     assert "it must run with back (colocation both: INFINITY), and back is on a, b" in explanation

@@ -19,9 +19,14 @@ HERE = Path(__file__).resolve().parent
 TIMEOUT_S = 300
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 ENVIRONMENT = {
-    "LC_ALL": "C.UTF-8", "TZ": "UTC", "HOME": "/run/home", "USER": "root", "TERM": "dumb",
-    "PATH": SYSTEM_PATH, "TMPDIR": "/run/tmp",
-}  # fmt: skip
+    "LC_ALL": "C.UTF-8",
+    "TZ": "UTC",
+    "HOME": "/run/home",
+    "USER": "root",
+    "TERM": "dumb",
+    "PATH": SYSTEM_PATH,
+    "TMPDIR": "/run/tmp",
+}
 
 
 def interpreter_of(program):
@@ -34,9 +39,16 @@ def run_process(argv, env, cwd, stdin):
     """Start a program; return its exit status, output and errors."""
     try:
         done = subprocess.run(
-            argv, env=env, cwd=cwd, input=stdin, capture_output=True, text=True,
-            errors="replace", timeout=TIMEOUT_S, check=False,
-        )  # fmt: skip
+            argv,
+            env=env,
+            cwd=cwd,
+            input=stdin,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=TIMEOUT_S,
+            check=False,
+        )
     except subprocess.TimeoutExpired:
         return -1, "", "timed out"
     return done.returncode, done.stdout, done.stderr
@@ -48,9 +60,12 @@ class ForkServer:
     def __init__(self, program, kind):
         self._server = subprocess.Popen(
             [interpreter_of(program), "-P", HERE / "fork_server.py", kind],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=ENVIRONMENT,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            env=ENVIRONMENT,
             cwd="/run/tmp",
-        )  # fmt: skip
+        )
 
     def __call__(self, argv, env, cwd, stdin):
         print(json.dumps([argv, env, cwd, stdin, TIMEOUT_S]), file=self._server.stdin, flush=True)

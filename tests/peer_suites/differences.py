@@ -8,38 +8,97 @@ import xml.etree.ElementTree as ET
 from collections import Counter
 
 GENERATED_IDS = {
-    "nvpair", "op", "operations", "instance_attributes", "meta_attributes", "utilization", "rule",
-    "expression", "date_expression", "date_spec", "duration", "rsc_expression", "op_expression",
-    "cluster_property_set", "resource_set", "acl_permission", "fencing-level", "port-mapping",
-    "storage-mapping", "transient_attributes",
-}  # fmt: skip
+    "nvpair",
+    "op",
+    "operations",
+    "instance_attributes",
+    "meta_attributes",
+    "utilization",
+    "rule",
+    "expression",
+    "date_expression",
+    "date_spec",
+    "duration",
+    "rsc_expression",
+    "op_expression",
+    "cluster_property_set",
+    "resource_set",
+    "acl_permission",
+    "fencing-level",
+    "port-mapping",
+    "storage-mapping",
+    "transient_attributes",
+}
 IGNORED_IF_EMPTY = {
-    "operations", "instance_attributes", "meta_attributes", "utilization", "cluster_property_set",
-    "rsc_defaults", "op_defaults", "tags", "acls", "alerts", "fencing-topology", "status",
-    "tickets", "transient_attributes", "crm_config", "nodes", "resources", "constraints",
-}  # fmt: skip
+    "operations",
+    "instance_attributes",
+    "meta_attributes",
+    "utilization",
+    "cluster_property_set",
+    "rsc_defaults",
+    "op_defaults",
+    "tags",
+    "acls",
+    "alerts",
+    "fencing-topology",
+    "status",
+    "tickets",
+    "transient_attributes",
+    "crm_config",
+    "nodes",
+    "resources",
+    "constraints",
+}
 ORDERED_WITHIN = {
     "primitive": {"group"},
     "resource_ref": {"resource_set"},
     "resource_set": {"rsc_order", "rsc_colocation"},
 }
 VOLATILE_ATTRIBUTES = {
-    "crm-debug-origin", "last-granted", "last-rc-change", "last-run", "transition-key",
-    "transition-magic", "crm_feature_set", "cib-last-written", "update-origin", "update-client",
-    "update-user", "epoch", "num_updates", "validate-with", "request", "api-version", "time",
-    "version", "default",
-}  # fmt: skip
+    "crm-debug-origin",
+    "last-granted",
+    "last-rc-change",
+    "last-run",
+    "transition-key",
+    "transition-magic",
+    "crm_feature_set",
+    "cib-last-written",
+    "update-origin",
+    "update-client",
+    "update-user",
+    "epoch",
+    "num_updates",
+    "validate-with",
+    "request",
+    "api-version",
+    "time",
+    "version",
+    "default",
+}
 PROSE = {
-    "instruction", "content", "errors", "longdesc", "shortdesc", "output", "last_update",
+    "instruction",
+    "content",
+    "errors",
+    "longdesc",
+    "shortdesc",
+    "output",
+    "last_update",
     "last_change",
-}  # fmt: skip
+}
 DEFAULTS = {
-    "node-attribute": "#uname", "maintenance": "false", "granted": "false", "boolean-op": "and",
-}  # fmt: skip
+    "node-attribute": "#uname",
+    "maintenance": "false",
+    "granted": "false",
+    "boolean-op": "and",
+}
 ROLES = {
-    "master": "Promoted", "slave": "Unpromoted", "promoted": "Promoted",
-    "unpromoted": "Unpromoted", "started": "Started", "stopped": "Stopped",
-}  # fmt: skip
+    "master": "Promoted",
+    "slave": "Unpromoted",
+    "promoted": "Promoted",
+    "unpromoted": "Unpromoted",
+    "started": "Started",
+    "stopped": "Stopped",
+}
 SECONDS = {"": 1, "s": 1, "sec": 1, "m": 60, "min": 60, "h": 3600, "hr": 3600}
 SCORES = {"+INFINITY": "INFINITY", "inf": "INFINITY", "-inf": "-INFINITY"}
 RECENT_TIME = re.compile(r"20(2[6-9]|[3-9]\d)-\d\d-\d\d \d\d:\d\d:\d\d")

@@ -24,9 +24,15 @@ PACKAGES = {
     "crm": ["crmsh.main", "crmsh.ui_root", "crmsh.cibconfig"],
 }
 CONSTANT_QUERIES = {
-    "--show-metadata", "metadata", "--features", "--help-all", "--version", "--list-standards",
-    "--list-ocf-providers", "--list-agents",
-}  # fmt: skip
+    "--show-metadata",
+    "metadata",
+    "--features",
+    "--help-all",
+    "--version",
+    "--list-standards",
+    "--list-ocf-providers",
+    "--list-agents",
+}
 
 
 def import_packages(names):

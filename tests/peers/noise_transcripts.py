@@ -83,10 +83,13 @@ def transcript(name):
         symmetric = SymmetricState(CipherState(TruncatingGcm()), SHA256Hash())
         ends.append(HandshakeState(symmetric, P256(key_pair(3 + side))))
         ends[-1].initialize(
-            PATTERNS[name], not side, b"test", s=key_pair(1 + side),
+            PATTERNS[name],
+            not side,
+            b"test",
+            s=key_pair(1 + side),
             rs=key_pair(2 - side).public if "KK" in name else None,
             psks=(bytes([5]) * 32,) if "psk" in name else None,
-        )  # fmt: skip
+        )
     (writer, reader), ciphers = ends, None
     while ciphers is None:
         message = bytearray()

@@ -18,8 +18,13 @@ from pcsx.readiness.findings import start_findings
 from pcsx.readiness.redaction import without_details
 
 REPORT = {
-    "faults": {}, "risks": {}, "unchecked": {}, "invalid": {}, "files": {}, "validated": ["web"],
-}  # fmt: skip
+    "faults": {},
+    "risks": {},
+    "unchecked": {},
+    "invalid": {},
+    "files": {},
+    "validated": ["web"],
+}
 FORECAST = {"basis": "1", "fault": "", "down": {}, "failed_devices": [], "idle": {}}
 NODE = {"name": "a", "remote": False, "obstacle": None, "fence_ways": [], "faulty_devices": []}
 FACTS = {

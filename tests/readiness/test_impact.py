@@ -150,9 +150,12 @@ def test_only_changes_that_reach_a_running_resource_are_planned():
 
 @pytest.mark.parametrize(
     ("params", "is_fatal"),
-    [({"fstype": "ext4"}, True), ({"fstype": "gfs2"}, False),
-     ({"fstype": "ext4", "force_clones": "true"}, False)],
-)  # fmt: skip
+    [
+        ({"fstype": "ext4"}, True),
+        ({"fstype": "gfs2"}, False),
+        ({"fstype": "ext4", "force_clones": "true"}, False),
+    ],
+)
 def test_clone_of_a_single_host_file_system_is_a_fatal_fault(params, is_fatal):
     check = StartCheck("fs", ("ocf", "heartbeat", "Filesystem"), is_clone=True)
     first = next(_check_file_system(check, params, None))

@@ -42,9 +42,15 @@ def obstacle(*args, **fields) -> Obstacle | None:
 def test_loss_in_a_sound_cluster_has_no_obstacle():
     for config in (config_of(2), THREE, WITH_WITNESS):
         assert loss(config) == {
-            "name": "n1", "remote": False, "obstacle": None, "is_unfenceable": False, "doubts": [],
-            "fencing": None, "fence_ways": [], "faulty_devices": [],
-        }  # fmt: skip
+            "name": "n1",
+            "remote": False,
+            "obstacle": None,
+            "is_unfenceable": False,
+            "doubts": [],
+            "fencing": None,
+            "fence_ways": [],
+            "faulty_devices": [],
+        }
     assert loss(id=50)["remote"] and obstacle(id=50, offline=[3]) is None
 
 

@@ -69,9 +69,11 @@ def _parameters(function: object) -> tuple[str, ...]:
 def requests() -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield the name of each request with its fields."""
     for _, found in sorted(vars(protocol).items()):
-        if isinstance(found, type) and is_dataclass(found) and isinstance(
-            getattr(found, "do", None), str
-        ):  # fmt: skip
+        if (
+            isinstance(found, type)
+            and is_dataclass(found)
+            and isinstance(getattr(found, "do", None), str)
+        ):
             yield found.do, tuple(field.name for field in fields(found))
 
 

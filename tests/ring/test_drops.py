@@ -84,10 +84,15 @@ class Target:
     def caller(self, **facts: Any) -> Association:
         """Return a life of node 1 that is about to call; *facts* are what is wrong with it."""
         local = LocalIdentity(
-            1, Boot(5, 1), secret_of(1), (PSK,),
-            self.network.config.cluster.encode(), self.network.config.lineage,
-            Random(5).randbytes, PACKET_CIPHERS,
-        )  # fmt: skip
+            1,
+            Boot(5, 1),
+            secret_of(1),
+            (PSK,),
+            self.network.config.cluster.encode(),
+            self.network.config.lineage,
+            Random(5).randbytes,
+            PACKET_CIPHERS,
+        )
         return Association(replace(local, **facts), self.network.config.node(2), {}, count(1))
 
 

@@ -29,9 +29,18 @@ class Chaos:
         self.network.tamper = self.tampered
         self.boots = dict.fromkeys(self.network.sites, 1)
         self.faults = (
-            self.cut, self.cut, self.heal, self.stall, self.stall, self.restart, self.leave,
-            self.hang, self.talk, self.talk, self.narrow,
-        )  # fmt: skip
+            self.cut,
+            self.cut,
+            self.heal,
+            self.stall,
+            self.stall,
+            self.restart,
+            self.leave,
+            self.hang,
+            self.talk,
+            self.talk,
+            self.narrow,
+        )
 
     def tampered(self, effect: SendDatagram, source: int, target: int) -> Iterator[bytes]:
         yield effect.data

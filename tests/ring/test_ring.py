@@ -71,9 +71,11 @@ def test_a_node_hears_others_whose_removal_is_not_committed_after_its_restart_to
         return LogEntry(index, 1, EntryKind.CONFIG, config_of(count).to_bytes())
 
     recovered = Recovered(
-        HardState(1), Snapshot(10, 1, config_of(3), b""), (config(11, 4), config(12, 3)),
+        HardState(1),
+        Snapshot(10, 1, config_of(3), b""),
+        (config(11, 4), config(12, 3)),
         decided=((11, 1),),
-    )  # fmt: skip
+    )
     ring = Ring(1, Boot(2, 2), recovered, Random(1))
     ring.step(Tick(), Now(1000, datetime(2030, 1, 1, tzinfo=UTC)))
     assert ring.views.peers.config.has(4), "its vote may still be needed"

@@ -72,9 +72,11 @@ class NodeB:
         self.daemon_link, self.watchdog = DaemonLink(), CountingWatchdog()
         self.lost: set[str] = set()
         self.reader = SbdReader(
-            SbdSettings(tuple(disks), "b", **settings), self.daemon_link, kernel_boot,
+            SbdSettings(tuple(disks), "b", **settings),
+            self.daemon_link,
+            kernel_boot,
             self.ended.append,
-        )  # fmt: skip
+        )
         for mailbox in self.reader.mailboxes:
             mailbox.start = mailbox.wake = lambda mailbox=mailbox: self._read(mailbox)
 

@@ -20,8 +20,8 @@ def test_the_header_of_sbd_is_understood(tmp_path):
 
 @pytest.mark.parametrize(
     ("disks", "lost", "pets_watchdog"),
-    [(1, 1, False), (2, 1, True), (2, 2, False), (3, 1, True), (3, 2, False)]
-)  # fmt: skip
+    [(1, 1, False), (2, 1, True), (2, 2, False), (3, 1, True), (3, 2, False)],
+)
 def test_without_quorum_a_node_needs_the_disks_that_cannot_miss_a_message(
     tmp_path, disks, lost, pets_watchdog
 ):
@@ -113,9 +113,15 @@ def test_the_settings_that_people_have_are_read_and_kept():
 
 @pytest.mark.parametrize(
     "line",
-    ["DEVICE=", "DEVICE='a;b;c;d'", "WATCHDOG_DEV=/dev/null", "STARTMODE=x", "DELAY_START=x",
-     "OPTS=-y"],
-)  # fmt: skip
+    [
+        "DEVICE=",
+        "DEVICE='a;b;c;d'",
+        "WATCHDOG_DEV=/dev/null",
+        "STARTMODE=x",
+        "DELAY_START=x",
+        "OPTS=-y",
+    ],
+)
 def test_settings_that_cannot_work_are_named(line):
     with pytest.raises(Failed, match=f"SBD_{line.partition('=')[0]}"):
         parse_settings(parse_variables(f"SBD_DEVICE=/dev/a\nSBD_{line}"))

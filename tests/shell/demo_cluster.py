@@ -26,9 +26,13 @@ class DemoCluster:
         """Run `pcsx WORDS`; what waits a minute for the cluster waits longer on a busy machine."""
         patient = ["--wait=600" if word == "--wait=60" else word for word in words]
         return subprocess.run(
-            [sys.executable, "-m", "pcsx", *patient], env=self.env, stdin=subprocess.DEVNULL,
-            capture_output=True, text=True, timeout=600,
-        )  # fmt: skip
+            [sys.executable, "-m", "pcsx", *patient],
+            env=self.env,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=600,
+        )
 
     def must(self, line: str) -> str:
         """Run `pcsx LINE`, which succeeds; return all that it prints."""

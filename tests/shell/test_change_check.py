@@ -39,9 +39,15 @@ class Cluster(MemorySource):
     def commit(self, base: Cib, new: Cib, command: str, **options):
         replica = Replica(base, checks=CHECKS)
         wish = propose(
-            base, new, user="root", command=command, wall="2026-01-01T00:00:00+00:00",
-            client_id="c", seq=1, force=options.get("force", ()),
-        )  # fmt: skip
+            base,
+            new,
+            user="root",
+            command=command,
+            wall="2026-01-01T00:00:00+00:00",
+            client_id="c",
+            seq=1,
+            force=options.get("force", ()),
+        )
         replica.judge(wish)
         return super().commit(base, replica.tip, command, **options)
 

@@ -54,10 +54,15 @@ def test_safely_nothing_is_disabled_that_others_need(shell: Shell) -> None:
     )
     before = shell.path.read_bytes()
     ran = shell("resource disable a --simulate")
-    assert (ran.status, ran.out) == (0, "stop a (n1) because it is disabled\n"
-                                        "stop b (n1) due to node availability\n"), ran  # fmt: skip
-    for line in ("resource disable a --safe", "resource safe-disable a", "resource disable a "
-                 "--no-strict"):  # fmt: skip
+    assert (ran.status, ran.out) == (
+        0,
+        "stop a (n1) because it is disabled\nstop b (n1) due to node availability\n",
+    ), ran
+    for line in (
+        "resource disable a --safe",
+        "resource safe-disable a",
+        "resource disable a --no-strict",
+    ):
         ran = shell(line)
         assert ran.status == 1
         assert "effect on other resources: stop b (n1)" in ran.err

@@ -18,9 +18,19 @@ from tests.recorded import RECORDED
 
 BASELINE: Final = Path(__file__).with_name("pcs_baseline.json")
 FREE: Final = (
-    "nodes", "crm_config", "constraints", "acls", "tags", "alerts", "resources", "operations",
-    "instance_attributes", "meta_attributes", "utilization", "cluster_property_set",
-)  # fmt: skip
+    "nodes",
+    "crm_config",
+    "constraints",
+    "acls",
+    "tags",
+    "alerts",
+    "resources",
+    "operations",
+    "instance_attributes",
+    "meta_attributes",
+    "utilization",
+    "cluster_property_set",
+)
 """Elements whose children may stand in any order."""
 
 

@@ -69,9 +69,10 @@ def test_default_values_stay_in_the_order_in_which_they_are_given(shell: Shell, 
 
 def test_roles_are_shown_by_their_names_of_today(shell: Shell):
     shell.must(
-        "resource create a ocf:test:Newer", "resource create b ocf:test:Newer",
+        "resource create a ocf:test:Newer",
+        "resource create b ocf:test:Newer",
         "constraint colocation add a with b INFINITY with-rsc-role=Master",
-    )  # fmt: skip
+    )
     assert "(with-rsc-role:Promoted)" in shell("constraint config").out
 
 
@@ -189,7 +190,7 @@ CONFS = {
         "old=192.168.1.1 10.0.0.9=10.0.0.9",
     ),
     "multicast": ("totem {\ninterface {\nmcastaddr: 239.1.1.1\n}\n}", "NODE=ADDRESS..."),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", CONFS)
@@ -215,11 +216,19 @@ def test_an_empty_value_of_a_constraint_is_refused(shell: Shell):
 @pytest.mark.parametrize(
     "line",
     [
-        "node standby", "node maintenance", "resource disable", "resource cleanup", "undo",
-        "resource delete", "tag create t", "constraint delete", "cluster stop", "stonith fence",
+        "node standby",
+        "node maintenance",
+        "resource disable",
+        "resource cleanup",
+        "undo",
+        "resource delete",
+        "tag create t",
+        "constraint delete",
+        "cluster stop",
+        "stonith fence",
         "stonith confirm",
     ],
-)  # fmt: skip
+)
 def test_an_empty_argument_is_refused(shell: Shell, line: str):
     """As when a script's variable is not set: an empty name must not stand for all, or for here."""
     shell.must("resource create a ocf:test:Newer")

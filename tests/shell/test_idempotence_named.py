@@ -16,11 +16,14 @@ C = "resource create c ocf:test:Service path=/c"
 @pytest.mark.parametrize(
     "more",
     [
-        "resource disable a", "resource unmanage a", "resource utilization a cpu=2",
-        "resource op add a monitor interval=99s OCF_CHECK_LEVEL=10", "resource update a level=5",
+        "resource disable a",
+        "resource unmanage a",
+        "resource utilization a cpu=2",
+        "resource op add a monitor interval=99s OCF_CHECK_LEVEL=10",
+        "resource update a level=5",
         "resource meta a migration-threshold=3",
     ],
-)  # fmt: skip
+)
 def test_what_others_set_is_no_difference_and_stays(shell: Shell, more: str):
     shell.must(A, more)
     before = shell.path.read_bytes()
@@ -103,7 +106,7 @@ SHAPE = "recipe run active-passive services=a"
         ("", "resource op add a monitor interval=15s timeout=77s", "timeout=77s"),
         (f"{SHAPE} nodes=n1", f"{SHAPE} nodes=n2", "ne n2"),
     ],
-)  # fmt: skip
+)
 def test_all_that_a_command_names_is_compared(shell: Shell, before: str, command: str, shown: str):
     shell.must(A, B, C, *filter(None, before.split("; ")))
     ran = shell(f"{command} --idempotent")

@@ -76,8 +76,9 @@ def run_on_a_file(page: Path, shell: Shell) -> None:
     """Run the commands of *page* on a configuration with four nodes, in the current directory."""
     Path("cib.xml").write_bytes(shell.path.read_bytes())
     nodes = "".join(f'<node id="{n}" uname="n{n}"/>' for n in range(1, 5))
-    shell.path.write_text(re.sub("<nodes>.*</nodes>", f"<nodes>{nodes}</nodes>",
-                                 shell.path.read_text(), flags=re.S))  # fmt: skip
+    shell.path.write_text(
+        re.sub("<nodes>.*</nodes>", f"<nodes>{nodes}</nodes>", shell.path.read_text(), flags=re.S)
+    )
     for words in commands(page, ""):
         at_once = [word for word in words if word != "--wait"]  # a file has nothing to wait for
         ran = shell.bare("-f", str(shell.path), *at_once)

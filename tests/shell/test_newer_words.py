@@ -27,9 +27,12 @@ def pcs(shell, monkeypatch):
 
 @pytest.mark.parametrize(
     ("words", "order"),
-    [("group g", "a b x"), ("op monitor interval=5 group g before b", "a x b"),
-     ("meta k=v group g after a --disabled", "a x b")],
-)  # fmt: skip
+    [
+        ("group g", "a b x"),
+        ("op monitor interval=5 group g before b", "a x b"),
+        ("meta k=v group g after a --disabled", "a x b"),
+    ],
+)
 def test_future_creates_in_a_group(pcs, words, order):
     pcs.must(f"resource create x ocf:test:Newer {words} --future")
     assert pcs("resource group list").out == f"g: {order}\n"
@@ -68,12 +71,15 @@ def test_location_add_takes_its_score_in_each_form(pcs):
     ("made", "shown", "key"),
     [
         ("tag create t a b", "tag config", "tags"),
-        ("alert create path=/x id=al options k=v; alert recipient add al value=r meta timeout=5",
-         "alert config", "alerts"),
+        (
+            "alert create path=/x id=al options k=v; alert recipient add al value=r meta timeout=5",
+            "alert config",
+            "alerts",
+        ),
         ("node utilization n1 cpu=2", "node utilization", "nodes"),
         ("property set batch-limit=3", "property config", "nvsets"),
     ],
-)  # fmt: skip
+)
 def test_exported_commands_make_the_same_again(pcs, made, shown, key):
     before = pcs.path.read_bytes()
     pcs.must(*made.split("; "))
@@ -134,9 +140,14 @@ def test_queries_have_the_answers_of_pcs(pcs):
 
 @pytest.mark.parametrize(
     "line",
-    ["stonith confirm n1 --yes", "quorum unblock --yes", "booth delete --no-stop",
-     "cluster node remove-remote r --no-stop --future", "cluster report x --overwrite"],
-)  # fmt: skip
+    [
+        "stonith confirm n1 --yes",
+        "quorum unblock --yes",
+        "booth delete --no-stop",
+        "cluster node remove-remote r --no-stop --future",
+        "cluster report x --overwrite",
+    ],
+)
 def test_options_of_pcs_0_12_are_accepted(line):
     assert not wrong_with(translate_pcs_command(line.split()))
 

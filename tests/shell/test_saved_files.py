@@ -147,8 +147,9 @@ def test_printed_text_is_whole_where_the_locale_has_fewer_letters(shell: Shell):
     bare = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     ran = subprocess.run(
         [sys.executable, "-m", "pcsx", "-f", str(shell.path), "configure", "show", "a"],
-        env=os.environ | bare, capture_output=True,
-    )  # fmt: skip
+        env=os.environ | bare,
+        capture_output=True,
+    )
     assert ran.returncode == 0 and 'path="/ü"' in ran.stdout.decode()
 
 

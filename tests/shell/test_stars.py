@@ -65,10 +65,20 @@ def values(shell: Shell, name: str = "password") -> list[str]:
 
 def test_a_terminal_shows_no_secret_unless_it_is_asked_for(ready):
     for line in (
-        "config", "resource config", "alert config", "node attribute", "property config",
-        "resource defaults", "configure show", "history --changes", "history last", "diff 2",
-        "config checkpoint view 3", "history --json", "configure show xml",
-    ):  # fmt: skip
+        "config",
+        "resource config",
+        "alert config",
+        "node attribute",
+        "property config",
+        "resource defaults",
+        "configure show",
+        "history --changes",
+        "history last",
+        "diff 2",
+        "config checkpoint view 3",
+        "history --json",
+        "configure show xml",
+    ):
         shown = on_screen(ready, line)
         assert "MARK" not in shown and "********" in shown, (line, shown)
     assert "pg://app:********@db/shop" in on_screen(ready, "resource config")

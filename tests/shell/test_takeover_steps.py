@@ -94,10 +94,13 @@ def with_resource(text: str, *, history: str = "") -> Cib:
     return Cib.from_bytes(whole.replace("</lrm_resources>", f"{history}</lrm_resources>").encode())
 
 
-@pytest.mark.parametrize(("resource", "subject", "way"), [
-    (REMOTE, "far", "Afterwards, run: pcsx cluster node add-remote far 192.0.2.9"),
-    (GUEST, "vm", "Afterwards, run: pcsx cluster node add-guest guest vm remote-addr=guest"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("resource", "subject", "way"),
+    [
+        (REMOTE, "far", "Afterwards, run: pcsx cluster node add-remote far 192.0.2.9"),
+        (GUEST, "vm", "Afterwards, run: pcsx cluster node add-guest guest vm remote-addr=guest"),
+    ],
+)
 def test_a_node_with_a_remote_daemon_is_taken_out_first(resource: str, subject: str, way: str):
     (finding,) = compare.check_pacemaker_ready(with_resource(resource))
     assert (finding.code, finding.subject) == ("takeover-remote", subject)

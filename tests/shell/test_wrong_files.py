@@ -44,11 +44,18 @@ def test_import_refuses_what_is_no_corosync_conf(shell: Shell, tmp_path: Path, t
 @pytest.mark.parametrize(
     ("host", "fault"),
     [
-        ("eth0", "network interface"), ("enp3s0.10", "network interface"), ("lo", "interface"),
-        ("192.0.2.1/24", "neither"), ("192.0.2.1:5450", "neither"), ("192.0.2.300", "neither"),
-        ("", ""), ("192.0.2.77", ""), ("fe80::1%later", ""), ("n1.example.org", ""),
+        ("eth0", "network interface"),
+        ("enp3s0.10", "network interface"),
+        ("lo", "interface"),
+        ("192.0.2.1/24", "neither"),
+        ("192.0.2.1:5450", "neither"),
+        ("192.0.2.300", "neither"),
+        ("", ""),
+        ("192.0.2.77", ""),
+        ("fe80::1%later", ""),
+        ("n1.example.org", ""),
     ],
-)  # fmt: skip
+)
 def test_address_setting_must_be_able_to_appear(monkeypatch, host: str, fault: str):
     monkeypatch.setattr("pcsx.system.own_address.own_address", lambda _: "")
     if fault:

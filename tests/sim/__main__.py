@@ -30,8 +30,15 @@ def build_parser() -> argparse.ArgumentParser:
     add = parser.add_argument
     add("first", type=int, nargs="?", help="one seed, whose events are shown, or the first of many")
     add("last", type=int, nargs="?", help="the last seed")
-    add("--with", dest="wanted", nargs="+", default=[], choices=TRAITS, metavar="TRAIT",
-        help="give every seed these features, faults or commands")  # fmt: skip
+    add(
+        "--with",
+        dest="wanted",
+        nargs="+",
+        default=[],
+        choices=TRAITS,
+        metavar="TRAIT",
+        help="give every seed these features, faults or commands",
+    )
     add("--model", choices=MODELS, help="check the seeds against this model instead")
     add("--enumerate", nargs="?", const="*", metavar="PATTERN", help="run the enumerated cases")
     add("--replay", nargs="+", default=[], metavar="RUN", help="scenario files, or recorded runs")

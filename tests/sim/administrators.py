@@ -501,9 +501,20 @@ def administrators_of(scene: Scene) -> Administrators:
 
 
 DEEDS: Final[tuple[Callable[[Administrators], None], ...]] = (
-    Administrators.join, Administrators.join, Administrators._join_copies,
-    Administrators._remove, Administrators._remove, Administrators._rename, Administrators._link,
-    Administrators._key, Administrators._vote, Administrators._change, Administrators._push,
-    Administrators._idle, Administrators._clean, Administrators._confirm, Administrators._stop,
+    Administrators.join,
+    Administrators.join,
+    Administrators._join_copies,
+    Administrators._remove,
+    Administrators._remove,
+    Administrators._rename,
+    Administrators._link,
+    Administrators._key,
+    Administrators._vote,
+    Administrators._change,
+    Administrators._push,
+    Administrators._idle,
+    Administrators._clean,
+    Administrators._confirm,
+    Administrators._stop,
     Administrators._maintain,
-)  # fmt: skip
+)

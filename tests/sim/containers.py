@@ -66,9 +66,14 @@ class Containers(AgentModel):
         resource = env["OCF_RESOURCE_INSTANCE"].partition(":")[0]
         runs = f"{container}/{resource}" in machine.services
         if words[-1] == "start" or (runs and self.scores_on_monitor and words[-1] == "monitor"):
-            score = Tool("crm_master", ("-l", "reboot", "-v", "10"), (
-                ("OCF_RESOURCE_INSTANCE", resource), ("PCSX_NODE", env["PCSX_NODE"]),
-            ))  # fmt: skip
+            score = Tool(
+                "crm_master",
+                ("-l", "reboot", "-v", "10"),
+                (
+                    ("OCF_RESOURCE_INSTANCE", resource),
+                    ("PCSX_NODE", env["PCSX_NODE"]),
+                ),
+            )
             self._cluster.ask(machine.id, score)
         env["OCF_RESOURCE_INSTANCE"] = f"{container}/{resource}"
         return machine.run_agent(replace(invocation, env=tuple(env.items())))

@@ -107,14 +107,24 @@ class Disk:
         """Begin a boot: the boot counter rises first."""
         self.hard = replace(self.hard, boot_counter=self.hard.boot_counter + 1)
         recovered = Recovered(
-            self.hard, self.snapshot, tuple(self.entries), self.damage, tuple(self.intents),
+            self.hard,
+            self.snapshot,
+            tuple(self.entries),
+            self.damage,
+            tuple(self.intents),
             self.decided,
-        )  # fmt: skip
+        )
         boot, kept = Boot(self.hard.boot_counter, nonce), tuple(self.decisions.values())
         return BootRecord(
-            me, boot, recovered, self.keys or (psk,), kept, self.former, self.coming,
+            me,
+            boot,
+            recovered,
+            self.keys or (psk,),
+            kept,
+            self.former,
+            self.coming,
             fence_evidence=self.fence_evidence,
-        )  # fmt: skip
+        )
 
 
 @dataclass

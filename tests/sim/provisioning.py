@@ -125,9 +125,14 @@ class Provisioning:
             version = (old.version.admin_epoch, old.version.epoch, old.version.num_updates)
             self._clients += 1
             wish = Commit(
-                version, old.digest, diff(old, old.edited(change)).to_bytes().decode(), "edit",
-                f"r{self._clients}", 1, force=("*",),
-            )  # fmt: skip
+                version,
+                old.digest,
+                diff(old, old.edited(change)).to_bytes().decode(),
+                "edit",
+                f"r{self._clients}",
+                1,
+                force=("*",),
+            )
             call, boots = self.ask(machine.id, wish), machine.boots
             self.until(lambda: call.done or machine.boots != boots, 20_000)
             return call.ok is not None

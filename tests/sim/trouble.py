@@ -642,8 +642,11 @@ def begin_anew(run: Scene) -> None:
                 snapshot=snapshot,
                 hard=HardState(boot_counter=max(known.boot, known.over, hard.boot_counter)),
                 keys=member.keys.rotation.keys,
-                entries=[], intents=[], damage=Damage.CLEAN, failed=False,
-            )  # fmt: skip
+                entries=[],
+                intents=[],
+                damage=Damage.CLEAN,
+                failed=False,
+            )
             machine.out = ""
             run.cluster.judge.restored(machine)
             run.cluster.boot(machine.id)

@@ -24,9 +24,16 @@ from tests.sim.cluster import Cluster, set_property
 from tests.sim.trouble import set_standby
 
 SLOW_TASKS = (
-    "start", "stop", "promote", "demote", "notify", "probe", "monitor", "migrate_to",
+    "start",
+    "stop",
+    "promote",
+    "demote",
+    "notify",
+    "probe",
+    "monitor",
+    "migrate_to",
     "migrate_from",
-)  # fmt: skip
+)
 MONITOR_MS = 1000
 PATIENCE_MS = MONITOR_MS + 900
 """A crash is noticed within one monitor interval."""
@@ -327,9 +334,12 @@ class SlowServices(AgentModel):
         """Choose a kind of operation, and give a service a reason to run it slowly."""
         task = self.chance.choice(SLOW_TASKS)
         kinds = {
-            "promote": ("database", "notified"), "demote": ("database", "notified"),
-            "notify": ("notified",), "migrate_to": ("migrating",), "migrate_from": ("migrating",),
-        }.get(task, KINDS)  # fmt: skip
+            "promote": ("database", "notified"),
+            "demote": ("database", "notified"),
+            "notify": ("notified",),
+            "migrate_to": ("migrating",),
+            "migrate_from": ("migrating",),
+        }.get(task, KINDS)
         suitable = [service for service in self.services.values() if service.kind in kinds]
         is_new = task == "probe" or not suitable
         kind = self.chance.choice(kinds)

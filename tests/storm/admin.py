@@ -25,10 +25,19 @@ class Administrator:
         self.open: dict[str, Finish] = {}
         self._lab, self._chance = lab, random.Random()
         self._tasks: dict[Callable[[Node], Finish | None], int] = {
-            self.move: 6, self.standby: 3, self.maintenance: 2, self.unmanage: 1, self.stop: 2,
-            self.remove: 1, self.rotate: 1, self.undo: 2, self.recreate: 1, self.cleanup: 2,
-            self.attribute: 1, self.move_by_hand: 3,
-        }  # fmt: skip
+            self.move: 6,
+            self.standby: 3,
+            self.maintenance: 2,
+            self.unmanage: 1,
+            self.stop: 2,
+            self.remove: 1,
+            self.rotate: 1,
+            self.undo: 2,
+            self.recreate: 1,
+            self.cleanup: 2,
+            self.attribute: 1,
+            self.move_by_hand: 3,
+        }
 
     def work(self, chance: random.Random, seconds: float) -> None:
         """Begin and finish tasks for *seconds*."""

@@ -90,8 +90,12 @@ def _stored(node: Node, key: str) -> tuple[str, int]:
 
 def _patch(register: str, old: str, new: str) -> str:
     edit: list[object] = [["nvpair", f"registers-{register}", 0], [["value", old, new]], [], [], []]
-    for tag, name in (("cluster_property_set", "registers"), ("crm_config", ""),
-                      ("configuration", ""), ("cib", "")):  # fmt: skip
+    for tag, name in (
+        ("cluster_property_set", "registers"),
+        ("crm_config", ""),
+        ("configuration", ""),
+        ("cib", ""),
+    ):
         edit = [[tag, name, 0], [], [], [], [edit]]
     return json.dumps([1, [0, 0, 0], [0, 0, 0], edit])
 
@@ -121,9 +125,13 @@ class Clients:
                 pass
 
     def _repeat(
-        self, kind: str, work: Callable[[Node, random.Random], None], node: Node,
-        chance: random.Random, busy: threading.Lock,
-    ) -> None:  # fmt: skip
+        self,
+        kind: str,
+        work: Callable[[Node, random.Random], None],
+        node: Node,
+        chance: random.Random,
+        busy: threading.Lock,
+    ) -> None:
         while True:
             time.sleep(chance.uniform(0.05, 1.2))
             with busy:
@@ -147,9 +155,15 @@ class Clients:
             new, began, outcome = f"{node.name}-{next(self._numbers)}", now(), "done"
             try:
                 node.ask(
-                    "commit", 30, base=[0, 0, 0], base_digest="", command=f"set {new}", client=new,
-                    seq=1, patch=_patch(last.register, old, new),
-                )  # fmt: skip
+                    "commit",
+                    30,
+                    base=[0, 0, 0],
+                    base_digest="",
+                    command=f"set {new}",
+                    client=new,
+                    seq=1,
+                    patch=_patch(last.register, old, new),
+                )
             except NOT_ANSWERED as error:
                 outcome = "refused" if any(words in str(error) for words in UNDONE) else "unknown"
             change = Access(node.name, last.register, old, new, began, now(), outcome)

@@ -12,8 +12,12 @@ from tests.storm.lab import NOT_ANSWERED, Lab, Line, Node, until
 REGISTERS = ("r0", "r1", "r2")
 WATCHED = ("plain", "g1", "g2", "g3", "app", "vm", "first", "second", "temp")
 """Services that run once and have a monitor."""
-ORDERS = (("g1", "g2", True), ("g2", "g3", True), ("db.promoted", "app", True),
-          ("first", "second", False))  # fmt: skip
+ORDERS = (
+    ("g1", "g2", True),
+    ("g2", "g3", True),
+    ("db.promoted", "app", True),
+    ("first", "second", False),
+)
 """The orders of services, and whether each pair shares a node."""
 TIMEOUT_S = 15
 

@@ -29,10 +29,17 @@ class Faults:
         self._threads: list[threading.Thread] = []
         self._names = itertools.count()
         self._kinds: dict[Callable[[random.Random, Node], Lasting], int] = {
-            self.power: 4, self.blackout: 1, self.kill: 5, self.freeze: 3, self.partition: 5,
-            self.loss: 1, self.disk: 2, self.agent: 5, self.crash: 2,
+            self.power: 4,
+            self.blackout: 1,
+            self.kill: 5,
+            self.freeze: 3,
+            self.partition: 5,
+            self.loss: 1,
+            self.disk: 2,
+            self.agent: 5,
+            self.crash: 2,
             self.switch: 2,
-        }  # fmt: skip
+        }
         if only_partitions:
             self._kinds = {self.partition: 1}
 

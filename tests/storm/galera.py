@@ -57,9 +57,18 @@ class GaleraWriter:
         self.acknowledged: dict[int, float] = {}
         self.last_acknowledged = 0.0
         self._argv = [
-            "mariadb", "--no-defaults", "--skip-ssl", "--skip-reconnect", "--connect-timeout=2",
-            "-Nsn", "-h", address, "-uapp", "-papp", "app",
-        ]  # fmt: skip
+            "mariadb",
+            "--no-defaults",
+            "--skip-ssl",
+            "--skip-reconnect",
+            "--connect-timeout=2",
+            "-Nsn",
+            "-h",
+            address,
+            "-uapp",
+            "-papp",
+            "app",
+        ]
         self._ends = threading.Event()
 
     def __enter__(self) -> None:
@@ -116,9 +125,13 @@ class GaleraStorm(WritingStorm):
 
     def __init__(self, given: argparse.Namespace, place: Path) -> None:
         lab = Lab(
-            place, given.nodes, witness=given.witness, ext4=True, disk_mb=512,
+            place,
+            given.nodes,
+            witness=given.witness,
+            ext4=True,
+            disk_mb=512,
             agents=Path("/usr/lib/ocf"),
-        )  # fmt: skip
+        )
         hosts = (ADDRESS, *(node.address for node in lab.nodes))
         writers: list[WritingClient] = [*map(GaleraWriter, hosts)]
         self._faults = GaleraFaults(lab)

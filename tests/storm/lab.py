@@ -260,9 +260,12 @@ class Node:
             return -1, "the node is off"
         inside = ["nsenter", "-t", str(self.init), "-n", "-m", "-p", "-u", "-i", "--"]
         done = subprocess.run(
-            [*inside, "timeout", "-s", "KILL", str(seconds), *words], stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-        )  # fmt: skip
+            [*inside, "timeout", "-s", "KILL", str(seconds), *words],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
         return done.returncode if 0 <= done.returncode < 124 else -1, done.stdout
 
     def pcsx(self, command: str, seconds: float = 90) -> tuple[int, str]:
@@ -312,9 +315,16 @@ class Lab:
     """Nodes n1, n2 … and perhaps a witness, on one bridge, with one power switch."""
 
     def __init__(
-        self, place: Path, count: int, *, witness: bool = False, ext4: bool = False,
-        disk_mb: int = 96, agents: Path = FILES / "ocf", extra_disks: tuple[str, ...] = (),
-    ) -> None:  # fmt: skip
+        self,
+        place: Path,
+        count: int,
+        *,
+        witness: bool = False,
+        ext4: bool = False,
+        disk_mb: int = 96,
+        agents: Path = FILES / "ocf",
+        extra_disks: tuple[str, ...] = (),
+    ) -> None:
         self.place, self.history, self.disk_mb = place, History(place / "history"), disk_mb
         self.extra_disks = extra_disks
         self.boot_s = 0.0

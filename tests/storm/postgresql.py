@@ -89,9 +89,14 @@ class DatabaseStorm(WritingStorm):
 
     def __init__(self, given: argparse.Namespace, place: Path) -> None:
         lab = Lab(
-            place, given.nodes, witness=given.witness, ext4=True, disk_mb=2048,
-            agents=Path("/usr/lib/ocf"), extra_disks=("data", "wal"),
-        )  # fmt: skip
+            place,
+            given.nodes,
+            witness=given.witness,
+            ext4=True,
+            disk_mb=2048,
+            agents=Path("/usr/lib/ocf"),
+            extra_disks=("data", "wal"),
+        )
         self._dba = Dba(lab, given.programs)
         self._faults = DatabaseFaults(lab, self._dba)
         hosts = (ADDRESS, ",".join(node.address for node in lab.nodes))
@@ -200,9 +205,12 @@ class DatabaseStorm(WritingStorm):
         except NOT_ANSWERED as error:
             return f"{primary.name}: {error}"
         shown = {
-            node: each["role"] for top in resources for each in top.get("children", [])
-            for node in each["nodes"] if each["name"] == "db-server" and not each["failed"]
-        }  # fmt: skip
+            node: each["role"]
+            for top in resources
+            for each in top.get("children", [])
+            for node in each["nodes"]
+            if each["name"] == "db-server" and not each["failed"]
+        }
         real = {n.name: "Promoted" if n is primary else "Unpromoted" for n in self.lab.nodes}
         return "" if shown == real else f"status shows {shown}"
 

@@ -118,9 +118,13 @@ class RedisStorm(WritingStorm):
 
     def __init__(self, given: argparse.Namespace, place: Path) -> None:
         lab = Lab(
-            place, given.nodes, witness=given.witness, ext4=True, disk_mb=256,
+            place,
+            given.nodes,
+            witness=given.witness,
+            ext4=True,
+            disk_mb=256,
             agents=Path("/usr/lib/ocf"),
-        )  # fmt: skip
+        )
         self._writer, self._faults = Appender(), RedisFaults(lab)
         self._required: set[int] = set()
         super().__init__(given, lab, self._faults, [self._writer])

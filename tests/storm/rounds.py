@@ -132,12 +132,17 @@ class Rounds:
 
     def summary(self, minutes: float) -> str:
         counts = {
-            "seed": self.given.seed, "nodes": self.given.nodes, "minutes": f"{minutes:.1f}",
-            "rounds": self.counts["rounds"], "faults": self.faults.counts.total(),
+            "seed": self.given.seed,
+            "nodes": self.given.nodes,
+            "minutes": f"{minutes:.1f}",
+            "rounds": self.counts["rounds"],
+            "faults": self.faults.counts.total(),
             "fenced": sum(line.words == ("off", "fenced") for line in self.lab.history.lines()),
-            **self.figures(), "by_hand": self.counts["by hand"],
-            "slowest_s": f"{self.slowest:.0f}", "failures": len(self.failures),
-        }  # fmt: skip
+            **self.figures(),
+            "by_hand": self.counts["by hand"],
+            "slowest_s": f"{self.slowest:.0f}",
+            "failures": len(self.failures),
+        }
         return " ".join(f"{name}={count}" for name, count in counts.items())
 
     def write_story(self) -> None:

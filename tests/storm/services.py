@@ -101,11 +101,15 @@ class ServicesStorm(Rounds):
         heard = [each for member in records.members for each in member.heard.values()]
         return {
             "starts": sum(line.words[0] == "up" for line in self.lab.history.lines()),
-            "commands": self.admin.counts.total(), "changes": outcomes["done"],
-            "refused": outcomes["refused"], "unknown": outcomes["unknown"],
-            "reads": outcomes["fresh"] + outcomes["local"], "locks": len(records.holds),
-            "messages": sum(map(len, heard)), "values": records.counts["values"],
-        }  # fmt: skip
+            "commands": self.admin.counts.total(),
+            "changes": outcomes["done"],
+            "refused": outcomes["refused"],
+            "unknown": outcomes["unknown"],
+            "reads": outcomes["fresh"] + outcomes["local"],
+            "locks": len(records.holds),
+            "messages": sum(map(len, heard)),
+            "values": records.counts["values"],
+        }
 
     def write_story(self) -> None:
         super().write_story()

@@ -30,9 +30,12 @@ time.sleep(600)
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGINT])
 def test_process_that_waits_for_a_frozen_disk_ends_with_the_run(tmp_path, number):
     with subprocess.Popen(
-        [sys.executable, "-c", _RUN, tmp_path], cwd=Path(__file__).parents[2],
-        stdout=subprocess.PIPE, text=True, start_new_session=True,
-    ) as run:  # fmt: skip
+        [sys.executable, "-c", _RUN, tmp_path],
+        cwd=Path(__file__).parents[2],
+        stdout=subprocess.PIPE,
+        text=True,
+        start_new_session=True,
+    ) as run:
         assert run.stdout.readline() == "frozen\n"
         os.killpg(run.pid, number)
         # The writer has the pipe open, and cannot exit while the disk is frozen.

@@ -61,9 +61,10 @@ class ServerFaults(Faults):
     def _hit(self, victim: Node, part: str, number: int) -> list[int]:
         """Send a signal to the server's processes on *victim* that have *part* in their name."""
         pids = [
-            pid for pid, line in victim.processes().items()
+            pid
+            for pid, line in victim.processes().items()
             if self._program in line.partition(" ")[0] and part in line
-        ]  # fmt: skip
+        ]
         self._send(pids, number)
         return pids
 

@@ -38,9 +38,12 @@ def _state(id: str, name: str, histories: str = "", **attributes: str) -> str:
 
 
 _OPTIONS = _set(
-    "cluster_property_set", "cib-bootstrap-options", stonith_enabled="false", dc_version="3.0.2",
+    "cluster_property_set",
+    "cib-bootstrap-options",
+    stonith_enabled="false",
+    dc_version="3.0.2",
     cluster_infrastructure="corosync",
-)  # fmt: skip
+)
 _TIMES = {"exec-time": "12", "queue-time": "0"}
 _ON_1 = (
     history("web", operation("web", "start", 1, **_TIMES))

@@ -89,9 +89,18 @@ def test_a_recent_fencing_is_not_repeated_within_the_tolerance():
 @pytest.mark.skipif(not SCHEMA.exists(), reason="Pacemaker is not installed")
 @pytest.mark.parametrize(
     "line",
-    ["crm_mon", "crm_mon -n", "crm_resource", "crm_resource -r nothing -W", "stonith_admin -H *",
-     "stonith_admin --last=n2", "stonith_admin -L", "crmadmin -D", "crmadmin -P"],
-)  # fmt: skip
+    [
+        "crm_mon",
+        "crm_mon -n",
+        "crm_resource",
+        "crm_resource -r nothing -W",
+        "stonith_admin -H *",
+        "stonith_admin --last=n2",
+        "stonith_admin -L",
+        "crmadmin -D",
+        "crmadmin -P",
+    ],
+)
 def test_the_xml_passes_pacemakers_schema(line: str):
     result = call(f"{line} --output-as=xml", fencings=FACTS.fencings, devices=FACTS.devices)
     schema().assertValid(etree.fromstring(result.stdout))

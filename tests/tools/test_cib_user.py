@@ -21,8 +21,11 @@ ACLS = """<acls>
 <acl_role id='operator'><acl_permission id='own' kind='write' reference='web'/></acl_role>
 <acl_target id='reader'><role id='observer'/></acl_target>
 <acl_target id='webmaster'><role id='operator'/></acl_target></acls>"""
-CHANGES = ["crm_resource -r web --meta -p target-role -v Stopped", "pcs resource disable web",
-           "crm resource stop web"]  # fmt: skip
+CHANGES = [
+    "crm_resource -r web --meta -p target-role -v Stopped",
+    "pcs resource disable web",
+    "crm resource stop web",
+]
 REQUEST = {"do": "cib"}
 
 

@@ -8,9 +8,18 @@ from pcsx.tools.local.corosync_quorumtool import members_text, quorum_text
 
 NODES = tuple(NodeFact(id, f"n{id}", 1, (f"10.77.0.{id}",)) for id in (1, 2, 3))
 THREE = ClusterFacts(
-    1, "web", NODES, members=(1, 2), epoch=26, coordinator=1, quorate=True, votes=2, expected=3,
-    needed=2, flags=frozenset({"wait_for_all"}),
-)  # fmt: skip
+    1,
+    "web",
+    NODES,
+    members=(1, 2),
+    epoch=26,
+    coordinator=1,
+    quorate=True,
+    votes=2,
+    expected=3,
+    needed=2,
+    flags=frozenset({"wait_for_all"}),
+)
 UP = {"reaches": True, "silent_ms": 5, "size": 1446}
 DOWN = {"reaches": False, "silent_ms": None, "size": 0}
 LINKS = {"2": [UP], "3": [DOWN]}

@@ -162,8 +162,11 @@ def test_an_erased_file_has_no_nodes_left(shell: Shell, monkeypatch: pytest.Monk
     assert main("cibadmin", ["--erase"]) == 107 and "a" in shell.ids("primitive")
     assert main("cibadmin", ["--erase", "--force"]) == 0
     assert [each.tag for each in shell.cib.tree.iterfind("configuration/*")] == [
-        "crm_config", "nodes", "resources", "constraints",
-    ]  # fmt: skip
+        "crm_config",
+        "nodes",
+        "resources",
+        "constraints",
+    ]
     assert not len(shell.cib.tree.find("configuration/nodes"))
 
 
@@ -227,9 +230,16 @@ def test_an_xpath_on_a_file_ends_in_time(shell: Shell, monkeypatch: pytest.Monke
 
 @pytest.mark.parametrize(
     "line",
-    ["stonith_admin -H n1 -c", "stonith_admin -F n1", "stonith_admin -C n1", "crm_resource -C",
-     "crm_resource -F -r a -N n1", "crmadmin -S n1", "attrd_updater -R"],
-)  # fmt: skip
+    [
+        "stonith_admin -H n1 -c",
+        "stonith_admin -F n1",
+        "stonith_admin -C n1",
+        "crm_resource -C",
+        "crm_resource -F -r a -N n1",
+        "crmadmin -S n1",
+        "attrd_updater -R",
+    ],
+)
 def test_each_request_to_a_daemon_refuses_a_file(shell: Shell, monkeypatch, capsys, line: str):
     monkeypatch.setenv("CIB_file", str(shell.path))
     name, *words = line.split()

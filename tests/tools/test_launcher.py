@@ -83,8 +83,11 @@ def test_a_call_needs_no_private_module(tmp_path: Path, daemon: Daemon):
     )
     done = subprocess.run(
         [sys.executable, "-c", program, "python", "-P", "crm_attribute", "-n", "x"],
-        env={"PCSX_RUN_DIR": str(tmp_path)}, capture_output=True, text=True, timeout=30,
-    )  # fmt: skip
+        env={"PCSX_RUN_DIR": str(tmp_path)},
+        capture_output=True,
+        text=True,
+        timeout=30,
+    )
     assert (done.returncode, done.stdout, done.stderr) == (7, 'a "b"\n', "")
 
 

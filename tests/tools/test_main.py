@@ -95,8 +95,11 @@ def test_crm_shows_chosen_definitions_as_a_cib(capsys):
     assert status == 0
     root = etree.fromstring(printed.encode())
     assert [e.tag for e in root.iterfind("configuration/*")] == [
-        "crm_config", "nodes", "resources", "constraints",
-    ]  # fmt: skip
+        "crm_config",
+        "nodes",
+        "resources",
+        "constraints",
+    ]
     assert [e.get("id") for e in root.iterfind("configuration/*/*")] == ["g"]
     whole = etree.fromstring(crm(capsys, "configure show xml")[1].encode())
     assert whole.find("status") is None and whole.find("configuration/nodes/node") is not None
@@ -197,19 +200,15 @@ def test_crm_mon_prints_what_readers_look_for(file: Shell, capsys, words: str, p
 
 SMALL_MON = {
     "--include=none,nodes": "Node List:\n  * Online: [ a b ]\n",
-    "--exclude=summary,nodes --node=b":
-        "Active Resources:\n  * Clone Set: c [d]:\n    * Started: [ b ]\n",
-    "--exclude=summary,nodes --resource=g1":
-        "Active Resources:\n  * Resource Group: g:\n    * g1\t(ocf:pacemaker:Dummy):\t Started a\n",
-    "--exclude=summary -n -r --node=b":
-        "Node List:\n  * Node b: online:\n    * Resources:\n"
-        "      * d\t(ocf:pacemaker:Dummy):\t Started\n\n"
-        "Inactive Resources:\n  * off\t(ocf:pacemaker:Dummy):\t Stopped (disabled)\n",
-    "--include=none,counts":
-        "Cluster Summary:\n  * 2 nodes configured\n"
-        "  * 5 resource instances configured (1 DISABLED)\n",
+    "--exclude=summary,nodes --node=b": "Active Resources:\n  * Clone Set: c [d]:\n    * Started: [ b ]\n",
+    "--exclude=summary,nodes --resource=g1": "Active Resources:\n  * Resource Group: g:\n    * g1\t(ocf:pacemaker:Dummy):\t Started a\n",
+    "--exclude=summary -n -r --node=b": "Node List:\n  * Node b: online:\n    * Resources:\n"
+    "      * d\t(ocf:pacemaker:Dummy):\t Started\n\n"
+    "Inactive Resources:\n  * off\t(ocf:pacemaker:Dummy):\t Stopped (disabled)\n",
+    "--include=none,counts": "Cluster Summary:\n  * 2 nodes configured\n"
+    "  * 5 resource instances configured (1 DISABLED)\n",
     "--include=none,tickets": "Tickets:\n  * T1: granted [standby]\n",
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("words", SMALL_MON)
@@ -305,9 +304,11 @@ def test_quotes_that_reach_crm_are_read_as_crmsh_does(file: Shell, capsys):
 def test_crm_standby_sets_shows_and_deletes(file: Shell, capsys):
     file.path.write_bytes(EMPTY.replace(b"<nodes/>", b'<nodes><node id="1" uname="n1"/></nodes>'))
     for line, shown in [
-        ("-N n1 -v on", ""), ("-N n1 -G -q", "on\n"), ("-N n1 -D", ""),
+        ("-N n1 -v on", ""),
+        ("-N n1 -G -q", "on\n"),
+        ("-N n1 -D", ""),
         ("-N n1 -G", "scope=status  name=standby value=off\n"),
-    ]:  # fmt: skip
+    ]:
         assert main("crm_standby", line.split()) == 0
         assert shown in capsys.readouterr().out
     assert b'value="on"' not in file.path.read_bytes()

@@ -147,13 +147,23 @@ def xml(words: str, events=EVENTS) -> etree._Element:
 def test_xml_has_the_same_sections():
     whole = xml("")
     assert [each.tag for each in whole] == [
-        "summary", "nodes", "resources", "node_history", "fence_history", "bans", "status",
-    ]  # fmt: skip
+        "summary",
+        "nodes",
+        "resources",
+        "node_history",
+        "fence_history",
+        "bans",
+        "status",
+    ]
     assert [each.get("status") for each in whole.find("fence_history")] == ["success", "failed"]
     assert whole.find("bans")[0].attrib == {
-        "id": "no-c", "resource": "c", "node": "x", "weight": "-7", "promoted-only": "true",
+        "id": "no-c",
+        "resource": "c",
+        "node": "x",
+        "weight": "-7",
+        "promoted-only": "true",
         "master_only": "true",
-    }  # fmt: skip
+    }
     assert [each.tag for each in xml("include=none,nodes")] == ["nodes", "status"]
     assert xml("fence-history=1").find("fence_history")[0].get("status") == "failed"
     assert xml("fence-history=0").find("fence_history") is None

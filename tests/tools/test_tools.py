@@ -166,8 +166,10 @@ def test_what_agents_write_is_a_transient_attribute(line: str, update: Any):
         ("crm_attribute -n rack -l forever -G -Q", "r1\n"),
         ("crm_attribute -t nodes --node n1 -n rack -G -q", "r1\n"),
         ("crm_attribute --type=crm_config --name=no-quorum-policy --query -q", "freeze\n"),
-        ("crm_attribute --type=crm_config -n stonith-enabled --query --quiet --default=true",
-         "true\n"),
+        (
+            "crm_attribute --type=crm_config -n stonith-enabled --query --quiet --default=true",
+            "true\n",
+        ),
         ("crm_attribute -p db -G -q", "5\n"),
         ("crm_node -n", "n1\n"),
         ("crm_node -i", "1\n"),
@@ -179,59 +181,89 @@ def test_what_agents_write_is_a_transient_attribute(line: str, update: Any):
         ("crm_node -q", "1\n"),
         ("crm_node -R n9 --force", ""),
         ("crm_node -R --force -N n9", "n1\n"),
-        ("attrd_updater -n ping -Q -A",
-         'name="ping" host="n1" value="100"\nname="ping" host="n2" value="0"\n'),
+        (
+            "attrd_updater -n ping -Q -A",
+            'name="ping" host="n1" value="100"\nname="ping" host="n2" value="0"\n',
+        ),
         ("attrd_updater --query -n ping -N n2", 'name="ping" host="n2" value="0"\n'),
-        ("crm_resource -r db --locate",
-         "resource db is running on: n1 Promoted\nresource db is running on: n2\n"),
+        (
+            "crm_resource -r db --locate",
+            "resource db is running on: n1 Promoted\nresource db is running on: n2\n",
+        ),
         ("attrd_updater -n lsn -Q", 'name="lsn" host="n1" value="1"\n'),
-        ("cibadmin -Q -o nodes",
-         '<nodes>\n  <node id="1" uname="n1">\n    <instance_attributes id="nodes-1">\n'
-         '      <nvpair id="nodes-1-rack" name="rack" value="r1"/>\n'
-         '    </instance_attributes>\n  </node>\n  <node id="2" uname="n2"/>\n'
-         '  <node id="3" uname="n3"/>\n</nodes>\n'),
+        (
+            "cibadmin -Q -o nodes",
+            '<nodes>\n  <node id="1" uname="n1">\n    <instance_attributes id="nodes-1">\n'
+            '      <nvpair id="nodes-1-rack" name="rack" value="r1"/>\n'
+            '    </instance_attributes>\n  </node>\n  <node id="2" uname="n2"/>\n'
+            '  <node id="3" uname="n3"/>\n</nodes>\n',
+        ),
         ("crm_resource -Q -r vm -z -g cpu", "2\n"),
-        ("crm_attribute -P i|s -l reboot -G",
-         "".join(f"scope=status  name={name} value={value}\n"
-                 for name, value in (("lsn", 1), ("master-db", 5), ("ping", 100)))),
-        ("crm_attribute -G -t crm_config",
-         "scope=crm_config  name=no-quorum-policy value=freeze\n"),
+        (
+            "crm_attribute -P i|s -l reboot -G",
+            "".join(
+                f"scope=status  name={name} value={value}\n"
+                for name, value in (("lsn", 1), ("master-db", 5), ("ping", 100))
+            ),
+        ),
+        (
+            "crm_attribute -G -t crm_config",
+            "scope=crm_config  name=no-quorum-policy value=freeze\n",
+        ),
         ("crm_resource -l", "db:0\ndb:1\ndb:2\nip:0\nip:1\nip:2\nvm\n"),
-        ("crm_resource -r c --locate",
-         "resource c is running on: n1 Promoted\nresource c is running on: n2\n"),
+        (
+            "crm_resource -r c --locate",
+            "resource c is running on: n1 Promoted\nresource c is running on: n2\n",
+        ),
         ("crm_resource -r c --locate -Q", "n1\nn2\n"),
-        ("crm_resource -r ip -q",
-         'ip:0\t(ocf:heartbeat:IPaddr2):\t Stopped\n'
-         'Resource XML:\n<primitive id="ip" class="ocf" provider="heartbeat" type="IPaddr2"/>\n'),
+        (
+            "crm_resource -r ip -q",
+            "ip:0\t(ocf:heartbeat:IPaddr2):\t Stopped\n"
+            'Resource XML:\n<primitive id="ip" class="ocf" provider="heartbeat" type="IPaddr2"/>\n',
+        ),
         ("crm_attribute", "scope=crm_config  name=no-quorum-policy value=freeze\n"),
         ("stonith_admin -L", "ipmi\n1 fence device found\n"),
         ("stonith_admin -l n3", "0 fence devices found\n"),
-        ("stonith_admin -H n2",
-         "turning off of n2 successful: delegate=n1, client=root, origin=n1, "
-         "last-successful='1970-01-01 00:02:00Z'\n1 event found\n"),
-        ("stonith_admin -H n3",
-         "turning off of n3 pending: client=root, origin=root\n"
-         "reboot of n3 failed: client=root, origin=n1, last-failed='1970-01-01 00:03:00Z'\n"
-         "2 events found\n"),
+        (
+            "stonith_admin -H n2",
+            "turning off of n2 successful: delegate=n1, client=root, origin=n1, "
+            "last-successful='1970-01-01 00:02:00Z'\n1 event found\n",
+        ),
+        (
+            "stonith_admin -H n3",
+            "turning off of n3 pending: client=root, origin=root\n"
+            "reboot of n3 failed: client=root, origin=n1, last-failed='1970-01-01 00:03:00Z'\n"
+            "2 events found\n",
+        ),
         ("stonith_admin -h n3", "Node n3 has never been fenced\n"),
         ("pacemakerd -$", "Pacemaker 3.0.2\nWritten by pcsx\n"),
-        ("cibadmin -Q --xpath //nvpair[@name='rack']/@id/..",
-         '<nvpair id="nodes-1-rack" name="rack" value="r1"/>\n'),
+        (
+            "cibadmin -Q --xpath //nvpair[@name='rack']/@id/..",
+            '<nvpair id="nodes-1-rack" name="rack" value="r1"/>\n',
+        ),
     ],
-)  # fmt: skip
+)
 def test_what_agents_read_has_the_fields_shape(line: str, output: str):
     assert shown(line) == output
 
 
 @pytest.mark.parametrize(
     "line",
-    ["crm_attribute -n x -l reboot -G -q", "crm_attribute -n x -l forever -G -N nobody",
-     "attrd_updater -n x -Q", "crm_resource -r nothing --locate",
-     "attrd_updater -n x", "crm_attribute -N nobody -n x -G -d 1",
-     "crm_resource -r nothing -g x",
-     "cibadmin -Q --xpath //nothing", "stonith_admin -Q nothing", "stonith_admin -F nobody",
-     "stonith_admin -s nothing", "crm_attribute -P ^zz -l reboot -G"],
-)  # fmt: skip
+    [
+        "crm_attribute -n x -l reboot -G -q",
+        "crm_attribute -n x -l forever -G -N nobody",
+        "attrd_updater -n x -Q",
+        "crm_resource -r nothing --locate",
+        "attrd_updater -n x",
+        "crm_attribute -N nobody -n x -G -d 1",
+        "crm_resource -r nothing -g x",
+        "cibadmin -Q --xpath //nothing",
+        "stonith_admin -Q nothing",
+        "stonith_admin -F nobody",
+        "stonith_admin -s nothing",
+        "crm_attribute -P ^zz -l reboot -G",
+    ],
+)
 def test_what_is_not_there_is_105_and_prints_nothing(line: str):
     result = call(line)
     assert (result.status, result.stdout) == (105, "")
@@ -240,14 +272,26 @@ def test_what_is_not_there_is_105_and_prints_nothing(line: str):
 
 @pytest.mark.parametrize(
     "line",
-    ["crm_attribute -v 1", "crm_attribute -n", "crm_attribute --colour", "crm_attribute -p -v 1",
-     "attrd_updater", "attrd_updater -n x -U 1 -d soon", "crm_node", "crm_resource -W",
-     "crm_node -R n3 --force",
-     "crm_attribute -P x -n x -v 1", "crm_attribute -P ( -l reboot -G",
-     "attrd_updater -P x -Q", "stonith_admin n1", "crm_resource -C -I soon",
-     "crm_resource -F -r db",
-     "crm_attribute -t nonsense -n x", "cibadmin -Q --xpath //["],
-)  # fmt: skip
+    [
+        "crm_attribute -v 1",
+        "crm_attribute -n",
+        "crm_attribute --colour",
+        "crm_attribute -p -v 1",
+        "attrd_updater",
+        "attrd_updater -n x -U 1 -d soon",
+        "crm_node",
+        "crm_resource -W",
+        "crm_node -R n3 --force",
+        "crm_attribute -P x -n x -v 1",
+        "crm_attribute -P ( -l reboot -G",
+        "attrd_updater -P x -Q",
+        "stonith_admin n1",
+        "crm_resource -C -I soon",
+        "crm_resource -F -r db",
+        "crm_attribute -t nonsense -n x",
+        "cibadmin -Q --xpath //[",
+    ],
+)
 def test_words_that_make_no_sense_are_a_usage_error(line: str):
     result = call(line)
     assert result.status == 64 and result.stderr
@@ -331,8 +375,9 @@ def test_meta_attributes_belong_to_the_clone_around_a_resource():
     result = call("crm_resource -r db -m -p target-role -v Stopped")
     assert result.cib is not None and "on 'c', the parent of 'db'" in result.stdout
     assert permanent_attributes(result.cib, "c", "meta_attributes", of="resource") == {
-        "promotable": "true", "target-role": "Stopped",
-    }  # fmt: skip
+        "promotable": "true",
+        "target-role": "Stopped",
+    }
     facts = replace(FACTS, cib=result.cib)
     shown = answer("crm_resource", ("-r", "db", "-m", "-g", "target-role"), {}, facts)
     assert shown.stdout == "Stopped\n"
@@ -384,13 +429,19 @@ def test_any_words_have_an_answer(tool: str, words: list[str]):
 
 def test_failures_are_counted_over_operations_and_forgotten_with_their_times():
     counted = {
-        "fail-count-db#monitor_10000": "2", "last-failure-db#monitor_10000": "17",
-        "fail-count-db#start_0": "INFINITY", "fail-count-dbx#start_0": "1",
-    }  # fmt: skip
+        "fail-count-db#monitor_10000": "2",
+        "last-failure-db#monitor_10000": "17",
+        "fail-count-db#start_0": "INFINITY",
+        "fail-count-dbx#start_0": "1",
+    }
     facts = ToolFacts(
-        me="n1", nodes=(NodeFacts(1, "n1", True, counted),), quorate=True, cib=CIB,
-        document=lambda: CIB, running=lambda: (),
-    )  # fmt: skip
+        me="n1",
+        nodes=(NodeFacts(1, "n1", True, counted),),
+        quorate=True,
+        cib=CIB,
+        document=lambda: CIB,
+        running=lambda: (),
+    )
 
     def ask(line: str) -> ToolResult:
         return answer("crm_failcount", tuple(line.split()), {}, facts)

@@ -16,10 +16,16 @@ import aiohttp
 from tests.waiting import TimedOut
 
 SWITCHES = (
-    "--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--hide-scrollbars",
-    "--disable-background-networking", "--disable-component-update", "--disable-sync",
+    "--headless",
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--hide-scrollbars",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
     "--remote-debugging-port=0",
-)  # fmt: skip
+)
 
 
 def chromium() -> str | None:
@@ -43,9 +49,14 @@ class Browser:
         self._place.mkdir(parents=True, exist_ok=True)
         root = ["--no-sandbox"] if os.geteuid() == 0 else []
         self._process = await asyncio.create_subprocess_exec(
-            chromium(), *SWITCHES, *root, f"--user-data-dir={self._place}", "about:blank",
-            stdout=asyncio.subprocess.DEVNULL, stderr=asyncio.subprocess.DEVNULL,
-        )  # fmt: skip
+            chromium(),
+            *SWITCHES,
+            *root,
+            f"--user-data-dir={self._place}",
+            "about:blank",
+            stdout=asyncio.subprocess.DEVNULL,
+            stderr=asyncio.subprocess.DEVNULL,
+        )
         port = await self._port()
         self._session = aiohttp.ClientSession()
         async with self._session.get(f"http://127.0.0.1:{port}/json") as answer:
@@ -99,8 +110,11 @@ class Browser:
         """Give the page that size, and the colours that the user's system asks for."""
         await self.send(
             "Emulation.setDeviceMetricsOverride",
-            width=width, height=height, deviceScaleFactor=1, mobile=width < 600,
-        )  # fmt: skip
+            width=width,
+            height=height,
+            deviceScaleFactor=1,
+            mobile=width < 600,
+        )
         scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
         await self.send("Emulation.setEmulatedMedia", features=[scheme])
 

@@ -50,11 +50,13 @@ async def measure(resources: int, nodes: int) -> None:
         for moved in range(TURNS):
             overview = overview_of(seen(resources, nodes, moved))
             there = next(iter(overview["rows"][f"service-{moved}"]["on"]))
-            drawn = asyncio.create_task(page.run(
-                "new Promise(done => { const look = () => document.querySelector("
-                f"'[data-row=service-{moved}][data-node={there}].full')"
-                " ? done(Date.now()) : requestAnimationFrame(look); look(); })"
-            ))  # fmt: skip
+            drawn = asyncio.create_task(
+                page.run(
+                    "new Promise(done => { const look = () => document.querySelector("
+                    f"'[data-row=service-{moved}][data-node={there}].full')"
+                    " ? done(Date.now()) : requestAnimationFrame(look); look(); })"
+                )
+            )
             await asyncio.sleep(0.1)
             begun_ms = time.time() * 1000
             cluster.record_state(int(begun_ms), overview)
@@ -64,9 +66,11 @@ async def measure(resources: int, nodes: int) -> None:
     cluster.end()
     await runner.cleanup()
     took.sort()
-    print(f"{resources} services on {nodes} nodes: first drawn after {first_ms:.0f} ms; then "
-          f"{took[len(took) // 2]:.0f} ms from state to screen, at most {took[-1]:.0f} ms; "
-          f"{turn_ms:.0f} ms of processor time each")  # fmt: skip
+    print(
+        f"{resources} services on {nodes} nodes: first drawn after {first_ms:.0f} ms; then "
+        f"{took[len(took) // 2]:.0f} ms from state to screen, at most {took[-1]:.0f} ms; "
+        f"{turn_ms:.0f} ms of processor time each"
+    )
 
 
 async def busy_ms(page: Browser) -> float:

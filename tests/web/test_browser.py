@@ -81,10 +81,13 @@ async def watch(page: Browser, show: Show, link: str, place: Path) -> None:
     await page.until(f"failures.innerText.includes('{victim} is back')")
     story = await page.text("#failures")
     for text in (
-        f"{victim} failed", f"service was running again on {survivor} after",
-        f"{victim} stops sending heartbeats", f"{victim} is fenced",
-        f"service is running again on {survivor}", f"{victim} is back online",
-    ):  # fmt: skip
+        f"{victim} failed",
+        f"service was running again on {survivor} after",
+        f"{victim} stops sending heartbeats",
+        f"{victim} is fenced",
+        f"service is running again on {survivor}",
+        f"{victim} is back online",
+    ):
         assert text in story
     await page.picture(place / "failover.png")
     await look_back(page, victim)

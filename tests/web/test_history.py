@@ -94,12 +94,14 @@ def test_lone_view_of_a_starting_daemon_is_not_a_failure():
 
 
 def test_service_that_fails_and_runs_again_is_told():
-    (story,) = failures_of([
-        event(50, "failure", "monitor", "n1", "mail", **DIED),
-        event(300, "decision", "stop", "n1", "mail"),
-        event(600, "failure", "start", "n1", "mail", result=(1, 0, 0), reason="no disk"),
-        event(1500, "decision", "start", "n2", "mail"),
-    ])  # fmt: skip
+    (story,) = failures_of(
+        [
+            event(50, "failure", "monitor", "n1", "mail", **DIED),
+            event(300, "decision", "stop", "n1", "mail"),
+            event(600, "failure", "start", "n1", "mail", result=(1, 0, 0), reason="no disk"),
+            event(1500, "decision", "start", "n2", "mail"),
+        ]
+    )
     assert (story["title"], story["text"]) == (
         "mail failed",
         "mail was running again on n2 after 1.5 s.",
@@ -108,11 +110,13 @@ def test_service_that_fails_and_runs_again_is_told():
 
 
 def test_downtime_of_a_failed_move_includes_the_planned_stop():
-    (story,) = failures_of([
-        event(100, "decision", "stop", "n1", "mail"),
-        event(1200, "failure", "start", "n2", "mail", result=(1, 0, 0), began_ms=BEGAN + 1100),
-        event(1600, "decision", "start", "n3", "mail"),
-    ])  # fmt: skip
+    (story,) = failures_of(
+        [
+            event(100, "decision", "stop", "n1", "mail"),
+            event(1200, "failure", "start", "n2", "mail", result=(1, 0, 0), began_ms=BEGAN + 1100),
+            event(1600, "decision", "start", "n3", "mail"),
+        ]
+    )
     assert story["text"] == "mail was running again on n3 after 1.6 s."
 
 
@@ -137,12 +141,14 @@ def test_node_that_was_put_out_has_not_failed(reason, title):
 
 
 def test_service_that_ran_all_the_time_gets_no_outage_from_a_later_failure():
-    newer, older = failures_of([
-        loss("web")[0],
-        event(5000, "node", "online", "n3", services=("web",)),
-        event(DAY_MS + 50, "failure", "monitor", "n3", "web", **DIED),
-        event(DAY_MS + 2000, "decision", "start", "n3", "web"),
-    ])  # fmt: skip
+    newer, older = failures_of(
+        [
+            loss("web")[0],
+            event(5000, "node", "online", "n3", services=("web",)),
+            event(DAY_MS + 50, "failure", "monitor", "n3", "web", **DIED),
+            event(DAY_MS + 2000, "decision", "start", "n3", "web"),
+        ]
+    )
     assert newer["text"] == "service was running again on n3 after 2.0 s."
     assert (older["text"], older["recovered"]) == ("No restart of service was recorded.", True)
 
@@ -176,9 +182,13 @@ def test_timeline_has_commands_gaps_and_one_item_for_a_transition():
 
 def test_records_that_are_missing_are_named_and_fencing_is_still_listed():
     fencing = {
-        "case": 1, "target": "n2", "origin": "the cluster", "verdict": "done", "reason": "",
+        "case": 1,
+        "target": "n2",
+        "origin": "the cluster",
+        "verdict": "done",
+        "reason": "",
         "began_s": BEGAN // 1000,
-    }  # fmt: skip
+    }
 
     class Daemon:
         def call(self, request):
@@ -237,9 +247,13 @@ def test_timeline_has_changes_and_older_fencing_without_passwords():
     wall = "2023-11-14T22:13:20+00:00"
     change = change_of(7, command, wall)
     fencing = {
-        "case": 1, "target": "n2", "origin": "the cluster", "verdict": "done", "reason": "",
+        "case": 1,
+        "target": "n2",
+        "origin": "the cluster",
+        "verdict": "done",
+        "reason": "",
         "began_s": 1000,
-    }  # fmt: skip
+    }
     items = timeline_of([change], {"0.7": 1700000500}, [fencing, fencing | {"began_s": 3000}], 2e6)
     assert [item["kind"] for item in items] == ["change", "fencing"]
     assert (items[0]["id"], items[0]["who"]) == ("0.7", "root@n1")

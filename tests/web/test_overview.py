@@ -27,23 +27,49 @@ def headline(*args, **facts):
         (THREE, [service("web", "n1", pending="start")], {}, ("warning", "web is starting")),
         (THREE, [service(str(n)) for n in range(5)], {}, ("critical", "5 services are down")),
         (THREE, [service("web", disabled=True)], {}, ("good", "All services running")),
-        (THREE, [service("web", kind="group", parts=(
-            service("ip", "n1", pending="start"), service("db")))], {},
-         ("warning", "web is starting")),
-        ([*THREE[:2], AWAY], [service("web", kind="group", parts=(
-            service("ip", "n1", pending="start"), service("db")))], {},
-         ("critical", "web is down")),
-        ([*THREE[:2], AWAY], [service("web", "n1")], {},
-         ("warning", "All services running (unavailable: n3)")),
+        (
+            THREE,
+            [
+                service(
+                    "web", kind="group", parts=(service("ip", "n1", pending="start"), service("db"))
+                )
+            ],
+            {},
+            ("warning", "web is starting"),
+        ),
+        (
+            [*THREE[:2], AWAY],
+            [
+                service(
+                    "web", kind="group", parts=(service("ip", "n1", pending="start"), service("db"))
+                )
+            ],
+            {},
+            ("critical", "web is down"),
+        ),
+        (
+            [*THREE[:2], AWAY],
+            [service("web", "n1")],
+            {},
+            ("warning", "All services running (unavailable: n3)"),
+        ),
         ([*THREE[:2], LOST], [service("web", "n3")], {}, ("critical", "web is down")),
         (THREE, [service("web", "n1", failed=True)], {}, ("critical", "web is down")),
-        ([THREE[0], *(node(n, online=False) for n in "abcd")], [service("web", "n1")], {},
-         ("warning", "All services running (unavailable: 4 nodes)")),
+        (
+            [THREE[0], *(node(n, online=False) for n in "abcd")],
+            [service("web", "n1")],
+            {},
+            ("warning", "All services running (unavailable: 4 nodes)"),
+        ),
         (THREE, [service("web", "n1")], {"quorate": False}, ("critical", "No quorum")),
-        (THREE, [service("web", "n1")], {"maintenance": True},
-         ("warning", "Maintenance mode is on, so resources are not monitored")),
+        (
+            THREE,
+            [service("web", "n1")],
+            {"maintenance": True},
+            ("warning", "Maintenance mode is on, so resources are not monitored"),
+        ),
     ],
-)  # fmt: skip
+)
 def test_headline_is_true_from_across_the_room(nodes, services, cluster, expected):
     assert headline(nodes, services, **cluster) == expected
 

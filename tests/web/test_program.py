@@ -54,11 +54,17 @@ class Page:
 async def served(socket: str, *options: str, **env: str) -> AsyncIterator[tuple[Page, str]]:
     """Run `pcsx web` for the daemon at *socket*; yield it with its first link."""
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "pcsx", "--json", "web", *options,
+        sys.executable,
+        "-m",
+        "pcsx",
+        "--json",
+        "web",
+        *options,
         env={**os.environ, "PCSX_SOCKET": socket, **env},
-        stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE,
+        stdin=asyncio.subprocess.DEVNULL,
+        stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.STDOUT,
-    )  # fmt: skip
+    )
     page = Page(process)
     try:
         if "--wall" in options:
@@ -120,11 +126,13 @@ def test_an_update_reaches_the_page_at_once(cluster: Town, tmp_path: Path):
             await page.until("document.querySelector('.node[data-node=n2].good')")
             for turn in range(9):
                 level, value = ("good", "off") if turn % 2 else ("warning", "on")
-                seen = asyncio.create_task(page.run(
-                    "new Promise(done => { const look = () => document.querySelector("
-                    f"'.node[data-node=n2].{level}')"
-                    " ? done(Date.now()) : requestAnimationFrame(look); look(); })"
-                ))  # fmt: skip
+                seen = asyncio.create_task(
+                    page.run(
+                        "new Promise(done => { const look = () => document.querySelector("
+                        f"'.node[data-node=n2].{level}')"
+                        " ? done(Date.now()) : requestAnimationFrame(look); look(); })"
+                    )
+                )
                 await asyncio.sleep(0.2)
                 words = ("--node=n2", "--name=standby", f"--update={value}")
                 done_s = await asyncio.to_thread(standby, words)
@@ -212,9 +220,11 @@ def test_other_machines_get_tls_and_the_rights_of_who_typed_it():
         made = Cluster(lab)
         made.form()
         for words in (
-            "property set stonith-enabled=false", "acl role create looks read xpath /cib",
-            "acl user create nobody looks", "acl enable",
-        ):  # fmt: skip
+            "property set stonith-enabled=false",
+            "acl role create looks read xpath /cib",
+            "acl user create nobody looks",
+            "acl enable",
+        ):
             made.pcsx(words)
         server, browser = lab.machines
         server.run("chmod 711 /run/pcsx; chmod 666 /run/pcsx/pcsx.sock")  # as for the group pcsx

@@ -35,9 +35,14 @@ class PaperHelper:
 
     def definition(self, resource):
         part = {
-            "id": resource, "kind": "primitive", "agent": "ocf:pcsx:dummy", "description": "",
-            "parameters": [["fake", resource, ""]], "meta": [], "operations": [],
-        }  # fmt: skip
+            "id": resource,
+            "kind": "primitive",
+            "agent": "ocf:pcsx:dummy",
+            "description": "",
+            "parameters": [["fake", resource, ""]],
+            "meta": [],
+            "operations": [],
+        }
         return {"ok": True, "parts": [part], "constraints": []}
 
 
@@ -104,9 +109,13 @@ async def test_link_is_good_once(visit):
 @visited()
 async def test_nothing_of_the_cluster_is_told_without_a_key(visit):
     for method, path in (
-        ("GET", "/events"), ("GET", "/then?ms=1000"), ("POST", "/why"), ("POST", "/plan"),
-        ("POST", "/do"), ("POST", "/definition"),
-    ):  # fmt: skip
+        ("GET", "/events"),
+        ("GET", "/then?ms=1000"),
+        ("POST", "/why"),
+        ("POST", "/plan"),
+        ("POST", "/do"),
+        ("POST", "/definition"),
+    ):
         status, body, _ = await visit.ask(method, path, {}, Authorization="Bearer x")
         assert status == 401, path
         assert "web" not in json.dumps(body)

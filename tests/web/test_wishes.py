@@ -21,26 +21,35 @@ OVERVIEW = overview_of(
     ("wish", "commands"),
     [
         ({"do": "move", "resource": "web", "node": "n2"}, ["resource move web n2"]),
-        ({"do": "move", "resource": "db-clone", "node": "n2"},
-         ["resource move db-clone n2 --promoted"]),
-        ({"do": "move", "resource": "web", "node": "n2", "trial": True},
-         ["resource move-with-constraint web n1 lifetime=PT10M",
-          "--confirmed 5m resource move-with-constraint web n2 lifetime=PT10M"]),
+        (
+            {"do": "move", "resource": "db-clone", "node": "n2"},
+            ["resource move db-clone n2 --promoted"],
+        ),
+        (
+            {"do": "move", "resource": "web", "node": "n2", "trial": True},
+            [
+                "resource move-with-constraint web n1 lifetime=PT10M",
+                "--confirmed 5m resource move-with-constraint web n2 lifetime=PT10M",
+            ],
+        ),
         ({"do": "stop", "resource": "web"}, ["resource disable web"]),
-        ({"do": "stop", "resource": "web", "trial": True},
-         ["--confirmed 5m resource disable web"]),
+        ({"do": "stop", "resource": "web", "trial": True}, ["--confirmed 5m resource disable web"]),
         ({"do": "standby", "node": "n1"}, ["node standby n1"]),
         ({"do": "maintenance"}, ["maintenance on"]),
-        ({"do": "maintenance", "node": "n1", "trial": True},
-         ["--confirmed 5m maintenance on --node n1"]),
+        (
+            {"do": "maintenance", "node": "n1", "trial": True},
+            ["--confirmed 5m maintenance on --node n1"],
+        ),
         ({"do": "unmaintenance", "resource": "web"}, ["maintenance off --resource web"]),
         ({"do": "confirm-off", "node": "n2"}, ["stonith confirm n2 --force"]),
         ({"do": "undo", "change": "0.12"}, ["undo 0.12"]),
         ({"do": "confirm", "change": "0.12"}, ["confirm 0.12"]),
-        ({"do": "confirm", "change": "0.12", "resource": "web"},
-         ["confirm 0.12", "resource clear web"]),
+        (
+            {"do": "confirm", "change": "0.12", "resource": "web"},
+            ["confirm 0.12", "resource clear web"],
+        ),
     ],
-)  # fmt: skip
+)
 def test_wish_is_the_command_that_one_would_type(wish, commands):
     assert [" ".join(words) for words in commands_of(wish, OVERVIEW)] == commands
 

@@ -133,8 +133,9 @@ def _send_by_sendmail(program: str, mail: EmailMessage, sender: str, addresses: 
     try:
         result = subprocess.run(
             [program, "-i", "-f", sender, "--", *addresses],
-            input=mail.as_bytes(policy=mail.policy.clone(linesep="\n")), capture_output=True,
-        )  # fmt: skip
+            input=mail.as_bytes(policy=mail.policy.clone(linesep="\n")),
+            capture_output=True,
+        )
     except OSError as error:
         text = f'cannot run {program}: {error.strerror}; install it, or set the "server" option'
         raise DeliveryError(text) from None

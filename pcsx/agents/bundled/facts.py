@@ -57,9 +57,14 @@ QUERIES: Final = {
 
 
 VIRSH_VERBS: Final = (
-    "domcapabilities", "domuuid", "domxml-to-native", "hypervisor-cpu-compare", "net-list",
-    "pool-list", "uri",
-)  # fmt: skip
+    "domcapabilities",
+    "domuuid",
+    "domxml-to-native",
+    "hypervisor-cpu-compare",
+    "net-list",
+    "pool-list",
+    "uri",
+)
 """The read-only commands of virsh."""
 VIRSH_TIMEOUT_S: Final = 10
 
@@ -205,9 +210,15 @@ def query(request: str) -> dict[str, object]:
     argv = [word.replace("{}", argument) for word in QUERIES[name]]
     try:
         result = subprocess.run(
-            argv, env={"PATH": PATH, "LC_ALL": "C"}, stdin=subprocess.DEVNULL, text=True,
-            errors="replace", capture_output=True, timeout=TIMEOUT_S, check=False,
-        )  # fmt: skip
+            argv,
+            env={"PATH": PATH, "LC_ALL": "C"},
+            stdin=subprocess.DEVNULL,
+            text=True,
+            errors="replace",
+            capture_output=True,
+            timeout=TIMEOUT_S,
+            check=False,
+        )
     except FileNotFoundError as error:
         return {"status": 127, "out": "", "err": f"{argv[0]}: {error.strerror}"}
     except OSError as error:
@@ -245,10 +256,15 @@ def virsh(request: str, search_path: str = PATH) -> dict[str, object]:
     argv = ("virsh", "--quiet", f"--connect={uri}", verb, *options, *["/dev/stdin"] * bool(stdin))
     try:
         result = subprocess.run(
-            argv, env={"PATH": search_path, "LC_ALL": "C", "HOME": "/root"}, input=stdin,
-            encoding="utf-8", errors="replace", capture_output=True, timeout=VIRSH_TIMEOUT_S,
+            argv,
+            env={"PATH": search_path, "LC_ALL": "C", "HOME": "/root"},
+            input=stdin,
+            encoding="utf-8",
+            errors="replace",
+            capture_output=True,
+            timeout=VIRSH_TIMEOUT_S,
             check=False,
-        )  # fmt: skip
+        )
     except OSError as error:
         return {"status": 127, "out": "", "err": f"cannot run virsh ({error.strerror})"}
     except subprocess.TimeoutExpired:

@@ -47,9 +47,12 @@ class Bmc:
         password = password_of(options).encode().ljust(PASSWORD_BYTES, b"\0").decode()
         try:
             self._command: Any = Command(
-                bmc=options["ip"], userid=options["username"], password=password,
-                port=int(port), **privilege,
-            )  # fmt: skip
+                bmc=options["ip"],
+                userid=options["username"],
+                password=password,
+                port=int(port),
+                **privilege,
+            )
         except self._expected_errors as error:
             raise self._wrap_error("cannot log in", error) from None
 

@@ -23,10 +23,15 @@ from pcsx.values import parse_duration_ms
 
 REFUSED: Final = frozenset(
     (
-        "agent-unknown", "fence-action", "operation-name", "parameter-missing",
-        "parameter-unknown", "parameter-value", "value-shared",
+        "agent-unknown",
+        "fence-action",
+        "operation-name",
+        "parameter-missing",
+        "parameter-unknown",
+        "parameter-value",
+        "value-shared",
     )
-)  # fmt: skip
+)
 """The codes of findings that are errors if a change introduces them."""
 
 
@@ -56,10 +61,11 @@ def check_agents(cib: Cib, agents: AgentCatalog) -> Iterator[Finding]:
     for (agent, parameter_name, value), ids in ids_by_unique_value.items():
         if len(ids) > 1:
             yield Finding.warning(
-                "value-shared", ids[0],
+                "value-shared",
+                ids[0],
                 f"{', '.join(ids)} all have {parameter_name}={value}, but {agent} requires this "
                 "value to be unique",
-            )  # fmt: skip
+            )
     yield from map(as_warning, check_shared_switches(cib))
 
 

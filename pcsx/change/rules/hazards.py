@@ -21,16 +21,29 @@ _NON_FENCING_ACTIONS: Final = ("on", "monitor", "status", "list", "metadata")
 _SYSTEM_DIRECTORIES: Final = ("", "/boot", "/etc", "/run", "/usr", "/var", "/var/lib")
 _NODE_FLAGS: Final = ("standby", "maintenance")
 _BUILT_IN_ATTRIBUTES: Final = (
-    "#uname", "#id", "#kind", "#is_dc", "#cluster-name", "#site-name", "#role", "#ra-version",
-)  # fmt: skip
+    "#uname",
+    "#id",
+    "#kind",
+    "#is_dc",
+    "#cluster-name",
+    "#site-name",
+    "#role",
+    "#ra-version",
+)
 
 
 def hazards(cib: Cib) -> Iterator[Finding]:
     """Yield a warning for each hazardous setting in *cib*."""
     for subject, text in (
-        *_short_timeouts(cib), *_fence_settings(cib), *_node_flags(cib), *_rule_typos(cib),
-        *_impossible_orders(cib), *_system_mounts(cib), *_late_exports(cib), *_late_kills(cib),
-    ):  # fmt: skip
+        *_short_timeouts(cib),
+        *_fence_settings(cib),
+        *_node_flags(cib),
+        *_rule_typos(cib),
+        *_impossible_orders(cib),
+        *_system_mounts(cib),
+        *_late_exports(cib),
+        *_late_kills(cib),
+    ):
         yield Finding.warning("hazard", subject, text)
 
 

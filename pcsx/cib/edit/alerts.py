@@ -116,10 +116,11 @@ def _reject_duplicate_recipient(
     for other in alert.findall("recipient"):
         if other.get("value") == value and other.get("id") != except_id and not force:
             raise refuse(
-                "recipient-exists", value,
+                "recipient-exists",
+                value,
                 f"Recipient '{value}' in alert '{alert.get('id')}' already exists",
                 force="recipient-exists",
-            )  # fmt: skip
+            )
 
 
 def update_recipient(

@@ -33,9 +33,15 @@ from pcsx.values import count_of
 
 KINDS: Final = ("docker", "podman", "rkt")
 CONTAINER: Final = (
-    "image", "masters", "network", "options", "promoted-max", "replicas", "replicas-per-host",
+    "image",
+    "masters",
+    "network",
+    "options",
+    "promoted-max",
+    "replicas",
+    "replicas-per-host",
     "run-command",
-)  # fmt: skip
+)
 NETWORK: Final = ("control-port", "host-interface", "host-netmask", "ip-range-start")
 PORT_MAP: Final = ("id", "internal-port", "port", "range")
 STORAGE_MAP: Final = ("id", "options", "source-dir", "source-dir-root", "target-dir")
@@ -77,9 +83,10 @@ def faults(new: BundleDraft, *, whole: bool) -> Iterator[Finding]:
         yield from _number_faults(new.container, name, 0, "a non-negative integer", whole=whole)
     if {"promoted-max", "masters"} <= set(new.container):
         yield Finding.error(
-            "bundle-exclusive", "masters",
+            "bundle-exclusive",
+            "masters",
             "Only one of container options 'masters' and 'promoted-max' can be used",
-        )  # fmt: skip
+        )
     yield from _network_faults(new.network)
 
 
@@ -87,9 +94,10 @@ def _unknown_option_faults(values: Pairs, known: Sequence[str], what: str) -> It
     for name in values:
         if name not in known:
             yield Finding.error(
-                "bundle-option", name,
+                "bundle-option",
+                name,
                 f"invalid {what} option '{name}', allowed options are: {choices_text(known)}",
-            )  # fmt: skip
+            )
 
 
 def _number_faults(
@@ -119,10 +127,11 @@ def _port_faults(values: Pairs) -> Iterator[Finding]:
         )
     if "internal-port" in values and "port" not in values:
         yield Finding.error(
-            "bundle-port", "internal-port",
+            "bundle-port",
+            "internal-port",
             "If port-map option 'internal-port' is specified, port-map option 'port' must be "
             "specified as well",
-        )  # fmt: skip
+        )
     for name in ("port", "internal-port"):
         if name in values and not _is_port(values[name]):
             yield _not_a_port(name, values[name])
@@ -131,30 +140,34 @@ def _port_faults(values: Pairs) -> Iterator[Finding]:
         first, _, last = port_range.partition("-")
         if not (_is_port(first) and _is_port(last) and int(first) <= int(last)):
             yield Finding.error(
-                "bundle-value", "range",
+                "bundle-value",
+                "range",
                 f"'{port_range}' is not a valid range value, use port-port",
                 force="bundle-value",
-            )  # fmt: skip
+            )
 
 
 def _not_a_port(name: str, value: str) -> Finding:
     return Finding.error(
-        "bundle-value", name,
+        "bundle-value",
+        name,
         f"'{value}' is not a valid {name} value, use a port number (1..65535)",
-    )  # fmt: skip
+    )
 
 
 def _storage_faults(values: Pairs) -> Iterator[Finding]:
     if "source-dir" in values and "source-dir-root" in values:
         yield Finding.error(
-            "bundle-storage", "source-dir",
+            "bundle-storage",
+            "source-dir",
             "Only one of storage-map options 'source-dir' and 'source-dir-root' can be used",
-        )  # fmt: skip
+        )
     elif "source-dir" not in values and "source-dir-root" not in values:
         yield Finding.error(
-            "bundle-storage", "source-dir",
+            "bundle-storage",
+            "source-dir",
             "storage-map option 'source-dir' or 'source-dir-root' has to be specified",
-        )  # fmt: skip
+        )
     if "target-dir" not in values:
         yield Finding.error(
             "bundle-storage", "target-dir", "required storage-map option 'target-dir' is missing"
@@ -168,10 +181,11 @@ def _network_faults(values: Pairs) -> Iterator[Finding]:
     mask = values.get("host-netmask", "")
     if mask and not (re.fullmatch(r"\d+", mask) and 1 <= int(mask) <= 32):
         yield Finding.error(
-            "bundle-value", "host-netmask",
+            "bundle-value",
+            "host-netmask",
             f"'{mask}' is not a valid host-netmask value, use a number of bits of the mask (1..32)",
             force="bundle-value",
-        )  # fmt: skip
+        )
 
 
 def create(cib: Cib, id: str, kind: str, new: BundleDraft, *, disabled: bool = False) -> Cib:
@@ -181,9 +195,10 @@ def create(cib: Cib, id: str, kind: str, new: BundleDraft, *, disabled: bool = F
         require_new_id(conf, id, "bundle name")
         if kind not in KINDS:
             raise refuse(
-                "bundle-kind", kind,
+                "bundle-kind",
+                kind,
                 f"'{kind}' is not a valid container type value, use {choices_text(KINDS)}",
-            )  # fmt: skip
+            )
         bundle = etree.SubElement(section(conf, "resources"), "bundle", id=id)
         _fill_new_bundle(conf, bundle, kind, new, disabled=disabled)
 
@@ -262,9 +277,10 @@ def _require_container(bundle: Element) -> Element:
         if container is not None:
             return container
     raise refuse(
-        "bundle-kind", str(bundle.get("id")),
+        "bundle-kind",
+        str(bundle.get("id")),
         f"bundle '{bundle.get('id')}' has an unsupported container type",
-    )  # fmt: skip
+    )
 
 
 def update(cib: Cib, id: str, new: BundleDraft) -> Cib:
@@ -274,9 +290,10 @@ def update(cib: Cib, id: str, new: BundleDraft) -> Cib:
         bundle = _require_bundle(conf, id)
         findings = [
             *_mapping_faults(bundle, "network", "port-mapping", "port-map", new.ports_gone),
-            *_mapping_faults(bundle, "storage", "storage-mapping", "storage-map",
-                             new.storages_gone),
-        ]  # fmt: skip
+            *_mapping_faults(
+                bundle, "storage", "storage-mapping", "storage-map", new.storages_gone
+            ),
+        ]
         if findings:
             raise Refused(findings)
         _apply_draft(conf, bundle, new)
@@ -311,9 +328,10 @@ def _mapping_faults(
     for id in ids:
         if id not in existing:
             yield Finding.error(
-                "no-such-mapping", id,
+                "no-such-mapping",
+                id,
                 f"bundle '{bundle.get('id')}' has no {what} with the id '{id}'",
-            )  # fmt: skip
+            )
 
 
 def _insert_child(bundle: Element, tag: str, *, after: Sequence[str]) -> Element:

@@ -63,9 +63,10 @@ class LocationSubject:
         if kind in ("", "resource"):
             return cls(id=rest)
         raise refuse(
-            "subject-kind", text,
+            "subject-kind",
+            text,
             f"'{kind}' is not an allowed type for '{text}', use regexp, resource",
-        )  # fmt: skip
+        )
 
     @property
     def attributes(self) -> dict[str, str]:
@@ -110,10 +111,11 @@ def require_constrainable(conf: Element, id: str, *, force: bool) -> None:
     kind = "bundle" if outer.tag == "bundle" else "clone"
     name = outer.get("id")
     raise refuse(
-        "inside-a-clone", id,
+        "inside-a-clone",
+        id,
         f"{id} is a {kind} resource, you should use the {kind} id: {name} when adding constraints",
         force="inside-a-clone",
-    )  # fmt: skip
+    )
 
 
 # --- location
@@ -309,10 +311,11 @@ def _drop_rule(constraint: Element, rule: Element, notes: list[str]) -> None:
 def duplicate(lines: Sequence[str]) -> Refused:
     """Return the error for a constraint that already exists, shown as *lines* with its id."""
     return refuse(
-        "constraint-duplicate", lines[0].rpartition("(id:")[2].removesuffix(")"),
+        "constraint-duplicate",
+        lines[0].rpartition("(id:")[2].removesuffix(")"),
         f"duplicate constraint already exists{FORCE_ADVICE}\n"
         + "\n".join(f"  {line}" for line in lines),
-    )  # fmt: skip
+    )
 
 
 # --- order
@@ -385,23 +388,26 @@ class _OrderCheck:
         for key in self.options:
             if key not in allowed:
                 yield Finding.error(
-                    "constraint-option", key,
+                    "constraint-option",
+                    key,
                     f"invalid order option '{key}', allowed options are: 'id', 'kind', "
                     "'require-all', 'symmetrical'",
-                )  # fmt: skip
+                )
         kind = self.options.get("kind")
         if kind is not None and kind not in KINDS:
             yield Finding.error(
-                "constraint-kind", kind,
+                "constraint-kind",
+                kind,
                 f"'{kind}' is not a valid kind value, use {choices_text(KINDS)}",
-            )  # fmt: skip
+            )
         for key in ("symmetrical", "require-all"):
             value = self.options.get(key)
             if value is not None and value.lower() not in ("true", "false"):
                 yield Finding.error(
-                    "constraint-value", key,
+                    "constraint-value",
+                    key,
                     f"invalid {key} value '{value}', allowed values are: true, false",
-                )  # fmt: skip
+                )
         score = self.options.get("score")
         if score is not None and not SCORE.fullmatch(score):
             yield Finding.error(
@@ -514,10 +520,11 @@ def _colocation_faults(options: Pairs, score: str) -> Iterator[Finding]:
     for key in options:
         if key not in allowed:
             yield Finding.error(
-                "constraint-option", key,
+                "constraint-option",
+                key,
                 f"invalid colocation option '{key}', allowed options are: 'id', 'influence', "
                 "'node-attribute', 'score'",
-            )  # fmt: skip
+            )
     for value in (score, options.get("score", "")):
         if value and not SCORE.fullmatch(value):
             yield Finding.error(
@@ -525,12 +532,22 @@ def _colocation_faults(options: Pairs, score: str) -> Iterator[Finding]:
             )
     influence = options.get("influence")
     if influence is not None and influence.lower() not in (
-        "true", "false", "on", "off", "yes", "no", "y", "n", "1", "0",
-    ):  # fmt: skip
+        "true",
+        "false",
+        "on",
+        "off",
+        "yes",
+        "no",
+        "y",
+        "n",
+        "1",
+        "0",
+    ):
         yield Finding.error(
-            "constraint-value", "influence",
+            "constraint-value",
+            "influence",
             f"'{influence}' is not a valid influence value, use 'true', 'false'",
-        )  # fmt: skip
+        )
 
 
 def _is_same_colocation(old: Element, first: str, other: str, options: Pairs) -> bool:
@@ -628,22 +645,25 @@ def ticket_faults(ticket: str, options: Pairs, *, allowed: Sequence[str]) -> Ite
     """Yield the errors in a ticket constraint."""
     if not TICKET.fullmatch(ticket):
         yield Finding.error(
-            "ticket-name", ticket,
+            "ticket-name",
+            ticket,
             f"booth ticket name '{ticket}' is not valid, use up to 63 alphanumeric characters or "
             "dash",
-        )  # fmt: skip
+        )
     for key in options:
         if key not in allowed:
             yield Finding.error(
-                "constraint-option", key,
+                "constraint-option",
+                key,
                 f"invalid option '{key}', allowed options are: {choices_text(allowed)}",
-            )  # fmt: skip
+            )
     policy = options.get("loss-policy")
     if policy is not None and policy not in LOSS_POLICIES:
         yield Finding.error(
-            "constraint-value", policy,
+            "constraint-value",
+            policy,
             f"'{policy}' is not a valid loss-policy value, use {choices_text(LOSS_POLICIES)}",
-        )  # fmt: skip
+        )
 
 
 def delete_tickets(cib: Cib, ticket: str, id: str) -> Cib:

@@ -43,9 +43,10 @@ class LevelTarget:
         if kind == "attrib" and equals and name:
             return cls(attribute=name, value=value)
         raise refuse(
-            "target-kind", text,
+            "target-kind",
+            text,
             f"'{kind}' is not an allowed type for '{text}', use attrib, node, regexp",
-        )  # fmt: skip
+        )
 
     @property
     def attributes(self) -> dict[str, str]:
@@ -114,10 +115,11 @@ def add(cib: Cib, index: int, target: LevelTarget, devices: Sequence[str], *, id
             is_same = entry.target == target and entry.devices == tuple(devices)
             if is_same and entry.index == str(index):
                 raise refuse(
-                    "level-exists", target.text,
+                    "level-exists",
+                    target.text,
                     f"Fencing level for '{target.text}' at level '{index}' with device(s) "
                     f"{', '.join(repr(name) for name in sorted(devices))} already exists",
-                )  # fmt: skip
+                )
         if id:
             require_new_id(conf, id)
         default_id = clean_id(f"fl-{target.tail}-{index}")

@@ -90,9 +90,14 @@ def _put_constraint(
     if role != "Started":
         rule.set("role", role)
     etree.SubElement(
-        rule, "expression", id=expr_id, attribute="#uname", operation="eq", value=node,
+        rule,
+        "expression",
+        id=expr_id,
+        attribute="#uname",
+        operation="eq",
+        value=node,
         type="string",
-    )  # fmt: skip
+    )
     etree.SubElement(rule, "date_expression", id=end_id, operation="lt", end=until)
 
 
@@ -132,9 +137,14 @@ def without_stickiness(cib: Cib) -> Cib:
 
 
 def clear(
-    cib: Cib, id: str, node: str = "", *, role: str = "", kind: str = "",
+    cib: Cib,
+    id: str,
+    node: str = "",
+    *,
+    role: str = "",
+    kind: str = "",
     expired_at: datetime | None = None,
-) -> tuple[Cib, list[str]]:  # fmt: skip
+) -> tuple[Cib, list[str]]:
     """Return *cib* without the constraints that moved *id* (to or off *node*), and their ids.
 
     *role* selects only constraints for that role. *expired_at* selects only those whose lifetime
@@ -151,9 +161,14 @@ def clear(
 
 
 def _drop_constraints(
-    conf: Element, id: str, *, node: str, kind: str, role: str = "",
+    conf: Element,
+    id: str,
+    *,
+    node: str,
+    kind: str,
+    role: str = "",
     expired_at: datetime | None = None,
-) -> list[str]:  # fmt: skip
+) -> list[str]:
     removed = []
     for constraint in list(conf.iterfind("constraints/rsc_location")):
         name = constraint.get("id", "")

@@ -31,14 +31,32 @@ from pcsx.values import parse_duration_ms
 
 CHECK_LEVEL: Final = "OCF_CHECK_LEVEL"
 ATTRIBUTES: Final = (
-    CHECK_LEVEL, "description", "enabled", "id", "interval", "interval-origin", "name", "on-fail",
-    "record-pending", "role", "start-delay", "timeout",
-)  # fmt: skip
+    CHECK_LEVEL,
+    "description",
+    "enabled",
+    "id",
+    "interval",
+    "interval-origin",
+    "name",
+    "on-fail",
+    "record-pending",
+    "role",
+    "start-delay",
+    "timeout",
+)
 ROLES: Final = ("Master", "Promoted", "Slave", "Started", "Stopped", "Unpromoted")
 OLD_ROLES: Final = {"master": "Promoted", "slave": "Unpromoted"}
 BOOLEANS: Final = ("0", "1", "false", "true")
-ON_FAIL: Final = ("block", "demote", "fence", "ignore", "restart", "restart-container", "standby",
-                  "stop")  # fmt: skip
+ON_FAIL: Final = (
+    "block",
+    "demote",
+    "fence",
+    "ignore",
+    "restart",
+    "restart-container",
+    "standby",
+    "stop",
+)
 NOT_RUN: Final = frozenset(("meta-data", "status", "validate-all"))
 """Agent actions that the cluster never schedules."""
 
@@ -319,9 +337,12 @@ def _insert_operation(
         level = operation[CHECK_LEVEL]
         parameters = etree.SubElement(element, "instance_attributes", id=f"params-{id}")
         etree.SubElement(
-            parameters, "nvpair", name=CHECK_LEVEL, value=level,
+            parameters,
+            "nvpair",
+            name=CHECK_LEVEL,
+            value=level,
             id=clean_id(f"{id}-{CHECK_LEVEL}-{level}"),
-        )  # fmt: skip
+        )
     operations.insert(len(operations) if index is None else index, element)
 
 

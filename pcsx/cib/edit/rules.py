@@ -23,9 +23,17 @@ if TYPE_CHECKING:
 
 COMPARISONS: Final = ("eq", "ne", "lt", "gt", "lte", "gte")
 DATE_PARTS: Final = (
-    "hours", "monthdays", "weekdays", "yearsdays", "yeardays", "months", "weeks", "years",
-    "weekyears", "moon",
-)  # fmt: skip
+    "hours",
+    "monthdays",
+    "weekdays",
+    "yearsdays",
+    "yeardays",
+    "months",
+    "weeks",
+    "years",
+    "weekyears",
+    "moon",
+)
 TYPES: Final = ("string", "integer", "number", "version")
 _ISO: Final = re.compile(
     r"\d{4}(-?\d{2}(-?\d{2})?|-?W\d{2}(-?\d)?|-?\d{3})?"
@@ -361,9 +369,12 @@ def _add_location_part(conf: Element, rule: Element, part: Part, taken: set[str]
                 _add_location_part(conf, inner, child, taken)
         case AttributeCondition(attribute, operation, value, type):
             element = etree.SubElement(
-                rule, "expression", id=_reserve_id(conf, taken, f"{rule_id}-expr"),
-                operation=operation, attribute=attribute,
-            )  # fmt: skip
+                rule,
+                "expression",
+                id=_reserve_id(conf, taken, f"{rule_id}-expr"),
+                operation=operation,
+                attribute=attribute,
+            )
             if type:
                 element.set("type", type)
             if operation in COMPARISONS:
@@ -381,9 +392,11 @@ def _add_location_part(conf: Element, rule: Element, part: Part, taken: set[str]
                 etree.SubElement(element, "duration", {"id": child_id, **dict(duration)})
         case Spec(parts):
             element = etree.SubElement(
-                rule, "date_expression", id=_reserve_id(conf, taken, f"{rule_id}-expr"),
+                rule,
+                "date_expression",
+                id=_reserve_id(conf, taken, f"{rule_id}-expr"),
                 operation="date_spec",
-            )  # fmt: skip
+            )
             child_id = _reserve_id(conf, taken, f"{element.get('id')}-datespec")
             etree.SubElement(element, "date_spec", {"id": child_id, **dict(parts)})
         case _:

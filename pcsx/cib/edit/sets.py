@@ -95,9 +95,10 @@ def _option_faults(kind: str, options: Pairs) -> Iterator[Finding]:
     for key in options:
         if key not in OPTIONS[kind]:
             yield Finding.error(
-                "constraint-option", key,
+                "constraint-option",
+                key,
                 f"invalid option '{key}', allowed options are: {choices_text(OPTIONS[kind])}",
-            )  # fmt: skip
+            )
     score = options.get("score")
     if score is not None and kind == "rsc_colocation" and not SCORE.fullmatch(score):
         yield Finding.error(
@@ -111,16 +112,19 @@ def _option_faults(kind: str, options: Pairs) -> Iterator[Finding]:
 
 def _set_faults(new: Sequence[SetDraft]) -> Iterator[Finding]:
     choices = {
-        "action": ACTIONS, "require-all": BOOLEANS, "role": ROLES, "sequential": BOOLEANS,
-    }  # fmt: skip
+        "action": ACTIONS,
+        "require-all": BOOLEANS,
+        "role": ROLES,
+        "sequential": BOOLEANS,
+    }
     for draft in new:
         for key, value in draft.options.items():
             if key not in SET_OPTIONS:
                 yield Finding.error(
-                    "set-option", key,
-                    f"invalid set option '{key}', allowed options are: "
-                    f"{choices_text(SET_OPTIONS)}",
-                )  # fmt: skip
+                    "set-option",
+                    key,
+                    f"invalid set option '{key}', allowed options are: {choices_text(SET_OPTIONS)}",
+                )
             elif value not in choices[key]:
                 yield _not_valid(key, value, choices[key])
 

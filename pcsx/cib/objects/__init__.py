@@ -139,4 +139,4 @@ __all__ = [
     "TransientAttributes",
     "Utilization",
     "XmlObject",
-]  # fmt: skip
+]

@@ -46,9 +46,18 @@ class HistoryOperation:
     """
 
     __slots__ = (
-        "_element", "call_id", "changed_s", "exit_code", "expected", "id", "interval_ms", "status",
-        "task", "transition", "uuid",
-    )  # fmt: skip
+        "_element",
+        "call_id",
+        "changed_s",
+        "exit_code",
+        "expected",
+        "id",
+        "interval_ms",
+        "status",
+        "task",
+        "transition",
+        "uuid",
+    )
     tag: ClassVar[str] = "lrm_rsc_op"
 
     def __init__(self, element: etree._Element) -> None:

@@ -159,7 +159,12 @@ class AlertEvents(MemberPart):
             return []
         names = {node.id: str(node.name) for node in self._cluster_state.config.nodes}
         event = alerts.fence_event(
-            names.get(case.target, str(case.target)), case.action, by=names.get(case.executor, ""),
-            origin=case.by, verdict=case.verdict, reason=case.reason, case=case.case,
-        )  # fmt: skip
+            names.get(case.target, str(case.target)),
+            case.action,
+            by=names.get(case.executor, ""),
+            origin=case.by,
+            verdict=case.verdict,
+            reason=case.reason,
+            case=case.case,
+        )
         return self.send(event, now)

@@ -177,13 +177,19 @@ class ProblemEvents(MemberPart):
         # A resolved problem's `away_ms` is how long it lasted. `_record` fills in the empty keys.
         events = [
             HistoryEvent(
-                "", at_ms, EventKind.CLUSTER, EventTask.RESOLVED, reason=event.reason, id=id,
-                services=event.services, began_ms=event.began_ms,
+                "",
+                at_ms,
+                EventKind.CLUSTER,
+                EventTask.RESOLVED,
+                reason=event.reason,
+                id=id,
+                services=event.services,
+                began_ms=event.began_ms,
                 away_ms=max(1, at_ms - event.began_ms),
             )
             for id, event in sorted(open_events.items())
             if id not in alarms and id not in undecided
-        ]  # fmt: skip
+        ]
         # An ordinary failover is briefly critical. Its own message will report any remaining
         # problems.
         has_open_incident = bool(self._cluster_state.ledger.incidents.new_alarms)
@@ -219,10 +225,16 @@ def _problem_event(
     texts = " ".join(alarm.text for alarm in alarms)
     services = tuple(sorted({name for alarm in alarms for name in alarm.services}))
     return HistoryEvent(
-        "", at_ms, EventKind.CLUSTER, EventTask.PROBLEM, reason=recorded(texts), id=id,
-        services=services, result=identities,
+        "",
+        at_ms,
+        EventKind.CLUSTER,
+        EventTask.PROBLEM,
+        reason=recorded(texts),
+        id=id,
+        services=services,
+        result=identities,
         began_ms=known.began_ms if known is not None else seen_ms,
-    )  # fmt: skip
+    )
 
 
 def _checksum(text: str) -> int:

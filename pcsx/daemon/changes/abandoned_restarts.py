@@ -73,11 +73,15 @@ class AbandonedRestarts(MemberPart):
         version = old.version
         client = f"restart-{self._cluster_state.me}-{self._boot.counter}"
         commit = Commit(
-            base=(version.admin_epoch, version.epoch, version.num_updates), base_digest=old.digest,
+            base=(version.admin_epoch, version.epoch, version.num_updates),
+            base_digest=old.digest,
             patch=diff(old, new).to_bytes().decode(),
             command="end the maintenance of an interrupted restart",
-            client=client, seq=self._next_change_number(), force=("*",), exact=True,
-        )  # fmt: skip
+            client=client,
+            seq=self._next_change_number(),
+            force=("*",),
+            exact=True,
+        )
         request = LeaderRequest(commit, Subject(DAEMON).to_text(), lambda _reply, _last: [])
         return self._to_leader.ask(request, now)
 

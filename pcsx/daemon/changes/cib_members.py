@@ -69,11 +69,16 @@ class CibMembers:
         replica = self._cluster_state.ledger.replica
         client = f"node-{self._cluster_state.me}-{self._boot}-{self._next_change_number()}"
         proposal = propose(
-            replica.tip, edit(replica.tip), user="pcsx", command="pcsx cluster node",
+            replica.tip,
+            edit(replica.tip),
+            user="pcsx",
+            command="pcsx cluster node",
             wall=now.wall.isoformat(timespec="seconds"),
-            client_id=client, seq=1,
-            origin=str(self._cluster_state.name), force=("*",),
-        )  # fmt: skip
+            client_id=client,
+            seq=1,
+            origin=str(self._cluster_state.name),
+            force=("*",),
+        )
         try:
             validated = replica.judge(proposal)
         except PcsxError as error:  # `reconcile` tries again with the next configuration

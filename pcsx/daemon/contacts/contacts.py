@@ -246,10 +246,13 @@ class Contacts:
             return [], ""
         state, name = member.cluster_state, member.cluster_state.name_of(id)
         reason = explain_move_refusal(
-            state, member.ring.log, id, nonce=nonce,
+            state,
+            member.ring.log,
+            id,
+            nonce=nonce,
             can_fence=state.fencing and bool(member.fences.fencer.known.devices_on_any_node(name)),
             moving={id, *(n for n, (ms, _) in self._moving.items() if now.ms < ms + MOVING_MS)},
-        )  # fmt: skip
+        )
         _, last_reason = self._moving.get(id, (0, ""))
         is_new_reason = reason != last_reason
         self._moving[id] = now.ms, reason
@@ -453,9 +456,12 @@ class Contacts:
             return self._apply_enrolment_results(enrolment.step(event), later)
 
         enrolment = Enrolment(
-            token, self._life_cycle.own, self._life_cycle.owners.numbers(on_event),
-            member.cluster_state.config, member.config_index,
-        )  # fmt: skip
+            token,
+            self._life_cycle.own,
+            self._life_cycle.owners.numbers(on_event),
+            member.cluster_state.config,
+            member.config_index,
+        )
         self._enrolment, self._on_enrolled = enrolment, done
         return self._apply_enrolment_results(enrolment.begin(now), now)
 

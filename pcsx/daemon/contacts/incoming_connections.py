@@ -278,9 +278,11 @@ class IncomingConnections:
             is_stored = log.can_vote and log.durable_index >= member.config_index
             suites = {peer["cipher_suite"] for peer in stats["stats"].get("peers", {}).values()}
             report = encode_report(
-                me.identity, me.suites, config if is_stored else None,
+                me.identity,
+                me.suites,
+                config if is_stored else None,
                 has_old_sessions=config.suite.other in suites,
-            )  # fmt: skip
+            )
             return self._send(stream, report)
 
         member.stats_waits.append(send)
@@ -306,9 +308,12 @@ class IncomingConnections:
         if caller.serial:
             config = replace(config, nodes=(announcements.unlisted_node(caller.key), *config.nodes))
         reply, should_start = answer_as_stopped_node(
-            caller.question, key=caller.key, cluster=caller.cluster, config=config,
+            caller.question,
+            key=caller.key,
+            cluster=caller.cluster,
+            config=config,
             fault=life_cycle.superseded_reason or life_cycle.rejection_reason,
-        )  # fmt: skip
+        )
         if "error" in reply:
             return self._send(caller.stream, reply)
         done = partial(self._send_result, caller.stream)

@@ -208,9 +208,17 @@ class Controller:
             return
         self._delayed_until_ms, self.at_rest, self._has_run = 0, False, False
         for part in (
-            self._plans, self.runs, self._inherited.operations, self._repeats, self._reprobes,
-            self.faults, self.takeover_waits, self._cases, self._admissions, self._awaited,
-        ):  # fmt: skip
+            self._plans,
+            self.runs,
+            self._inherited.operations,
+            self._repeats,
+            self._reprobes,
+            self.faults,
+            self.takeover_waits,
+            self._cases,
+            self._admissions,
+            self._awaited,
+        ):
             part.clear()
 
     @property

@@ -423,8 +423,15 @@ class FencingCases:
 
     def _order(self, case: Fencing, executor: int) -> FenceOrder:
         target = self._cluster_state.name_of(case.target)
-        return FenceOrder(self._cluster_state.term, case.case, executor, target, case.action,
-                          case.limit_ms, case.delay_ms)  # fmt: skip
+        return FenceOrder(
+            self._cluster_state.term,
+            case.case,
+            executor,
+            target,
+            case.action,
+            case.limit_ms,
+            case.delay_ms,
+        )
 
     def _assign_executor(
         self, case: Fencing, progress: _CaseProgress, now: Now, why: str = ""

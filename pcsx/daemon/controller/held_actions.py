@@ -141,10 +141,16 @@ class HeldActions:
             meta["notify"] = notify
         meta |= {"on_node": name, "timeout": str(action.timeout_ms), PURPOSE: REPROBE}
         probe = replace(
-            action, id=next(self._numbers), task="monitor", key=f"{claim.resource}_monitor_0",
-            resource=claim.resource, instance=None, meta=tuple(sorted(meta.items())),
-            target_rc=NOT_RUNNING, shutdown_lock_s=None,
-        )  # fmt: skip
+            action,
+            id=next(self._numbers),
+            task="monitor",
+            key=f"{claim.resource}_monitor_0",
+            resource=claim.resource,
+            instance=None,
+            meta=tuple(sorted(meta.items())),
+            target_rc=NOT_RUNNING,
+            shutdown_lock_s=None,
+        )
         order = order_of(probe, state.order_term, evidence.transition)
         self._probes[claim.key] = _Probe(claim, order.id, now.ms, order.timeout_ms, last is None)
         member = state.attended.get(claim.node, claim.node)

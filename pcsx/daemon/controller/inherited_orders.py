@@ -64,9 +64,16 @@ class InheritedOrders:
     def _add(self, open_order: OpenOrder, now: Now) -> None:
         order, node = open_order.order, self._cluster_state.name_of(open_order.node)
         action = GraphAction(
-            order.action, ActionKind.RSC, order.task, order.key, node, resource=order.resource,
-            agent=order.agent, meta=order.meta, timeout_ms=order.timeout_ms,
-        )  # fmt: skip
+            order.action,
+            ActionKind.RSC,
+            order.task,
+            order.key,
+            node,
+            resource=order.resource,
+            agent=order.agent,
+            meta=order.meta,
+            timeout_ms=order.timeout_ms,
+        )
         operation = RunningOperation(action, open_order.began_ms)
         if self._lost_ms(operation) > now.ms:
             self.operations[open_order.node, order.id] = operation

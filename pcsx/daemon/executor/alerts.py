@@ -218,9 +218,12 @@ def message_invocation(
     }
     argv = (*host.bundled(ALERT_AGENT), config.path.removeprefix(PREFIX))
     return Invocation(
-        argv, tuple(sorted(base_environment(host).items())), json.dumps(order).encode(),
-        config.timeout_ms, hidden=hidden_values(dict(config.params), host),
-    )  # fmt: skip
+        argv,
+        tuple(sorted(base_environment(host).items())),
+        json.dumps(order).encode(),
+        config.timeout_ms,
+        hidden=hidden_values(dict(config.params), host),
+    )
 
 
 def alert_invocation(

@@ -141,9 +141,13 @@ class Carryover:
             for node, values in self.containers.items()
         }
         saved = SavedAttributes(
-            self._cluster, self._run, now.ms, carried(attributes.items()),
+            self._cluster,
+            self._run,
+            now.ms,
+            carried(attributes.items()),
             is_drained=self._is_origin_drained if self.origin else is_drained,
-            origin=self.origin, stale_scores=tuple(sorted(self._stale_scores.items())),
+            origin=self.origin,
+            stale_scores=tuple(sorted(self._stale_scores.items())),
             containers=tuple(containers.values()),
-        )  # fmt: skip
+        )
         return SaveAttributes(saved.to_text())

@@ -677,9 +677,15 @@ class Executor:
             return self._fence_device_invocation(operation)
         name = order.resource
         call = Call(
-            order.agent, order.task, name, order.params, order.meta, order.interval_ms,
-            order.timeout_ms, self.is_traced(order),
-        )  # fmt: skip
+            order.agent,
+            order.task,
+            name,
+            order.params,
+            order.meta,
+            order.interval_ms,
+            order.timeout_ms,
+            self.is_traced(order),
+        )
         prepared = invocation_of(call, self.host, self._metadata.get(order.agent))
         if isinstance(prepared, Outcome) or _purpose_of(order) in _SEARCH_PURPOSES:
             return prepared
@@ -746,9 +752,14 @@ class Executor:
         action = params.get("pcmk_monitor_action", "monitor")
         metadata = self._metadata.get(order.agent)
         return fence_invocation(
-            order.agent[2], action, params, self.host, timeout_ms=order.timeout_ms,
-            metadata=metadata, device=order.resource,
-        )  # fmt: skip
+            order.agent[2],
+            action,
+            params,
+            self.host,
+            timeout_ms=order.timeout_ms,
+            metadata=metadata,
+            device=order.resource,
+        )
 
     # --- results ---
 
@@ -1161,9 +1172,16 @@ class Executor:
     def _queue_own(self, last: ActionOrder, task: str, timeout_ms: int, now: Now) -> None:
         """Queue a *task* that no DC has ordered, for the resource of the *last* order."""
         order = replace(
-            last, term=self.term, transition=-1, action=-1, task=task,
-            key=f"{last.resource}_{task}_0", interval_ms=0, timeout_ms=timeout_ms, target_rc=None,
-        )  # fmt: skip
+            last,
+            term=self.term,
+            transition=-1,
+            action=-1,
+            task=task,
+            key=f"{last.resource}_{task}_0",
+            interval_ms=0,
+            timeout_ms=timeout_ms,
+            target_rc=None,
+        )
         self._calls += 1
         self._enqueue(order.resource, _Operation(order, self._calls, now.ms))
 

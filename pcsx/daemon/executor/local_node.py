@@ -161,10 +161,14 @@ class LocalNode:
             wall_s=now.wall_s,
             attributes=self.status_attributes(now),
             records=self.status_records(now),
-            lost=(), fencing=(), fenced=(), devices=(), applied=0,
+            lost=(),
+            fencing=(),
+            fenced=(),
+            devices=(),
+            applied=0,
             term=self.executor.term,
             transition=0,
-        )  # fmt: skip
+        )
 
     def status_attributes(self, now: Now) -> Pairs:
         """Return the attributes for a status, with the operations that run now."""
@@ -279,11 +283,19 @@ class LocalNode:
                 key=lambda record: (not record.interval_ms, record.call),
             )
             failure = replace(
-                newest, key=f"{id}_{REPORTED}_0", task=REPORTED, interval_ms=0,
-                call=self.executor.next_call_id(), rc=1, status=DONE, target_rc=0,
-                reason=reason or REPORTED_FAILURE.wording(), changed_s=now.wall_s,
-                exec_ms=0, queue_ms=0,
-            )  # fmt: skip
+                newest,
+                key=f"{id}_{REPORTED}_0",
+                task=REPORTED,
+                interval_ms=0,
+                call=self.executor.next_call_id(),
+                rc=1,
+                status=DONE,
+                target_rc=0,
+                reason=reason or REPORTED_FAILURE.wording(),
+                changed_s=now.wall_s,
+                exec_ms=0,
+                queue_ms=0,
+            )
             self.operation_log.record_reported_failure(failure)
             effects += self._record_result(failure)
         return effects
@@ -296,30 +308,50 @@ class LocalNode:
         effects: list[LocalEffect] = []
         for record in self._failed_probes():
             as_running = replace(
-                record, call=self.executor.next_call_id(), rc=0, status=DONE, target_rc=0,
-                reason="its probe could not run", changed_s=now.wall_s,
-            )  # fmt: skip
+                record,
+                call=self.executor.next_call_id(),
+                rc=0,
+                status=DONE,
+                target_rc=0,
+                reason="its probe could not run",
+                changed_s=now.wall_s,
+            )
             effects += self._record_result(as_running)
         for id, order in self.executor.active.items():
             if id not in self.history.resources:
                 as_running = OpRecord(
-                    resource=id, agent=order.agent, key=f"{id}_monitor_0", task="monitor",
-                    interval_ms=0, call=self.executor.next_call_id(), rc=0, status=DONE,
-                    reason=(
-                        "its operation history was deleted"
-                    ), term=0, transition=0, action=0, target_rc=0,
-                    changed_s=now.wall_s, exec_ms=0, queue_ms=0, digest="",
-                )  # fmt: skip
+                    resource=id,
+                    agent=order.agent,
+                    key=f"{id}_monitor_0",
+                    task="monitor",
+                    interval_ms=0,
+                    call=self.executor.next_call_id(),
+                    rc=0,
+                    status=DONE,
+                    reason=("its operation history was deleted"),
+                    term=0,
+                    transition=0,
+                    action=0,
+                    target_rc=0,
+                    changed_s=now.wall_s,
+                    exec_ms=0,
+                    queue_ms=0,
+                    digest="",
+                )
                 effects += self._record_result(as_running)
         return effects
 
     def report_running(self, order: ActionOrder, rc: int, why: str, now: Now) -> list[LocalEffect]:
         """Record that the probe *order* has found its resource running, with the exit code *rc*."""
         record = record_of(
-            replace(order, target_rc=rc), Outcome(rc, OperationStatus.DONE, why), None,
-            call=self.executor.next_call_id(), changed_s=now.wall_s, exec_ms=0,
+            replace(order, target_rc=rc),
+            Outcome(rc, OperationStatus.DONE, why),
+            None,
+            call=self.executor.next_call_id(),
+            changed_s=now.wall_s,
+            exec_ms=0,
             queue_ms=0,
-        )  # fmt: skip
+        )
         return self._record_result(record)
 
     def _failed_probes(self) -> list[OpRecord]:

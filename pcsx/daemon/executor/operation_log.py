@@ -61,21 +61,39 @@ class OperationLog:
             return
         size = TRACE_MAX if traced else OUTPUT_MAX
         entry = OperationOutput(
-            resource=order.resource, task=order.task, interval_ms=order.interval_ms,
-            wall_s=now.wall_s, rc=outcome.rc, status=int(outcome.status),
-            reason=outcome.reason, took_ms=exit.took_ms, timeout_ms=order.timeout_ms,
-            stdout=_tail(exit.stdout, OUTPUT_MAX), stderr=_tail(exit.stderr, size),
-            evidence=exit.evidence, traced=traced,
-        )  # fmt: skip
+            resource=order.resource,
+            task=order.task,
+            interval_ms=order.interval_ms,
+            wall_s=now.wall_s,
+            rc=outcome.rc,
+            status=int(outcome.status),
+            reason=outcome.reason,
+            took_ms=exit.took_ms,
+            timeout_ms=order.timeout_ms,
+            stdout=_tail(exit.stdout, OUTPUT_MAX),
+            stderr=_tail(exit.stderr, size),
+            evidence=exit.evidence,
+            traced=traced,
+        )
         self._store_output(entry)
 
     def record_reported_failure(self, failure: OpRecord) -> None:
         """Record a failure that a client reported: no agent ran, so it has only a reason."""
         entry = OperationOutput(
-            resource=failure.resource, task=failure.task, interval_ms=0, wall_s=failure.changed_s,
-            rc=failure.rc, status=failure.status, reason=failure.reason, took_ms=0, timeout_ms=0,
-            stdout="", stderr="", evidence="", traced=False,
-        )  # fmt: skip
+            resource=failure.resource,
+            task=failure.task,
+            interval_ms=0,
+            wall_s=failure.changed_s,
+            rc=failure.rc,
+            status=failure.status,
+            reason=failure.reason,
+            took_ms=0,
+            timeout_ms=0,
+            stdout="",
+            stderr="",
+            evidence="",
+            traced=False,
+        )
         self._store_output(entry)
 
     def _store_output(self, entry: OperationOutput) -> None:

@@ -19,8 +19,12 @@ from pcsx.daemon.state.records import OpRecord
 from pcsx.pe import reprobe_scopes as scopes
 
 _STATE_AFTER: Final = {
-    "start": OK, "migrate_from": OK, "demote": OK, "promote": RUNNING_PROMOTED, "stop": NOT_RUNNING,
-}  # fmt: skip
+    "start": OK,
+    "migrate_from": OK,
+    "demote": OK,
+    "promote": RUNNING_PROMOTED,
+    "stop": NOT_RUNNING,
+}
 """The exit code with which a probe confirms the state after each successful task."""
 _STATES: Final = (OK, NOT_RUNNING, RUNNING_PROMOTED)
 _CANNOT_WORK_HERE: Final = range(2, 7)

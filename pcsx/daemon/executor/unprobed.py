@@ -103,8 +103,16 @@ def unprobed_record(id: str, definition: StartRecord, wall_s: int) -> OpRecord:
 def probe(id: str, agent: tuple[str, str, str], params: Iterable[tuple[str, str]]) -> ActionOrder:
     """Return a probe that no DC has ordered (transition -1). It expects "not running" (7)."""
     return ActionOrder(
-        term=0, transition=-1, action=-1, resource=id, task="monitor", key=f"{id}_monitor_0",
-        agent=agent, params=tuple(sorted(params)),
+        term=0,
+        transition=-1,
+        action=-1,
+        resource=id,
+        task="monitor",
+        key=f"{id}_monitor_0",
+        agent=agent,
+        params=tuple(sorted(params)),
         meta=(("interval", "0"), ("timeout", str(PROBE_MS))),
-        interval_ms=0, timeout_ms=PROBE_MS, target_rc=7,
-    )  # fmt: skip
+        interval_ms=0,
+        timeout_ms=PROBE_MS,
+        target_rc=7,
+    )

@@ -35,7 +35,7 @@ from pcsx.agents import (
     Invocation,
     Outcome,
     outcome_of,
-)  # fmt: skip
+)
 from pcsx.cib.fencing import Device
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Kill, LoadAgent, Spawn
@@ -285,9 +285,12 @@ class Fencer:
         self._failed_turns: Counter[tuple[int, tuple[str, ...]]] = Counter()
         """How often each level has failed in a turn, by the boot of the target."""
         self.power = PowerWatch(
-            children, self.known.reaching, self._power_query, self.known.metadata_of,
+            children,
+            self.known.reaching,
+            self._power_query,
+            self.known.metadata_of,
             self._is_in_use,
-        )  # fmt: skip
+        )
         self.poll = PowerPoll(children, self.known, self.power)
         self._off_watch: OffWatch = OffWatch(children, self.known, self.power)
         self._preloaded = LoadedAgents(children, self._off_calls)
@@ -872,9 +875,11 @@ class Fencer:
         can_reach = self.known.reaches(device, target, now)
         if can_reach is None:
             queries = self.known.query_reach(
-                device, target, now,
+                device,
+                target,
+                now,
                 lambda dev, action: self._time_budget_ms(case, dev, _Step(dev.id, action), now),
-            )  # fmt: skip
+            )
             return None if queries is None else [*queries]
         if not can_reach:
             return self._fail_level(case, f"{device.id}: the device cannot fence {target}")

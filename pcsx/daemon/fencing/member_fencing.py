@@ -237,9 +237,15 @@ class MemberFencing(MemberPart):
             )
             is_member = remote is not None and remote.present
         fence = FenceTarget(
-            order.case, order.target, order.action, order.timeout_ms, order.delay_ms, order.term,
-            boot, is_member,
-        )  # fmt: skip
+            order.case,
+            order.target,
+            order.action,
+            order.timeout_ms,
+            order.delay_ms,
+            order.term,
+            boot,
+            is_member,
+        )
         return self.step(self._clear_boot_unless_down(fence), now)
 
     def _clear_boot_unless_down(self, fence: FenceTarget) -> FenceTarget:
@@ -288,9 +294,14 @@ class MemberFencing(MemberPart):
         if case is None or not is_open_power_off or self._ring.log.solo.partner != case.target:
             return []
         fact = FenceClosed(
-            case.case, "done", result.reason, result.device, self._cluster_state.me, result.took_ms,
+            case.case,
+            "done",
+            result.reason,
+            result.device,
+            self._cluster_state.me,
+            result.took_ms,
             now.wall_s,
-        )  # fmt: skip
+        )
         return self._proposals.prove(case.target, case.boot, fact, lambda _, __: [], now)
 
     def wait_for_case(self, case: int, answer: ReplyCallback) -> None:

@@ -177,9 +177,11 @@ class Pair:
         ):
             return []
         return self._switch_on.power_on_if_due(
-            name, lost_at_ms=self._lost_at_ms(node),
-            timeout_ms=self._fencer.limit_ms(name, "on"), now=now,
-        )  # fmt: skip
+            name,
+            lost_at_ms=self._lost_at_ms(node),
+            timeout_ms=self._fencer.limit_ms(name, "on"),
+            now=now,
+        )
 
     def on_power_on_result(self, done: FenceDone, now: Now) -> list[Note]:
         """Handle the fencer's result for the request of `power_on_if_needed`."""
@@ -375,18 +377,33 @@ class Pair:
     def _attempt_as_case(self, attempt: SoloAttempt) -> Fencing:
         state = self._cluster_state
         return Fencing(
-            attempt.case, *attempt.target, attempt.action, limit_ms=0, lost=True,
-            by=f"the surviving node {state.name}", began_s=attempt.began_s,
-            verdict="failed" if attempt.ended_s else "", reason=attempt.reason, executor=state.me,
-            took_ms=attempt.took_ms, ended_s=attempt.ended_s,
-        )  # fmt: skip
+            attempt.case,
+            *attempt.target,
+            attempt.action,
+            limit_ms=0,
+            lost=True,
+            by=f"the surviving node {state.name}",
+            began_s=attempt.began_s,
+            verdict="failed" if attempt.ended_s else "",
+            reason=attempt.reason,
+            executor=state.me,
+            took_ms=attempt.took_ms,
+            ended_s=attempt.ended_s,
+        )
 
     def log_entry(self, proven: ConfirmedFencing, *, by: str) -> FencedAlone:
         """Return the log entry for a fencing that was done without quorum."""
         return FencedAlone(
-            proven.node, proven.boot, proven.action, proven.device, self._cluster_state.me,
-            proven.took_ms, by, proven.began_s, proven.ended_s,
-        )  # fmt: skip
+            proven.node,
+            proven.boot,
+            proven.action,
+            proven.device,
+            self._cluster_state.me,
+            proven.took_ms,
+            by,
+            proven.began_s,
+            proven.ended_s,
+        )
 
 
 def total_priority(history: NodeHistory, priorities: Mapping[str, int]) -> int:

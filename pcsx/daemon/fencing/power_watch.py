@@ -477,10 +477,15 @@ class PowerWatch:
             response_ms = previous.took_ms if previous is not None else None
         failures = 1 + (previous.failures if previous is not None else 0)
         self._baselines[key] = _Baseline(
-            device, query.boot, now.ms, power,
-            on_boot=on_boot, on_ms=on_ms, failures=failures if power is Power.SILENT else 0,
+            device,
+            query.boot,
+            now.ms,
+            power,
+            on_boot=on_boot,
+            on_ms=on_ms,
+            failures=failures if power is Power.SILENT else 0,
             took_ms=response_ms,
-        )  # fmt: skip
+        )
         self._update_faults()
         if previous is not None and previous.power is power:
             return []

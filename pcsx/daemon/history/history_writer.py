@@ -210,9 +210,13 @@ class HistoryWriter(MemberPart):
                 since_ms, at_ms = self.no_quorum[0], self.no_quorum[1].at_ms
             name = self._cluster_state.name
             event = HistoryEvent(
-                f"{name}.{at_ms}", at_ms, EventKind.CLUSTER, EventTask.NO_QUORUM, name,
+                f"{name}.{at_ms}",
+                at_ms,
+                EventKind.CLUSTER,
+                EventTask.NO_QUORUM,
+                name,
                 reason=quorum.reason,
-            )  # fmt: skip
+            )
             if self.no_quorum is None or now.ms - since_ms < NO_QUORUM_MS:
                 self.no_quorum = (since_ms, event)
         elif quorum.quorate:

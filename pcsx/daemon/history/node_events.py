@@ -91,9 +91,12 @@ class NodeEvents:
         event = HistoryEvent("", at_ms, EventKind.NODE, EventTask.LEFT, name)
         if why not in (ReachReason.LEFT, ReachReason.REMOVED):
             event = replace(
-                event, task=EventTask.LOST, reason=self._loss_reason(node, boot, why),
-                began_ms=self._silent_ms.pop(node, at_ms), services=self._services_of(node),
-            )  # fmt: skip
+                event,
+                task=EventTask.LOST,
+                reason=self._loss_reason(node, boot, why),
+                began_ms=self._silent_ms.pop(node, at_ms),
+                services=self._services_of(node),
+            )
         is_explained = why in _REASONS and not self._was_fenced_deliberately(node, boot)
         self._losses[node] = _Loss(boot, event, is_explained)
 
@@ -167,17 +170,26 @@ class NodeEvents:
             if (event := self._loss_of(id, boot)) is None:
                 name = state.name_of(id) if state.knows(id) else state.former_name(id) or str(id)
                 event = HistoryEvent(
-                    "", at_ms, EventKind.NODE, EventTask.LOST, name,
-                    reason=_ALREADY_OFFLINE, began_ms=at_ms,
-                )  # fmt: skip
+                    "",
+                    at_ms,
+                    EventKind.NODE,
+                    EventTask.LOST,
+                    name,
+                    reason=_ALREADY_OFFLINE,
+                    began_ms=at_ms,
+                )
             yield replace(event, key=f"gone.{id}.{history.count}")
         for id, boot in sorted(online.items()):
             if history.online.get(id) != boot:
                 # With the node's services, the history sees which ones never stopped running.
                 yield HistoryEvent(
-                    f"online.{id}.{history.count}", at_ms, EventKind.NODE, EventTask.ONLINE,
-                    state.name_of(id), services=self._services_of(id) if history.down else (),
-                )  # fmt: skip
+                    f"online.{id}.{history.count}",
+                    at_ms,
+                    EventKind.NODE,
+                    EventTask.ONLINE,
+                    state.name_of(id),
+                    services=self._services_of(id) if history.down else (),
+                )
 
     # --- fencing ----------------------------------------------------------------------------------
 
@@ -189,20 +201,32 @@ class NodeEvents:
         """Return the event for the start of *case*, with its reason."""
         state = self._cluster_state
         return HistoryEvent(
-            f"intent.{case.case}", _entry_ms(case.began_s, now),
-            EventKind.DECISION, EventTask.FENCE, state.name_of(case.target), id=case.case,
-            reason=recorded(self._fence_reason(case, history)), who=case.by, source=case.action,
-        )  # fmt: skip
+            f"intent.{case.case}",
+            _entry_ms(case.began_s, now),
+            EventKind.DECISION,
+            EventTask.FENCE,
+            state.name_of(case.target),
+            id=case.case,
+            reason=recorded(self._fence_reason(case, history)),
+            who=case.by,
+            source=case.action,
+        )
 
     def result_event(self, case: Fencing, history: EventHistory, now: Now) -> HistoryEvent:
         """Return the event for the result of *case*."""
         intent = history.events.get(f"intent.{case.case}") or self.intent_event(case, history, now)
         return replace(
-            intent, key=f"result.{case.case}", at_ms=_entry_ms(case.ended_s, now),
-            kind=EventKind.FENCING, task=EventTask(case.verdict), began_ms=intent.at_ms,
-            source=case.device, times=1, first_ms=0,
+            intent,
+            key=f"result.{case.case}",
+            at_ms=_entry_ms(case.ended_s, now),
+            kind=EventKind.FENCING,
+            task=EventTask(case.verdict),
+            began_ms=intent.at_ms,
+            source=case.device,
+            times=1,
+            first_ms=0,
             reason=intent.reason if case.verdict == "done" else recorded(case.reason),
-        )  # fmt: skip
+        )
 
     def _fence_reason(self, case: Fencing, history: EventHistory) -> str:
         state, node = self._cluster_state, case.target

@@ -23,9 +23,12 @@ from pcsx.text.redact import redacted
 REASON_MAX: Final = 300
 """Maximum recorded length of a reason."""
 _TASKS: Final = {
-    "start": EventTask.START, "stop": EventTask.STOP, "promote": EventTask.PROMOTE,
-    "demote": EventTask.DEMOTE, "migrate_from": EventTask.MIGRATE,
-}  # fmt: skip
+    "start": EventTask.START,
+    "stop": EventTask.STOP,
+    "promote": EventTask.PROMOTE,
+    "demote": EventTask.DEMOTE,
+    "migrate_from": EventTask.MIGRATE,
+}
 """The event for the success of each operation."""
 _KindAndTask = tuple[EventKind, EventTask]
 
@@ -71,9 +74,16 @@ class OperationEvents:
         # Every member derives the same key, so that the event is committed only once.
         key = f"{node}.{sender.boot.counter}.{record.call}.{record.rc}.{record.changed_s % 100_000}"
         event = HistoryEvent(
-            key, at_ms, kind, task, state.name_of(node), record.resource, id=record.transition,
-            began_ms=at_ms - record.exec_ms, is_instance=self._is_cloned(record.resource),
-        )  # fmt: skip
+            key,
+            at_ms,
+            kind,
+            task,
+            state.name_of(node),
+            record.resource,
+            id=record.transition,
+            began_ms=at_ms - record.exec_ms,
+            is_instance=self._is_cloned(record.resource),
+        )
         start = self._starts.pop((node, record.resource), None)
         if (kind, task) == (EventKind.DECISION, EventTask.START):
             self._starts[node, record.resource] = event

@@ -63,9 +63,15 @@ EVIDENCE_FRACTION: Final = 0.8
 
 _CHUNK: Final = 64 << 10
 _SIGNALS_TO_RESET: Final = (
-    signal.SIGPIPE, signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGCHLD, signal.SIGXFSZ,
-    signal.SIGUSR1, signal.SIGUSR2,
-)  # fmt: skip
+    signal.SIGPIPE,
+    signal.SIGINT,
+    signal.SIGTERM,
+    signal.SIGHUP,
+    signal.SIGCHLD,
+    signal.SIGXFSZ,
+    signal.SIGUSR1,
+    signal.SIGUSR2,
+)
 
 
 def boottime_ms() -> int:
@@ -490,9 +496,15 @@ class Children:
         if child.input is not None and code is not None and not child.input.was_read():
             return Exit(errno=errno.EPIPE, stderr=stderr, began_ms=child.began_ms, took_ms=took_ms)
         return Exit(
-            code=code, signal=signal_number, timed_out=child.timed_out, stdout=stdout,
-            stderr=stderr, began_ms=child.began_ms, took_ms=took_ms, evidence=child.evidence,
-        )  # fmt: skip
+            code=code,
+            signal=signal_number,
+            timed_out=child.timed_out,
+            stdout=stdout,
+            stderr=stderr,
+            began_ms=child.began_ms,
+            took_ms=took_ms,
+            evidence=child.evidence,
+        )
 
     def _release(self, child: _Child) -> None:
         for timer in (child.timer, child.evidence_timer):
@@ -527,9 +539,14 @@ def _posix_spawn(
 ) -> int:
     """Start a program in the process *group* (0: a new one), and return its process id."""
     return os.posix_spawn(
-        argv[0], argv, env, file_actions=file_actions, setpgroup=group, setsigmask=(),
+        argv[0],
+        argv,
+        env,
+        file_actions=file_actions,
+        setpgroup=group,
+        setsigmask=(),
         setsigdef=_SIGNALS_TO_RESET,
-    )  # fmt: skip
+    )
 
 
 _SHELL: Final = "/bin/sh"

@@ -103,9 +103,13 @@ class ContainerCalls:
         self._end(self._calls[name], timed_out=True)
 
     def _end(
-        self, call: _Call, *, code: int | None = None, signal: int | None = None,
+        self,
+        call: _Call,
+        *,
+        code: int | None = None,
+        signal: int | None = None,
         timed_out: bool = False,
-    ) -> None:  # fmt: skip
+    ) -> None:
         del self._calls[call.name]
         call.timeout_timer.cancel()
         for pipe in call.outputs:
@@ -114,9 +118,14 @@ class ContainerCalls:
         stdout, stderr = (without_values(pipe.text(), call.hidden) for pipe in call.outputs)
         _remove(call.name, call.outputs, call.directory)
         exit = Exit(
-            code=code, signal=signal, timed_out=timed_out, stdout=stdout, stderr=stderr,
-            began_ms=call.began_ms, took_ms=boottime_ms() - call.began_ms,
-        )  # fmt: skip
+            code=code,
+            signal=signal,
+            timed_out=timed_out,
+            stdout=stdout,
+            stderr=stderr,
+            began_ms=call.began_ms,
+            took_ms=boottime_ms() - call.began_ms,
+        )
         self._exited(call.child, exit)
 
 

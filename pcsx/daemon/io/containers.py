@@ -42,9 +42,14 @@ PLACE: Final = "containers"
 for the pipes.
 """
 TOOLS: Final = (
-    "crm_attribute", "crm_master", "crm_node", "attrd_updater", "crm_resource", "crm_mon",
+    "crm_attribute",
+    "crm_master",
+    "crm_node",
+    "attrd_updater",
+    "crm_resource",
+    "crm_mon",
     "cibadmin",
-)  # fmt: skip
+)
 """Tools that agents inside a container may call."""
 PIPES: Final = ("ask", "calls")
 """The pipes of each container: from its tools to its host, and back."""

@@ -189,9 +189,15 @@ def split(signature: str) -> Iterator[str]:
 
 
 def encode_call(
-    serial: int, path: str, interface: str, member: str, signature: str, values: tuple[Any, ...],
-    *, destination: str = "",
-) -> bytes:  # fmt: skip
+    serial: int,
+    path: str,
+    interface: str,
+    member: str,
+    signature: str,
+    values: tuple[Any, ...],
+    *,
+    destination: str = "",
+) -> bytes:
     """Return a method call as bytes."""
     body = _Writer()
     for value_type, value in zip(split(signature), values, strict=True):
@@ -225,10 +231,14 @@ def decode_message(header: bytes, rest: bytes) -> Message:
     reader.skip_to(8)
     body = tuple(reader.get(value_type) for value_type in split(str(fields.get(_SIGNATURE, ""))))
     return Message(
-        header[1], str(fields.get(_PATH, "")), str(fields.get(_INTERFACE, "")),
-        str(fields.get(_MEMBER, "")), str(fields.get(_ERROR_NAME, "")),
-        int(fields.get(_REPLY_TO, 0)), body,
-    )  # fmt: skip
+        header[1],
+        str(fields.get(_PATH, "")),
+        str(fields.get(_INTERFACE, "")),
+        str(fields.get(_MEMBER, "")),
+        str(fields.get(_ERROR_NAME, "")),
+        int(fields.get(_REPLY_TO, 0)),
+        body,
+    )
 
 
 def remaining_size(header: bytes) -> int:

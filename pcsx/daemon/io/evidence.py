@@ -26,9 +26,15 @@ class _Process:
 
 
 _STATES: Final = {
-    "R": "running", "S": "sleeping", "D": "waiting for a device or a file server", "T": "stopped",
-    "t": "traced", "Z": "ended", "X": "ended", "I": "idle",
-}  # fmt: skip
+    "R": "running",
+    "S": "sleeping",
+    "D": "waiting for a device or a file server",
+    "T": "stopped",
+    "t": "traced",
+    "Z": "ended",
+    "X": "ended",
+    "I": "idle",
+}
 
 
 def evidence_of(group: int) -> str:

@@ -140,9 +140,17 @@ class _Checker:
         secrets = hidden_values(dict(self._check.params), self._host, self._description)
         used = (file for file in files_used if file[0] not in secrets and not moves(file[0]))
         return Examination(
-            results, files, stamp, checksums, listeners, self._is_validated, self._setup,
-            tuple(used)[:_USED_FILES_MAX], tuple(self._used_disks), self._optional_ports,
-        )  # fmt: skip
+            results,
+            files,
+            stamp,
+            checksums,
+            listeners,
+            self._is_validated,
+            self._setup,
+            tuple(used)[:_USED_FILES_MAX],
+            tuple(self._used_disks),
+            self._optional_ports,
+        )
 
     def describe_paths(self, examined: Examination, paths: UsedPaths) -> Iterator[CheckRemark]:
         def describe() -> Iterable[CheckRemark]:

@@ -263,10 +263,15 @@ class StateDirectory:
         nonce = int.from_bytes(os.urandom(7), "big")
         boot = Boot(recovered.hard.boot_counter, nonce)
         return BootRecord(
-            me, boot, recovered, psks, self._read_decisions(cluster),
-            self.other_identity("former"), self.other_identity("next"),
+            me,
+            boot,
+            recovered,
+            psks,
+            self._read_decisions(cluster),
+            self.other_identity("former"),
+            self.other_identity("next"),
             fence_evidence=self._read_fence_evidence(cluster),
-        )  # fmt: skip
+        )
 
     def _read_member(self, directory: Path) -> tuple[int, tuple[bytes, ...]]:
         """Return this node's id and the keys of the cluster in *directory*; raise `Failed`."""

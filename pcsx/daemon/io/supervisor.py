@@ -458,9 +458,12 @@ def _send_death_notices(boot: _Boot, status: int) -> None:
                 time.sleep(NOTICE_PAUSE_S)
             for notice in death_notices.notices:
                 packet = seal_death_notice(
-                    key=notice.key, session=notice.session, boot=death_notices.boot, status=status,
+                    key=notice.key,
+                    session=notice.session,
+                    boot=death_notices.boot,
+                    status=status,
                     suite=notice.suite,
-                )  # fmt: skip
+                )
                 for address in notice.addresses:
                     sender.send(packet, address.host, address.port)
 

@@ -166,9 +166,15 @@ class Units:
         started.record_result(invocation.recorded, exit)
         self._exited(
             number,
-            Exit(exit.code, exit.signal, exit.timed_out, stderr=exit.stderr, began_ms=began_ms,
-                 took_ms=took_ms),
-        )  # fmt: skip
+            Exit(
+                exit.code,
+                exit.signal,
+                exit.timed_out,
+                stderr=exit.stderr,
+                began_ms=began_ms,
+                took_ms=took_ms,
+            ),
+        )
 
     # --- operations -------------------------------------------------------------------------------
 

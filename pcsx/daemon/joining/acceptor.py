@@ -264,9 +264,12 @@ class ConnectionAcceptor:
         """Answer the first message. *problem* says why the bootstrap *key* cannot be used."""
         own = self._credentials
         channel = connection.channel = TrustChannel(
-            opener=False, identity=own.me.identity, shared=key, entropy=own.entropy,
+            opener=False,
+            identity=own.me.identity,
+            shared=key,
+            entropy=own.entropy,
             suites=own.suites,
-        )  # fmt: skip
+        )
         replies, _ = channel.take(connection.first_message)
         notes: list[Effect | Outcome] = []
         if self.cluster and channel.way in (TrustMethod.KEY, TrustMethod.CODE):

@@ -64,10 +64,13 @@ class Announcer:
         own_key, effects = self._credentials.public_key, self._close_dialogues()
         for node in absent:
             dialogue = Dialogue(
-                self._stream_ids, [node.addresses[self._rounds % len(node.addresses)]],
-                self._credentials.by_node_key(config.cluster), accepts_key=node.has_key,
-                admission_proofs=chain_for(config, node.id, own_key), question=question,
-            )  # fmt: skip
+                self._stream_ids,
+                [node.addresses[self._rounds % len(node.addresses)]],
+                self._credentials.by_node_key(config.cluster),
+                accepts_key=node.has_key,
+                admission_proofs=chain_for(config, node.id, own_key),
+                question=question,
+            )
             self._dialogues.append(dialogue)
             effects += dialogue.connect()
         self._rounds += 1

@@ -391,10 +391,12 @@ class Founder:
             return []  # a node keeps a started cluster, and can come online without this connection
         if peer.dialogue.is_connected:
             return self._fail(
-                Failed(f"{name} closed the connection while this node was "
-                       f"{_ACTIVITIES[self.stage]}: {reason}",
-                       f"Check the pcsx log on {name}.")
-            )  # fmt: skip
+                Failed(
+                    f"{name} closed the connection while this node was "
+                    f"{_ACTIVITIES[self.stage]}: {reason}",
+                    f"Check the pcsx log on {name}.",
+                )
+            )
         return self._on_unreachable(peer, reason, now)
 
     def _on_unreachable(self, peer: _Peer, reason: str, now: Now) -> list[Effect | Outcome]:

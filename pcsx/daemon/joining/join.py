@@ -272,9 +272,11 @@ class Joiner(BaseJoiner):
         if not token.addresses:
             return self._end(self._unreachable_error("the token does not contain an address"))
         self._dialogue = Dialogue(
-            self._numbers, token.addresses, self._own.by_token(token),
+            self._numbers,
+            token.addresses,
+            self._own.by_token(token),
             accepts_key=token.is_issuer,
-        )  # fmt: skip
+        )
         line = ProgressLine("find", "connecting to the node that issued the token")
         return [line, *self._dialogue.connect()]
 

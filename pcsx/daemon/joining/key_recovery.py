@@ -194,9 +194,11 @@ class KeyRecovery:
             }
         self._config = config
         self._dialogue = Dialogue(
-            self._stream_ids, [node.addresses[link]],
-            self._credentials.by_node_key(config.cluster, self._private_key), question=question,
-        )  # fmt: skip
+            self._stream_ids,
+            [node.addresses[link]],
+            self._credentials.by_node_key(config.cluster, self._private_key),
+            question=question,
+        )
         return [*closing, *self._dialogue.connect()]
 
     def step(self, event: StreamEvent) -> list[Effect | Recovered]:

@@ -310,13 +310,14 @@ class NodeSearch:
                     for announcement in announcements
                 )
                 yield Finding.error(
-                    "node-twice", name,
+                    "node-twice",
+                    name,
                     f"{len(announcements)} machines are advertising the name {name}: {machines}",
                     hint=(
                         f"Specify the address of the correct machine as {name}=ADDRESS. To see a "
                         "machine's key, run this on that machine: pcsx cluster info"
                     ),
-                )  # fmt: skip
+                )
 
     def _describe_other_waiting_nodes(self) -> str:
         wanted = {node.name for node in self._request.nodes}

@@ -52,9 +52,12 @@ class OriginalSearch:
         self.deadline_ms = now.ms + SEARCH_TIMEOUT_MS
         for address in addresses:
             dialogue = Dialogue(
-                self._stream_ids, [address], self._credentials.by_node_key(cluster),
-                accepts_key=self._credentials.me.has_key, question={"ask": ASK, "nonce": nonce},
-            )  # fmt: skip
+                self._stream_ids,
+                [address],
+                self._credentials.by_node_key(cluster),
+                accepts_key=self._credentials.me.has_key,
+                question={"ask": ASK, "nonce": nonce},
+            )
             effects += dialogue.connect()
             self._dialogues[dialogue.stream] = dialogue, address.host
         return effects

@@ -57,12 +57,17 @@ class SnapshotFetcher:
             return [*closing, FetchResult(order, failure="the leader has no address")]
         self._order, self._timeout_at_ms = order, now.ms + FETCH_MS
         self._dialogue = Dialogue(
-            self._stream_ids, leader.addresses[:1], self._credentials.by_node_key(config.cluster),
+            self._stream_ids,
+            leader.addresses[:1],
+            self._credentials.by_node_key(config.cluster),
             accepts_key=leader.has_key,
             question={
-                "ask": "snapshot", "index": order.index, "lineage": config.lineage, "raw": True,
+                "ask": "snapshot",
+                "index": order.index,
+                "lineage": config.lineage,
+                "raw": True,
             },
-        )  # fmt: skip
+        )
         return [*closing, *self._dialogue.connect()]
 
     def poll(self, now: Now) -> list[Effect | FetchResult]:

@@ -88,10 +88,13 @@ class StartStop:
                 request.answers[name] = {"error": f"{name} has no address", "hint": ""}
                 continue
             dialogue = request.dialogues[name] = Dialogue(
-                self._stream_ids, node.addresses, self._credentials.by_node_key(config.cluster),
-                accepts_key=node.has_key, question=question,
+                self._stream_ids,
+                node.addresses,
+                self._credentials.by_node_key(config.cluster),
+                accepts_key=node.has_key,
+                question=question,
                 admission_proofs=chain_for(config, node.id, self._credentials.public_key),
-            )  # fmt: skip
+            )
             effects += dialogue.connect()
         return effects + self._end_if_complete(request)
 

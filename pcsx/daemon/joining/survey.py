@@ -38,14 +38,18 @@ def check_request(request: ClusterSetup, me: LocalEndpoint) -> Iterator[Finding]
     """Yield the errors in *request* that can be found without asking other nodes."""
     if not _NAME.fullmatch(request.name):
         yield Finding.error(
-            "cluster-name", request.name, f"{request.name!r} is not a valid cluster name",
+            "cluster-name",
+            request.name,
+            f"{request.name!r} is not a valid cluster name",
             hint="A name can contain up to 63 letters, digits, dots, dashes and underscores.",
-        )  # fmt: skip
+        )
     if request.profile not in PROFILES:
         yield Finding.error(
-            "profile", request.profile, f"unknown profile {request.profile!r}",
+            "profile",
+            request.profile,
+            f"unknown profile {request.profile!r}",
             hint=f"Profiles: {', '.join(PROFILES)}.",
-        )  # fmt: skip
+        )
     suite_names = [suite.value for suite in CipherSuite]
     if request.cipher and request.cipher not in suite_names:
         hint = f"Use {' or '.join(suite_names)}."
@@ -62,9 +66,11 @@ def check_request(request: ClusterSetup, me: LocalEndpoint) -> Iterator[Finding]
     for node in request.nodes:
         if not _NAME.fullmatch(node.name):
             yield Finding.error(
-                "node-name", node.name, f"{node.name!r} is not a valid node name",
+                "node-name",
+                node.name,
+                f"{node.name!r} is not a valid node name",
                 hint="A name can contain up to 63 letters, digits, dots, dashes and underscores.",
-            )  # fmt: skip
+            )
         if node.name in names:
             yield Finding.error("node-twice", node.name, f"node {node.name} is listed twice")
         names.add(node.name)
@@ -75,14 +81,18 @@ def check_request(request: ClusterSetup, me: LocalEndpoint) -> Iterator[Finding]
             seen[address] = node.name
             if split_address(address, me.port) is None:
                 yield Finding.error(
-                    "address", address, f"{address!r} is not a valid address for {node.name}",
+                    "address",
+                    address,
+                    f"{address!r} is not a valid address for {node.name}",
                     hint="Use HOST, HOST:PORT or [IPV6]:PORT.",
-                )  # fmt: skip
+                )
     if request.nodes and me.name not in names:
         yield Finding.error(
-            "not-among-them", me.name, f"this node, {me.name}, is not in the list of nodes",
+            "not-among-them",
+            me.name,
+            f"this node, {me.name}, is not in the list of nodes",
             hint=f"Run the command on one of the listed nodes, or add {me.name} to the list.",
-        )  # fmt: skip
+        )
 
 
 def is_numeric(host: str) -> bool:
@@ -166,10 +176,11 @@ def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Fi
             yield in_a_cluster(name, survey.cluster)
         if survey.name != name:
             yield Finding.error(
-                "other-name", name,
-                    f"the daemon at the address of {name} reports its name as {survey.name}",
+                "other-name",
+                name,
+                f"the daemon at the address of {name} reports its name as {survey.name}",
                 hint="Use that name, or change the name setting in that node's pcsx.toml.",
-            )  # fmt: skip
+            )
         if survey.protocol != VERSION or survey.features[1] < FEATURES[0]:
             text = (
                 f"{name} is running pcsx {survey.version}, which is not compatible with this "
@@ -190,10 +201,12 @@ def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Fi
         skew_ms = abs(survey.wall_ms - survey.asked_ms)
         if skew_ms > SKEW_REFUSE_MS:
             yield Finding.error(
-                "clock", name,
-                    f"the clock on {name} differs from this node's clock by {skew_ms / 1000:.0f} s",
-                hint="Run NTP on all nodes, or add --force.", force="CLOCK",
-            )  # fmt: skip
+                "clock",
+                name,
+                f"the clock on {name} differs from this node's clock by {skew_ms / 1000:.0f} s",
+                hint="Run NTP on all nodes, or add --force.",
+                force="CLOCK",
+            )
         elif skew_ms > SKEW_WARN_MS:
             text = f"the clock on {name} differs from this node's clock by {skew_ms / 1000:.1f} s"
             yield Finding.warning("clock", name, text, hint="Run NTP on all nodes.")
@@ -239,11 +252,18 @@ class Survey:
         managers = decode(tuple[str, ...], answer.get("managers", ()))
         keys = decode_keys(answer.get("keys", {CipherSuite.DEFAULT: answer["key"]}))
         return cls(
-            str(answer["name"]), str(answer["version"]), natural(answer["protocol"]),
-            str(answer["cluster"]), keys, natural(answer["wall_ms"]), asked_ms,
-            managers, features, answer.get("fips") is True,
+            str(answer["name"]),
+            str(answer["version"]),
+            natural(answer["protocol"]),
+            str(answer["cluster"]),
+            keys,
+            natural(answer["wall_ms"]),
+            asked_ms,
+            managers,
+            features,
+            answer.get("fips") is True,
             decode(FencingHardware, answer.get("hardware", {})),
-        )  # fmt: skip
+        )
 
 
 def build_survey(me: LocalEndpoint, cluster: str, wall: datetime) -> dict[str, object]:

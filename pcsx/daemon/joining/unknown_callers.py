@@ -56,9 +56,11 @@ class UnknownCallers:
             self._caller, self._config = id, config
             self._asked_ms[id], self._reply_deadline_ms = now.ms, now.ms + ANSWER_MS
             self._dialogue = Dialogue(
-                self._stream_ids, [address], self._credentials.by_node_key(config.cluster),
+                self._stream_ids,
+                [address],
+                self._credentials.by_node_key(config.cluster),
                 question={"ask": "recall", "lineage": config.lineage},
-            )  # fmt: skip
+            )
             return [*closing, *self._dialogue.connect()]
         return closing
 

@@ -153,9 +153,12 @@ class SuiteChanger(MemberPart):
                 question |= {"index": self._config_index(), "config": config.to_bytes().decode()}
             for address in machine.addresses:
                 dialogue = Dialogue(
-                    self._stream_ids, [address], new_channel, accepts_key=machine.keys.__contains__,
+                    self._stream_ids,
+                    [address],
+                    new_channel,
+                    accepts_key=machine.keys.__contains__,
                     question=question,
-                )  # fmt: skip
+                )
                 self._dialogues.append((machine.id, dialogue))
                 effects += dialogue.connect()
         return effects if self._dialogues else effects + self._end_round(now)

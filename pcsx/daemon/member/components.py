@@ -105,9 +105,14 @@ class MemberComponents:
     """The parts of a member. They exist once `_add_agents` and then `_add_parts` have run."""
 
     def __init__(
-        self, boot: Boot, ring: Ring, state: ClusterState, parts: Parts, member_port: MemberPort,
+        self,
+        boot: Boot,
+        ring: Ring,
+        state: ClusterState,
+        parts: Parts,
+        member_port: MemberPort,
         decisions: Decisions,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.me, self.boot, self.ring, self.cluster_state = state.me, boot, ring, state
         self.parts, self.member_port, self.decisions = parts, member_port, decisions
         self.state_writer = StateWriter(state)

@@ -103,18 +103,28 @@ class Member(MemberComponents):
 
         rekeying = Rekeying(me, identity, former=former, coming=coming)
         ring = Ring(
-            me, boot, recovered, random,
-            identity=identity, others=rekeying.identities[1:], psks=psks, features=features,
+            me,
+            boot,
+            recovered,
+            random,
+            identity=identity,
+            others=rekeying.identities[1:],
+            psks=psks,
+            features=features,
             usable_suites=own.me.suites,
-        )  # fmt: skip
+        )
         state, config = recovered.snapshot.state, recovered.snapshot.config
         cluster_state = ClusterState(me, config, ledger or Ledger.restored(state))
         self.states = LedgerCodec(cluster_state, state, lambda take: next(numbers(take)))
         parts = Parts()
         member_port = MemberPort(
-            self.step_ring, self.multicast, self.run, self.apply_local_effects, self.control,
+            self.step_ring,
+            self.multicast,
+            self.run,
+            self.apply_local_effects,
+            self.control,
             parts.publish,
-        )  # fmt: skip
+        )
         super().__init__(boot, ring, cluster_state, parts, member_port, Decisions(decisions))
         self._add_agents(host, metadata, numbers, recovered)
         self._add_parts(own, numbers, rekeying, psks, self._multicast_served, recovered)

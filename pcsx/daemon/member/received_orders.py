@@ -176,9 +176,12 @@ class ReceivedOrders(MemberPart):
         if cleanup.node not in (0, self._cluster_state.me):  # 0 means all nodes
             return effects
         cleaned = self._local.clean(
-            cleanup.resource, refresh=cleanup.refresh, operation=cleanup.operation,
-            interval_ms=cleanup.interval_ms, keeps_deleted=self._keeps_deleted_resources,
-        )  # fmt: skip
+            cleanup.resource,
+            refresh=cleanup.refresh,
+            operation=cleanup.operation,
+            interval_ms=cleanup.interval_ms,
+            keeps_deleted=self._keeps_deleted_resources,
+        )
         if self._local.attributes.get("shutdown"):
             cleaned += self._local.report_unrecorded(now)  # a leaving node is not probed
         return effects + self._member_port.apply_local_effects(cleaned, now)

@@ -126,9 +126,15 @@ class Credentials:
         identity: bytes = b"",
     ) -> partial[TrustChannel]:
         return partial(
-            TrustChannel, opener=True, identity=identity or self.me.identity, shared=shared,
-            entropy=self.entropy, way=way, token=token, suites=suites,
-        )  # fmt: skip
+            TrustChannel,
+            opener=True,
+            identity=identity or self.me.identity,
+            shared=shared,
+            entropy=self.entropy,
+            way=way,
+            token=token,
+            suites=suites,
+        )
 
 
 def channel_suites(config: RingConfig, usable: CipherSuites) -> CipherSuites:

@@ -194,9 +194,15 @@ class Containers:
             hosted.local.carryover.is_changed, self._host_node.carryover.is_changed = False, True
 
     def _serve_tools(
-        self, child: int, container: str, node: str, until_ms: int,
-        begin: Callable[[Now], list[ConnectionEffect]], *, fresh: bool = False,
-    ) -> list[ConnectionEffect]:  # fmt: skip
+        self,
+        child: int,
+        container: str,
+        node: str,
+        until_ms: int,
+        begin: Callable[[Now], list[ConnectionEffect]],
+        *,
+        fresh: bool = False,
+    ) -> list[ConnectionEffect]:
         """Write the tools for *container*, then call *begin*; time out if the disk hangs."""
 
         def on_written(event: Stored, now: Now) -> list[ConnectionEffect]:

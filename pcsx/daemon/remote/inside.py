@@ -36,10 +36,19 @@ _NOT_NEEDED: Final = re.compile(
 def host_inside(host: Host, node: str) -> Host:
     """Return the environment for agents inside the container of the bundle node *node*."""
     return replace(
-        host, node=node, ocf_root="/usr/lib/ocf", run_dir="/run/pcsx-agents", var_run="",
-        rsc_tmp="/run/resource-agents", compat_dir=TOOLS, compat_fault="", shell="/bin/sh",
-        started=(), log_file="", extra=(),
-    )  # fmt: skip
+        host,
+        node=node,
+        ocf_root="/usr/lib/ocf",
+        run_dir="/run/pcsx-agents",
+        var_run="",
+        rsc_tmp="/run/resource-agents",
+        compat_dir=TOOLS,
+        compat_fault="",
+        shell="/bin/sh",
+        started=(),
+        log_file="",
+        extra=(),
+    )
 
 
 def with_tools_mounted(invocation: Invocation, container: str, host: Host) -> Invocation:
@@ -92,9 +101,12 @@ def call_inside(
         invocation = replace(invocation, unit=None)
     can_export = all(_VARIABLE.fullmatch(name) for name in names)
     return replace(
-        invocation, argv=_engine_argv(engine, "exec", *_env_options(names), container, *argv),
-        env=tuple(sorted(env.items())), recorded=None, inside=direct if can_export else None,
-    )  # fmt: skip
+        invocation,
+        argv=_engine_argv(engine, "exec", *_env_options(names), container, *argv),
+        env=tuple(sorted(env.items())),
+        recorded=None,
+        inside=direct if can_export else None,
+    )
 
 
 def monitor_inside(invocation: Invocation, container: str) -> Invocation:

@@ -74,16 +74,26 @@ def run(context: RequestContext, request: RunAgent, now: Now) -> list[Effect]:
 
     def serve(member: Member) -> list[Effect]:
         call = Call(
-            key, request.task, request.resource, request.params, request.meta,
-            timeout_ms=request.timeout_ms, traced=request.traced,
-        )  # fmt: skip
+            key,
+            request.task,
+            request.resource,
+            request.params,
+            request.meta,
+            timeout_ms=request.timeout_ms,
+            traced=request.traced,
+        )
         description = context.life_cycle.metadata.get(key)
         invocation = invocation_of(call, context.life_cycle.host, description)
         if name.standard == "stonith":
             invocation = fence_invocation(
-                name.type, request.task, dict(request.params), context.life_cycle.host,
-                timeout_ms=request.timeout_ms, metadata=description, device=request.resource,
-            )  # fmt: skip
+                name.type,
+                request.task,
+                dict(request.params),
+                context.life_cycle.host,
+                timeout_ms=request.timeout_ms,
+                metadata=description,
+                device=request.resource,
+            )
         node_name = member.cluster_state.name
         if isinstance(invocation, AgentOutcome):
             cause = FailureCause.AGENT_UNAVAILABLE
@@ -116,11 +126,12 @@ def test_alert(context: RequestContext, request: TestAlert, now: Now) -> list[Ef
         name = member.cluster_state.name
         samples = {
             "node": node_event(name, member.me, "member"),
-            "fencing": fence_event(name, "reboot", by=name, origin="a test", verdict="done",
-                                   reason="", case=0),
+            "fencing": fence_event(
+                name, "reboot", by=name, origin="a test", verdict="done", reason="", case=0
+            ),
             "attribute": attribute_event(name, member.me, "test", "1"),
             "resource": AlertEvent("resource", name, "ok", _SAMPLE_RESOURCE_VARIABLES),
-        }  # fmt: skip
+        }
         event = replace(samples[request.kind], desc=f"TEST: {samples[request.kind].desc}")
         deliveries: list[dict[str, object]] = []
         effects: list[Effect] = []
@@ -151,9 +162,14 @@ def test_alert(context: RequestContext, request: TestAlert, now: Now) -> list[Ef
 
 
 _SAMPLE_RESOURCE_VARIABLES: Final = (
-    ("rsc", "test"), ("task", "start"), ("interval", "0"), ("target_rc", "0"), ("rc", "0"),
-    ("status", "0"), ("exec_time", "12"),
-)  # fmt: skip
+    ("rsc", "test"),
+    ("task", "start"),
+    ("interval", "0"),
+    ("target_rc", "0"),
+    ("rc", "0"),
+    ("status", "0"),
+    ("exec_time", "12"),
+)
 
 
 def _delivery(recipient: str, path: str, exit: Exit) -> dict[str, object]:

@@ -71,8 +71,15 @@ _UNPARSED: Final = Request()
 _SEND_RIGHT: Final = REQUESTS[GroupSend]
 
 _SURVIVE_LEAVING: Final = (
-    Accept, ClusterDiscover, ClusterJoin, ClusterRejoin, ClusterSetup, Destroy, NodeStart, NodeStop,
-)  # fmt: skip
+    Accept,
+    ClusterDiscover,
+    ClusterJoin,
+    ClusterRejoin,
+    ClusterSetup,
+    Destroy,
+    NodeStart,
+    NodeStop,
+)
 """Requests that continue when this node leaves its cluster."""
 
 

@@ -25,7 +25,8 @@ _COMMANDS: Final[dict[type, Callable[[Any], list[str]]]] = {
     ask.WitnessAdd: lambda _: ["quorum witness add"],
     ask.WitnessSet: lambda r: [] if r.key else ["quorum witness remove"],
     ask.LinkChange: lambda r: [
-        f"cluster link {r.action}", str(r.link) if r.link >= 0 else "",
+        f"cluster link {r.action}",
+        str(r.link) if r.link >= 0 else "",
         *map("=".join, r.addresses),
     ],
     ask.ClusterRename: lambda r: ["cluster rename", r.to],
@@ -33,11 +34,12 @@ _COMMANDS: Final[dict[type, Callable[[Any], list[str]]]] = {
     ask.KeyRotate: lambda _: ["the cluster key was rotated"],
     ask.NodeKeyRotate: lambda r: [f"the key of {r.node or 'this node'} was rotated"],
     ask.Cleanup: lambda r: [
-        "resource refresh" if r.refresh else "resource cleanup", r.resource,
+        "resource refresh" if r.refresh else "resource cleanup",
+        r.resource,
         r.node and f"node={r.node}",
     ],
     ask.ForgetFences: lambda r: ["stonith history cleanup", r.node],
-}  # fmt: skip
+}
 """The command line to record for each kind of request that does not change the CIB."""
 
 

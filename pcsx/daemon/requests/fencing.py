@@ -116,9 +116,16 @@ def confirm(context: RequestContext, request: ConfirmFence, now: Now) -> list[Ef
         # A single entry records the whole case. An open case could fail for lack of a device, or
         # cause another node to act.
         fact = FencedAlone(
-            target, boot, action="off", device=MANUAL_DEVICE, executor=0, took_ms=0,
-            by=context.user, began_s=wall_s, ended_s=wall_s,
-        )  # fmt: skip
+            target,
+            boot,
+            action="off",
+            device=MANUAL_DEVICE,
+            executor=0,
+            took_ms=0,
+            by=context.user,
+            began_s=wall_s,
+            ended_s=wall_s,
+        )
         return list(member.proposals.propose(fact, now, on_proposed))
 
     return _confirm_alone(context, request, now) or context.on_leader(

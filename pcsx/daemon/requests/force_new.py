@@ -60,13 +60,19 @@ def force_new(context: RequestContext, request: ClusterForceNew, now: Now) -> li
     wall_s = now.wall_s
     confirmations = tuple(
         FencedAlone(
-            target=node.id, boot=max(node.boot, cluster_state.newest_boot(node.id)),
-            action="off", device=MANUAL_DEVICE, executor=0, took_ms=0, by=context.user,
-            began_s=wall_s, ended_s=wall_s,
+            target=node.id,
+            boot=max(node.boot, cluster_state.newest_boot(node.id)),
+            action="off",
+            device=MANUAL_DEVICE,
+            executor=0,
+            took_ms=0,
+            by=context.user,
+            began_s=wall_s,
+            ended_s=wall_s,
         )
         for node in others.values()
         if newest.has(node.id)
-    )  # fmt: skip
+    )
     lineage = next_lineage(newest.lineage, context.life_cycle.own.entropy(LINEAGE_BYTES))
 
     def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:

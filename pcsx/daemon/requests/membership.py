@@ -404,8 +404,11 @@ def key_status(context: RequestContext, _request: KeyStatus, now: Now) -> dict[s
         ]
         offline = [str(node.name) for node in config.nodes if node.id not in awaited]
     return {
-        "stage": stage, "waits_for": waits, "later": offline, "active": trust.active.hex()[:16],
-    }  # fmt: skip
+        "stage": stage,
+        "waits_for": waits,
+        "later": offline,
+        "active": trust.active.hex()[:16],
+    }
 
 
 def discover(context: RequestContext, request: ClusterDiscover, now: Now) -> list[Effect]:

@@ -10,10 +10,17 @@ from pcsx.errors import NotAuthorised
 
 _ALLOWED_REQUESTS: Final = frozenset(
     (
-        ask.GetStatus, ask.GetState, ask.NextChange, ask.GetCib, ask.Transitions, ask.FenceHistory,
-        ask.RingStats, ask.QuorumInfo, ask.GetEvents,
+        ask.GetStatus,
+        ask.GetState,
+        ask.NextChange,
+        ask.GetCib,
+        ask.Transitions,
+        ask.FenceHistory,
+        ask.RingStats,
+        ask.QuorumInfo,
+        ask.GetEvents,
     )
-)  # fmt: skip
+)
 
 
 def check_observer_request(request: ask.Request, subject: Subject) -> None:

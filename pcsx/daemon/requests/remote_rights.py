@@ -19,14 +19,37 @@ from pcsx.errors import NotAuthorised
 
 SERVED: Final = frozenset(
     (
-        ask.GetStatus, ask.GetState, ask.NextChange, ask.GetCib, ask.Changes, ask.WaitIdle,
-        ask.Transitions, ask.Diary, ask.FenceHistory, ask.AgentMetadata, ask.NodeInfo,
-        ask.RingStatus, ask.RingStats, ask.QuorumInfo, ask.StoreGet, ask.LockList, ask.GroupList,
-        ask.Tool, ask.Commit, ask.Confirm, ask.Cleanup, ask.FailResource, ask.TicketSet,
-        ask.Fence, ask.ForgetFences, ask.GetEvents, ask.CipherStatus, ask.MoveDeadline,
+        ask.GetStatus,
+        ask.GetState,
+        ask.NextChange,
+        ask.GetCib,
+        ask.Changes,
+        ask.WaitIdle,
+        ask.Transitions,
+        ask.Diary,
+        ask.FenceHistory,
+        ask.AgentMetadata,
+        ask.NodeInfo,
+        ask.RingStatus,
+        ask.RingStats,
+        ask.QuorumInfo,
+        ask.StoreGet,
+        ask.LockList,
+        ask.GroupList,
+        ask.Tool,
+        ask.Commit,
+        ask.Confirm,
+        ask.Cleanup,
+        ask.FailResource,
+        ask.TicketSet,
+        ask.Fence,
+        ask.ForgetFences,
+        ask.GetEvents,
+        ask.CipherStatus,
+        ask.MoveDeadline,
         ask.RenewLease,
     )
-)  # fmt: skip
+)
 """The kinds of request that a remote node may send, subject to its rights."""
 
 

@@ -65,10 +65,19 @@ def as_safeguard(
             new = with_configuration(visible, Cib.from_bytes(text.encode()))
             # Agents run as root with these parameters, so they must pass all checks of a commit.
             replica = state.ledger.replica.copy()
-            replica.judge(propose(
-                visible, new, user=subject.user, groups=subject.groups, command="",
-                wall=wall.isoformat(), client_id="", seq=1, force=("*",),
-            ))  # fmt: skip
+            replica.judge(
+                propose(
+                    visible,
+                    new,
+                    user=subject.user,
+                    groups=subject.groups,
+                    command="",
+                    wall=wall.isoformat(),
+                    client_id="",
+                    seq=1,
+                    force=("*",),
+                )
+            )
             whole = without_histories(with_configuration(state.document(), replica.tip))
             if set(read.resource_ids(readable(whole, subject))).issuperset(ids):
                 return replace(request, cib=whole.to_bytes().decode())

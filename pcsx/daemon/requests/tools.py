@@ -77,9 +77,13 @@ def tool(context: RequestContext, request: Tool, now: Now, *, reruns: int = 0) -
 
 
 def _run(
-    context: RequestContext, request: Tool, unfiltered: ToolFacts, reruns: int,
-    view: RoleView | None, now: Now,
-) -> list[Effect]:  # fmt: skip
+    context: RequestContext,
+    request: Tool,
+    unfiltered: ToolFacts,
+    reruns: int,
+    view: RoleView | None,
+    now: Now,
+) -> list[Effect]:
     facts = visible(unfiltered, request.tool, context.subject, context.node.readable_parts, view)
 
     def call(*, in_child: bool) -> ToolResult:
@@ -107,9 +111,15 @@ def _run(
 
 
 def _authorize_and_apply(
-    context: RequestContext, request: Tool, unfiltered: ToolFacts, base: Cib, result: ToolResult,
-    now: Now, *, reruns: int,
-) -> list[Effect]:  # fmt: skip
+    context: RequestContext,
+    request: Tool,
+    unfiltered: ToolFacts,
+    base: Cib,
+    result: ToolResult,
+    now: Now,
+    *,
+    reruns: int,
+) -> list[Effect]:
     """Check the permissions for *result*, which the tool computed from *base*, and apply it."""
     with reading_input():
         is_unchanged = result.cib is not None and result.cib == base
@@ -130,9 +140,15 @@ def _authorize_and_apply(
 
 
 def _apply(
-    context: RequestContext, request: Tool, unfiltered: ToolFacts, base: Cib, result: ToolResult,
-    now: Now, *, reruns: int,
-) -> list[Effect]:  # fmt: skip
+    context: RequestContext,
+    request: Tool,
+    unfiltered: ToolFacts,
+    base: Cib,
+    result: ToolResult,
+    now: Now,
+    *,
+    reruns: int,
+) -> list[Effect]:
     """Make the changes in *result*, and reply."""
     member = context.member
     if result.transient:
@@ -246,9 +262,14 @@ def _run_follow_up(
 
 
 def _commit(
-    context: RequestContext, request: Tool, base: Cib, result: ToolResult, now: Now, *,
+    context: RequestContext,
+    request: Tool,
+    base: Cib,
+    result: ToolResult,
+    now: Now,
+    *,
     reruns: int,
-) -> list[Effect]:  # fmt: skip
+) -> list[Effect]:
     """Commit the change of *base* like a client's change, and reply as the tool does."""
     member = context.member
     assert result.cib is not None

@@ -65,9 +65,10 @@ class LockService(Service):
         locks that are being released.
         """
         holdings = [
-            holding for holding in self.table.of_node(self._context.me)
+            holding
+            for holding in self.table.of_node(self._context.me)
             if holding.name in self._answers.get(holding.process, ())
-        ]  # fmt: skip
+        ]
         listed = {(holding.name, holding.process) for holding in holdings}
         for process, answers in self._answers.items():
             new = (name for name in answers if (name, process) not in listed)

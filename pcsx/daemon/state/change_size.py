@@ -31,8 +31,10 @@ def check_size(text: bytes) -> None:
     raise Refused(
         [
             Finding.error(
-                "change-too-large", "change", f"the change is too large; the limit is {limit}",
+                "change-too-large",
+                "change",
+                f"the change is too large; the limit is {limit}",
                 hint="Nothing was changed. Split the change into smaller ones.",
             )
         ]
-    )  # fmt: skip
+    )

@@ -578,9 +578,16 @@ class ClusterState:
         unseen = self._unseen_attributes(remote)
         if node is None:
             return NodeStateRecord(
-                name, name, in_ccm=False, online=False, join="", expected="",
-                attributes=unseen, remote=True, fenced=fenced,
-            )  # fmt: skip
+                name,
+                name,
+                in_ccm=False,
+                online=False,
+                join="",
+                expected="",
+                attributes=unseen,
+                remote=True,
+                fenced=fenced,
+            )
         history = node.history.xml(name, self.config.cluster)
         if name in cut_off or self._is_host_restarted(remote.id):
             history = ()
@@ -588,9 +595,17 @@ class ClusterState:
         if self.is_held(remote.id) and covers(self.ledger.tickets, remote.id, node.boot):
             attributes = tuple(sorted({**dict(attributes), **HELD}.items()))
         return NodeStateRecord(
-            name, name, in_ccm=node.present, online=node.present, join="", expected="",
-            attributes=attributes, resources=history, remote=True, fenced=fenced,
-        )  # fmt: skip
+            name,
+            name,
+            in_ccm=node.present,
+            online=node.present,
+            join="",
+            expected="",
+            attributes=attributes,
+            resources=history,
+            remote=True,
+            fenced=fenced,
+        )
 
     def _unseen_attributes(self, remote: RemoteEntry) -> tuple[tuple[str, str], ...]:
         """Return `UNSEEN` if the log has a boot of *remote* whose status no member has."""

@@ -82,10 +82,15 @@ def pause_s(before: int) -> float:
 def to_bytes(crashes: Sequence[Crash]) -> bytes:
     """Return the newest of *crashes* as the bytes of their file."""
     rows = [
-        {"at_s": crash.at_s, "status": crash.status, "final": crash.final, "cause": crash.cause,
-         "trace": crash.trace[-TRACE_MAX:]}
+        {
+            "at_s": crash.at_s,
+            "status": crash.status,
+            "final": crash.final,
+            "cause": crash.cause,
+            "trace": crash.trace[-TRACE_MAX:],
+        }
         for crash in crashes[-KEPT_MAX:]
-    ]  # fmt: skip
+    ]
     return json.dumps(rows, indent=1).encode()
 
 

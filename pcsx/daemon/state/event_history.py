@@ -37,9 +37,15 @@ DOWN_MAX: Final = 5000
 """For how many services an ongoing downtime is tracked."""
 _ROUTINE_KINDS: Final = (EventKind.DECISION, EventKind.RESOURCE)
 _RUNNING_TASKS: Final = (
-    EventTask.START, EventTask.RESTART, EventTask.MOVE, EventTask.MIGRATE, EventTask.PROMOTE,
-    EventTask.FOUND, EventTask.RECOVERED, EventTask.STAYED,
-)  # fmt: skip
+    EventTask.START,
+    EventTask.RESTART,
+    EventTask.MOVE,
+    EventTask.MIGRATE,
+    EventTask.PROMOTE,
+    EventTask.FOUND,
+    EventTask.RECOVERED,
+    EventTask.STAYED,
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -60,11 +60,14 @@ def clauses_of(event: HistoryEvent) -> list[str]:
         return [f"{event.node} was fenced{device}", event.reason]
     return [
         clause.format(
-            task=event.task, resource=event.resource, node=event.node, source=event.source,
+            task=event.task,
+            resource=event.resource,
+            node=event.node,
+            source=event.source,
             reason=event.reason,
         )
         for clause in _TEXTS.get(event.task, ("{task} {resource} on {node}",))
-    ]  # fmt: skip
+    ]
 
 
 def _failure_clauses(event: HistoryEvent) -> list[str]:
@@ -117,11 +120,27 @@ def names_in(event: HistoryEvent) -> list[str]:
 def event_json(event: HistoryEvent) -> EventJson:
     """Return *event* for clients, with its text and the other values derived from its fields."""
     return EventJson(
-        at_ms=event.at_ms, kind=event.kind, task=event.task, node=event.node,
-        resource=event.resource, reason=event.reason, who=event.who, id=event.id,
-        began_ms=event.began_ms, source=event.source, services=[*event.services],
-        is_instance=event.is_instance, result=[*event.result], away_ms=event.away_ms,
-        ends_outage=event.ends_outage, times=event.times, first_ms=event.first_ms,
-        number=event.number, service=event.service, interrupts=event.interrupts,
-        text=text_of(event), remark=remark_of(event), about=names_in(event),
-    )  # fmt: skip
+        at_ms=event.at_ms,
+        kind=event.kind,
+        task=event.task,
+        node=event.node,
+        resource=event.resource,
+        reason=event.reason,
+        who=event.who,
+        id=event.id,
+        began_ms=event.began_ms,
+        source=event.source,
+        services=[*event.services],
+        is_instance=event.is_instance,
+        result=[*event.result],
+        away_ms=event.away_ms,
+        ends_outage=event.ends_outage,
+        times=event.times,
+        first_ms=event.first_ms,
+        number=event.number,
+        service=event.service,
+        interrupts=event.interrupts,
+        text=text_of(event),
+        remark=remark_of(event),
+        about=names_in(event),
+    )

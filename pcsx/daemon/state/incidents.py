@@ -23,9 +23,12 @@ MESSAGES_MAX: Final = 20
 """Maximum number of undelivered messages. The oldest is dropped first."""
 _ALARMING_KINDS: Final = (EventKind.FAILURE, EventKind.FENCING, EventKind.GAP)
 _ALARMING_TASKS: Final = (
-    EventTask.LOST, EventTask.NO_QUORUM, EventTask.READINESS_LOST,
-    EventTask.PROBLEM, EventTask.RESOLVED,
-)  # fmt: skip
+    EventTask.LOST,
+    EventTask.NO_QUORUM,
+    EventTask.READINESS_LOST,
+    EventTask.PROBLEM,
+    EventTask.RESOLVED,
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -410,9 +410,16 @@ class Ledger:
                 self.trust.apply(fact)
             case FenceIntent():
                 self.fencings[index] = Fencing(
-                    index, fact.target, fact.boot, fact.action, fact.limit_ms, fact.lost, fact.by,
-                    fact.wall_s, delay_ms=fact.delay_ms,
-                )  # fmt: skip
+                    index,
+                    fact.target,
+                    fact.boot,
+                    fact.action,
+                    fact.limit_ms,
+                    fact.lost,
+                    fact.by,
+                    fact.wall_s,
+                    delay_ms=fact.delay_ms,
+                )
             case FenceClosed():
                 self._close_case(fact)
             case BootEnded(node, boot, _):
@@ -478,9 +485,15 @@ class Ledger:
 
     def _apply_solo_fencing(self, index: int, fact: FencedAlone) -> None:
         self.fencings[index] = Fencing(
-            index, fact.target, fact.boot, fact.action,
-            limit_ms=0, lost=True, by=fact.by, began_s=fact.began_s,
-        )  # fmt: skip
+            index,
+            fact.target,
+            fact.boot,
+            fact.action,
+            limit_ms=0,
+            lost=True,
+            by=fact.by,
+            began_s=fact.began_s,
+        )
         self._close_case(
             FenceClosed(index, "done", "", fact.device, fact.executor, fact.took_ms, fact.ended_s)
         )
@@ -499,9 +512,14 @@ class Ledger:
         if case is None or case.verdict:
             return
         self.fencings[fact.case] = replace(
-            case, verdict=fact.verdict, reason=fact.reason, device=fact.device,
-            executor=fact.executor, took_ms=fact.took_ms, ended_s=fact.wall_s,
-        )  # fmt: skip
+            case,
+            verdict=fact.verdict,
+            reason=fact.reason,
+            device=fact.device,
+            executor=fact.executor,
+            took_ms=fact.took_ms,
+            ended_s=fact.wall_s,
+        )
         # Only a confirmed power-off or reboot ends a boot. After a failed or void case the node may
         # still be running its resources.
         if fact.verdict == "done" and case.action != "on":

@@ -113,7 +113,21 @@ def _probe_record(
     """Return the record of a probe that found the resource *id* running in *role*."""
     code = RUNNING_PROMOTED if role == "Promoted" else OK
     return OpRecord(
-        resource=id, agent=agent, key=f"{id}_monitor_0", task="monitor", interval_ms=0,
-        call=number, rc=code, status=0, reason="", term=0, transition=0, action=0, target_rc=code,
-        changed_s=since_s, exec_ms=0, queue_ms=0, digest="",
-    )  # fmt: skip
+        resource=id,
+        agent=agent,
+        key=f"{id}_monitor_0",
+        task="monitor",
+        interval_ms=0,
+        call=number,
+        rc=code,
+        status=0,
+        reason="",
+        term=0,
+        transition=0,
+        action=0,
+        target_rc=code,
+        changed_s=since_s,
+        exec_ms=0,
+        queue_ms=0,
+        digest="",
+    )

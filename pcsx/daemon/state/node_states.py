@@ -420,11 +420,12 @@ def _to_local_clock(status: NodeStatus, known: NodeStatusTable | None, wall_s: i
     if ahead_s:
         lost = tuple(
             replace(
-                node, attributes=convert_times(node.attributes),
+                node,
+                attributes=convert_times(node.attributes),
                 records=tuple(_shifted_record(record, ahead_s, wall_s) for record in node.records),
             )
             for node in lost
-        )  # fmt: skip
+        )
     return replace(status, attributes=attributes, records=records, lost=lost)
 
 
@@ -648,10 +649,15 @@ class NodeStatusTable:
                 order = replace(order, task="start", key=key)
             self.history.take(
                 record_of(
-                    order, Outcome(UNKNOWN, OperationStatus.PENDING), None,
-                    call=call, changed_s=wall_s, exec_ms=0, queue_ms=0,
+                    order,
+                    Outcome(UNKNOWN, OperationStatus.PENDING),
+                    None,
+                    call=call,
+                    changed_s=wall_s,
+                    exec_ms=0,
+                    queue_ms=0,
                 )
-            )  # fmt: skip
+            )
         for record in list(self.history.moves.values()):
             if record.task == "migrate_from":
                 self.history.take(_as_start(record))
@@ -871,11 +877,23 @@ class NodeTable:
         if node.is_shown:
             join = "member" if online else "down"
             return NodeStateRecord(
-                str(id), name, in_ccm=True, online=online, join=join, expected="member",
-                attributes=attributes, resources=history,
-            )  # fmt: skip
+                str(id),
+                name,
+                in_ccm=True,
+                online=online,
+                join=join,
+                expected="member",
+                attributes=attributes,
+                resources=history,
+            )
         expected = "down" if clean_down or node.why is ReachReason.LEFT else "member"
         return NodeStateRecord(
-            str(id), name, in_ccm=False, online=False, join="down", expected=expected,
-            attributes=attributes, resources=history,
-        )  # fmt: skip
+            str(id),
+            name,
+            in_ccm=False,
+            online=False,
+            join="down",
+            expected=expected,
+            attributes=attributes,
+            resources=history,
+        )

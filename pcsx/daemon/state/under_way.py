@@ -41,9 +41,18 @@ def decoded(text: str) -> list[Running] | None:
         match row:
             case [int(term), int(number), int(action), str(id), str(task), int(limit), int(age_ms)]:
                 order = ActionOrder(
-                    term, number, action, id, task, key="", agent=("", "", ""), params=(), meta=(),
-                    interval_ms=0, timeout_ms=limit,
-                )  # fmt: skip
+                    term,
+                    number,
+                    action,
+                    id,
+                    task,
+                    key="",
+                    agent=("", "", ""),
+                    params=(),
+                    meta=(),
+                    interval_ms=0,
+                    timeout_ms=limit,
+                )
                 running.append((order, age_ms))
             case _:
                 return None

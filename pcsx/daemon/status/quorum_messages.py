@@ -40,12 +40,16 @@ def explain_quorum(
     quorum, tie, owed = cluster_state.quorum, tie_breaker(config), owed_votes(config)
     nodes: list[VoterSummary] = [
         {
-            "name": node.name, "id": node.id, "votes": node.votes, "owed": owed.get(node.id, 0),
-            "present": node.id in cluster_state.members, "tie_breaker": node.id == tie,
+            "name": node.name,
+            "id": node.id,
+            "votes": node.votes,
+            "owed": owed.get(node.id, 0),
+            "present": node.id in cluster_state.members,
+            "tie_breaker": node.id == tie,
             "must_rejoin": must_rejoin(config, node.id),
         }
         for node in config.nodes
-    ]  # fmt: skip
+    ]
     return {
         "quorate": quorum.quorate,
         "votes": quorum.votes,
@@ -62,15 +66,18 @@ def explain_quorum(
         "admitted": ring.log.solo.is_admitted,
         "nodes": nodes,
         # The ring also keeps its own bookkeeping among the options; that is left out.
-        "options": {name: value for name, value in config.options if "_votes" not in name
-                    and name not in _INTERNAL_OPTIONS},
+        "options": {
+            name: value
+            for name, value in config.options
+            if "_votes" not in name and name not in _INTERNAL_OPTIONS
+        },
         "failure_timeout_ms": cluster_state.config.timers.down_ms,
         "longest_timeout_ms": cluster_state.config.longest_down_ms,
         "solo": pair.describe(now),
         "newer_elsewhere": newer_elsewhere(cluster_state, ring),
         "waits": waits_of(cluster_state, controller, now),
         "sentences": describe_quorum(cluster_state, ring, pair, now),
-    }  # fmt: skip
+    }
 
 
 def waits_of(cluster_state: ClusterState, controller: Controller, now: Now) -> list[TakeoverDelay]:

@@ -137,12 +137,17 @@ class WitnessLine:
         assert witness is not None
         self._last_reply_ms, self._sent_index = now.ms, 0
         self._dialogue = Dialogue(
-            self._stream_ids, [witness.addresses[self._tries % len(witness.addresses)]],
-            self._credentials.by_node_key(config.cluster), accepts_key=witness.has_key,
+            self._stream_ids,
+            [witness.addresses[self._tries % len(witness.addresses)]],
+            self._credentials.by_node_key(config.cluster),
+            accepts_key=witness.has_key,
             question={
-                "ask": "attend", "boot": boot, "nonce": witness.nonce, "lineage": config.lineage,
+                "ask": "attend",
+                "boot": boot,
+                "nonce": witness.nonce,
+                "lineage": config.lineage,
             },
-        )  # fmt: skip
+        )
         return self._dialogue.connect()
 
     def step(self, event: StreamEvent, now: Now) -> list[LineEffect]:
@@ -206,10 +211,12 @@ class Enrolment:
     ) -> None:
         self._token = token
         self._dialogue = Dialogue(
-            numbers, token.addresses, own.by_token(token),
+            numbers,
+            token.addresses,
+            own.by_token(token),
             accepts_key=token.is_issuer,
             question=_config_message("enroll", config, index),
-        )  # fmt: skip
+        )
         self.until_ms = 0
 
     def begin(self, now: Now) -> list[Effect | Enrolled | EnrolmentRefused]:

@@ -193,9 +193,12 @@ class WitnessServer:
         if voter is not None:
             suites = channel_suites(voter.witness.state.config, suites)
         client.channel = TrustChannel(
-            opener=False, identity=self._identity, shared=token_secret, entropy=self._entropy,
+            opener=False,
+            identity=self._identity,
+            shared=token_secret,
+            entropy=self._entropy,
             suites=suites,
-        )  # fmt: skip
+        )
         replies, _ = client.channel.take(first_message)
         effects: list[WitnessEffect] = [SendStream(stream, reply) for reply in replies]
         return [*effects, *self._close(stream)] if client.channel.failure else effects

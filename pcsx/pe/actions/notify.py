@@ -172,8 +172,10 @@ class _CloneEvents:
         for task in TASKS:
             _set_list_variables(variables, task, self.acting[task])
         roles: dict[str, list[tuple[str, Node]]] = {
-            "active": [], "unpromoted": [], "promoted": [],
-        }  # fmt: skip
+            "active": [],
+            "unpromoted": [],
+            "promoted": [],
+        }
         inactive: list[str] = []
         for rsc in self.clone.primitives():
             if rsc.role <= Role.STOPPED or not rsc.active:

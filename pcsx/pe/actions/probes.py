@@ -263,9 +263,13 @@ def _probe_bundle(work: WorkingSet, bundle: Bundle, node: Node) -> bool:
                 for other in bundle.replicas:
                     if other is not replica:
                         order(
-                            work, replica.container, "monitor", other.container, "start",
+                            work,
+                            replica.container,
+                            "monitor",
+                            other.container,
+                            "start",
                             ORDERED | SAME_NODE_ONLY,
-                        )  # fmt: skip
+                        )
         connection = replica.connection
         if connection is not None and _probe(work, connection, node):
             created = True

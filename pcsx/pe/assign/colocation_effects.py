@@ -313,8 +313,9 @@ def _prioritize_by_clone(dependent: Resource, clone: Clone, colocation: Colocati
     for instance in clone.children:
         if planned_role(instance) != colocation.primary_role:
             continue
-        if any(attribute_of(clone, node, colocation.attribute) == value
-               for node in nodes_of(instance)):  # fmt: skip
+        if any(
+            attribute_of(clone, node, colocation.attribute) == value for node in nodes_of(instance)
+        ):
             change = colocation.score
             break
     else:

@@ -210,9 +210,13 @@ class _ColocationWalk:
     ) -> ScoreTable:
         """Return a copy of *table* plus the weighted scores of *source*."""
         nonnegative = mode & NONNEGATIVE
-        if self.has_no_guests and factor == 1.0 and not nonnegative and not _represents_group(
-            source, colocation
-        ) and colocation.attribute == "#uname":  # fmt: skip
+        if (
+            self.has_no_guests
+            and factor == 1.0
+            and not nonnegative
+            and not _represents_group(source, colocation)
+            and colocation.attribute == "#uname"
+        ):
             available, score_on = self.available, source.allowed.get
             return {
                 node: old

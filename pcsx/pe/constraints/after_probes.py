@@ -68,9 +68,11 @@ def _actions_leading_to_restarts(work: WorkingSet) -> set[int]:
     while stack:
         for link in stack.pop().before:
             first = link.first
-            if first.id not in action_ids and first.rsc is not None and (
-                link.given & FIRST_IMPLIES_THEN or first.rsc.kind != ResourceKind.PRIMITIVE
-            ):  # fmt: skip
+            if (
+                first.id not in action_ids
+                and first.rsc is not None
+                and (link.given & FIRST_IMPLIES_THEN or first.rsc.kind != ResourceKind.PRIMITIVE)
+            ):
                 action_ids.add(first.id)
                 stack.append(first)
     return action_ids

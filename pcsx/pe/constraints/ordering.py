@@ -123,9 +123,14 @@ def _read_simple(work: WorkingSet, constraint: OrderConstraint) -> None:
         _order_after_min_instances(work, options, first, first_action, then, then_action, needed)
     else:
         order(
-            work, first, first_action, then, then_action, options.forward(first_action),
+            work,
+            first,
+            first_action,
+            then,
+            then_action,
+            options.forward(first_action),
             origin=options.id,
-        )  # fmt: skip
+        )
     _order_inverse(work, options, first, first_action, then, then_action)
 
 

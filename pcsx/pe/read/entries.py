@@ -65,11 +65,16 @@ _CLEARED_BY_SUCCESS: Final = frozenset(
     (OnFail.BLOCK, OnFail.IGNORE, OnFail.DEMOTE, OnFail.RESTART, OnFail.RESTART_CONTAINER)
 )
 _EXIT_CODE_TEXTS: Final = {
-    1: "it failed", 2: "its parameters are invalid", 3: "the agent does not support it",
-    4: "permission denied", 5: "it is not installed",
+    1: "it failed",
+    2: "its parameters are invalid",
+    3: "the agent does not support it",
+    4: "permission denied",
+    5: "it is not installed",
     6: "the agent returned 'not configured' (exit code 6)",
-    7: "it was not running", 8: "it was promoted", 9: "it failed while promoted",
-}  # fmt: skip
+    7: "it was not running",
+    8: "it was promoted",
+    9: "it failed while promoted",
+}
 
 
 @dataclass(slots=True)

@@ -20,9 +20,15 @@ DEBIAN: Final = "debian"
 RED_HAT: Final = "rhel"
 SUSE: Final = "suse"
 _FAMILIES: Final = {
-    "debian": DEBIAN, "ubuntu": DEBIAN, "rhel": RED_HAT, "fedora": RED_HAT, "centos": RED_HAT,
-    "suse": SUSE, "opensuse": SUSE, "sles": SUSE,
-}  # fmt: skip
+    "debian": DEBIAN,
+    "ubuntu": DEBIAN,
+    "rhel": RED_HAT,
+    "fedora": RED_HAT,
+    "centos": RED_HAT,
+    "suse": SUSE,
+    "opensuse": SUSE,
+    "sles": SUSE,
+}
 
 
 class UnitFacts(NamedTuple):

@@ -41,8 +41,10 @@ def unmet_by_resource(params: Mapping[str, str], node: MachineFacts) -> Iterator
         # a name may be an alias of this node
         names = [] if params.get("cluster_host_map") else names
         unmet_needs = (
-            *needs.names_resolve(node, names), *replication_settings(node), *transfer_program(node)
-        )  # fmt: skip
+            *needs.names_resolve(node, names),
+            *replication_settings(node),
+            *transfer_program(node),
+        )
         yield from (unmet._replace(is_policy=True) for unmet in unmet_needs)
 
 

@@ -284,9 +284,13 @@ class ServerTest(NamedTuple):
 
 
 HAPROXY: Final = ServerTest(
-    ("haproxy",), test_options=("-c",), kept_options=("-f", "-C", "-L"), read=_read_haproxy,
-    error=r"\[ALERT\][^:]*: (?:config : )?(.*)", noise=r"\[(WARNING|NOTICE)\]",
-)  # fmt: skip
+    ("haproxy",),
+    test_options=("-c",),
+    kept_options=("-f", "-C", "-L"),
+    read=_read_haproxy,
+    error=r"\[ALERT\][^:]*: (?:config : )?(.*)",
+    noise=r"\[(WARNING|NOTICE)\]",
+)
 SERVERS: Final = (
     ServerTest(
         ("nginx", "openresty"), test_options=("-t", "-q"), kept_options=("-c", "-p"),

@@ -14,9 +14,16 @@ DEFAULT_TIMEOUT_S: Final = 90
 _MARGIN_S: Final = 30
 """The time that an operation has left once systemd gives up and sends SIGKILL."""
 _SECONDS: Final = {
-    "us": 1e-6, "ms": 1e-3, "s": 1, "min": 60, "h": 3600, "d": 86_400, "w": 604_800,
-    "month": 2_629_800, "y": 31_557_600,
-}  # fmt: skip
+    "us": 1e-6,
+    "ms": 1e-3,
+    "s": 1,
+    "min": 60,
+    "h": 3600,
+    "d": 86_400,
+    "w": 604_800,
+    "month": 2_629_800,
+    "y": 31_557_600,
+}
 
 Properties = Mapping[str, str]
 

@@ -76,11 +76,16 @@ def _find_obstacle(cib: Cib, id: int, node: str) -> tuple[RegressionCause, str] 
         config = devices_of(cib)
         devices = {
             device.id: FenceDeviceFacts(
-                is_configured_for(device, node), device.banned, unusable="", is_broken=False,
-                is_sbd=device.is_sbd, may_report_power=True, running_on=(),
+                is_configured_for(device, node),
+                device.banned,
+                unusable="",
+                is_broken=False,
+                is_sbd=device.is_sbd,
+                may_report_power=True,
+                running_on=(),
             )
             for device in config.devices
-        }  # fmt: skip
+        }
         fencing = grader_for(node, others, config.levels_for(node), devices).assess()
         return (RegressionCause.FENCING, fencing.why) if fencing.grade is Grade.FAILS else None
     if len(others) == 1:

@@ -72,9 +72,17 @@ def predict_failovers(cib: Cib, wall: datetime, stack: StackFacts) -> PacemakerF
         readiness={name: stack.reports.get(name) or empty_report() for name in analysis.online},
         checked=analysis.online,
         forecast={**plans.forecast, "basis": "", "edition": EDITION, "fault": ""},
-        faults={}, health={}, health_fields={}, replicas={}, failed_moves={}, extra_copies=[],
-        needs_witness=False, is_single_node=False, has_services=True, lacks_fence_device=False,
-    )  # fmt: skip
+        faults={},
+        health={},
+        health_fields={},
+        replicas={},
+        failed_moves={},
+        extra_copies=[],
+        needs_witness=False,
+        is_single_node=False,
+        has_services=True,
+        lacks_fence_device=False,
+    )
     readiness = assess_readiness(facts)
     readiness["unknown"] = [*analysis.list_unchecked(), *readiness["unknown"]]
     if doubt := describe_fencing_doubt(cib):
@@ -135,11 +143,15 @@ class _Analysis:
         if obstacle is not None:
             self.stranded.setdefault(node.name, services_only_on(self._plans, node.name))
         return LossFacts(
-            name=node.name, remote=node.is_pcmk_remote, obstacle=obstacle, fencing=fencing,
+            name=node.name,
+            remote=node.is_pcmk_remote,
+            obstacle=obstacle,
+            fencing=fencing,
             is_unfenceable=is_unfenceable,
             doubts=[*self._doubt_promotions(node.name)],
-            fence_ways=[], faulty_devices=[],
-        )  # fmt: skip
+            fence_ways=[],
+            faulty_devices=[],
+        )
 
     def _find_obstacle(self, node: Node, others: list[str]) -> Obstacle | None:
         options, votes = self._work.options, self._votes

@@ -132,10 +132,18 @@ def grader_for(
     """Return a grader that has only the configuration, and no result of any device."""
     covering = [(id,) for id, device in devices.items() if device.covers_target is not False]
     facts = FencingFacts(
-        target, executors, levels or covering, devices, are_levels_pending=False,
-        has_watchdog=False, is_reported_as_uncovered=False, evidence={}, basis="", history=(),
+        target,
+        executors,
+        levels or covering,
+        devices,
+        are_levels_pending=False,
+        has_watchdog=False,
+        is_reported_as_uncovered=False,
+        evidence={},
+        basis="",
+        history=(),
         shared_switch=shared_switch,
-    )  # fmt: skip
+    )
     return FenceGrader(facts)
 
 

@@ -67,8 +67,11 @@ class SnapshotAssembly:
         Raise ValueError, KeyError or TypeError if its configuration is invalid.
         """
         is_same_snapshot = (self.index, self.term, self.total, self.config) == (
-            chunk.index, chunk.last_term, chunk.total, chunk.config,
-        )  # fmt: skip
+            chunk.index,
+            chunk.last_term,
+            chunk.total,
+            chunk.config,
+        )
         if not is_same_snapshot:
             self.index, self.term, self.total = chunk.index, chunk.last_term, chunk.total
             self.config = chunk.config

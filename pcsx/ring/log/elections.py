@@ -100,9 +100,12 @@ class Elections:
         ranked = sorted(
             (node for node in reports if node in state.voters.ids and not reports[node].amnesiac),
             key=lambda node: (
-                reports[node].blocked, -reports[node].last_term, -reports[node].last_index, node,
+                reports[node].blocked,
+                -reports[node].last_term,
+                -reports[node].last_index,
+                node,
             ),
-        )  # fmt: skip
+        )
         if state.me in ranked:
             delay_ms = ranked.index(state.me) * state.beat_ms
             delay_ms += self._election_remaining_ms(now)

@@ -123,9 +123,14 @@ class Log(RaftState):
         if isinstance(self.role, Candidate):
             leading = not self.role.pre
         return LogState(
-            self.term, self.entries.last_term, self.last_index, self.commit_index,
-            leading, not self.can_vote, self.blocked or self.diverged,
-        )  # fmt: skip
+            self.term,
+            self.entries.last_term,
+            self.last_index,
+            self.commit_index,
+            leading,
+            not self.can_vote,
+            self.blocked or self.diverged,
+        )
 
     def sees_lease(self, term: int, now: Now) -> bool:
         """Return whether the leader of *term* has a valid lease, by this node's clock.
@@ -168,9 +173,15 @@ class Log(RaftState):
         elif self.blocked and role == "follower":
             role = "blocked"
         return LogStatus(
-            role, self.term, self.leader, self.last_index, self.commit_index, self.snapshot.index,
-            followers, max(0, until_ms - now.ms),
-        )  # fmt: skip
+            role,
+            self.term,
+            self.leader,
+            self.last_index,
+            self.commit_index,
+            self.snapshot.index,
+            followers,
+            max(0, until_ms - now.ms),
+        )
 
     @property
     def deadline_ms(self) -> int | None:

@@ -233,9 +233,12 @@ class SoloRule:
         for node, _ in event.boots:
             state.promises.void_boot(node)
         config = forced(
-            state.voters.newest, state.me, boot=state.boot.counter, lineage=event.lineage,
+            state.voters.newest,
+            state.me,
+            boot=state.boot.counter,
+            lineage=event.lineage,
             over=dict(event.boots),
-        )  # fmt: skip
+        )
         self._append_and_campaign(event.ticket, config, event.facts, now)
 
     def _append_and_campaign(

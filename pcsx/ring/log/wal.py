@@ -92,9 +92,14 @@ def encode_slot(slot: Slot) -> bytes:
     """Return *slot* as one block, which belongs at `slot_offset`."""
     hard = slot.hard
     body = _SLOT.pack(
-        _SLOT_MAGIC, slot.number, slot.batch,
-        hard.term, hard.voted_for, hard.view_epoch, hard.boot_counter,
-    )  # fmt: skip
+        _SLOT_MAGIC,
+        slot.number,
+        slot.batch,
+        hard.term,
+        hard.voted_for,
+        hard.view_epoch,
+        hard.boot_counter,
+    )
     trailer = _SLOT_END.pack(_SLOT_END_MAGIC, *slot.decided)
     block = body + _CRC.pack(crc32(body)) + trailer + _CRC.pack(crc32(trailer))
     return block.ljust(SLOT_BYTES, b"\0")

@@ -77,11 +77,17 @@ class DirectPath:
     def _create_channel(self, session: DirectSession) -> SealedChannel:
         new_cipher = self._ciphers[session.keys.cipher]
         channel = SealedChannel(
-            node=session.node, boot=session.boot, seq=0, mine=session.mine, theirs=session.theirs,
-            created_ms=0, seal_out=new_cipher(session.keys.sending),
+            node=session.node,
+            boot=session.boot,
+            seq=0,
+            mine=session.mine,
+            theirs=session.theirs,
+            created_ms=0,
+            seal_out=new_cipher(session.keys.sending),
             seal_in=new_cipher(session.keys.receiving),
-            notice_key_out=b"", notice_key_in=b"",
-        )  # fmt: skip
+            notice_key_out=b"",
+            notice_key_in=b"",
+        )
         # Start above every nonce used so far, in case the heart reports an old key again.
         channel.sent = self._sent
         return channel

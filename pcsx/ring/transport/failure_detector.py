@@ -61,7 +61,7 @@ class PeerHealth:
         "since_ms",
         "vouched_ms",
         "why",
-    )  # fmt: skip
+    )
 
     def __init__(self, node: int) -> None:
         self.node = node

@@ -293,10 +293,12 @@ class TrustChannel:
         assert label is None or self._shared is not None
         shared = b"" if label is None or self._shared is None else label + self._shared
         return TcpHandshake(
-            _MAGICS[self.suite] + bytes((self.way,)) + self._token, opener=self._opener,
-            static=static_key_pair(self._identity, self.suite), shared=shared,
+            _MAGICS[self.suite] + bytes((self.way,)) + self._token,
+            opener=self._opener,
+            static=static_key_pair(self._identity, self.suite),
+            shared=shared,
             entropy=self._entropy,
-        )  # fmt: skip
+        )
 
     def refuse(self, reason: str) -> bytes:
         """Fail the channel, and return the message that reports *reason* to the other end."""

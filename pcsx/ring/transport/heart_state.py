@@ -42,7 +42,7 @@ class Peer:
         "refuse_next_ms",
         "refused",
         "refused_ms",
-    )  # fmt: skip
+    )
 
     def __init__(
         self, node: RingNode, association: Association, paths: PeerLinks, health: PeerHealth
@@ -116,9 +116,17 @@ class HeartState:
             # While a peer's address is changing, only the heart sends to both addresses.
             is_read = channel.reads_direct and link.alternate is None
             session = DirectSession(
-                peer.id, channel.boot, channel.mine, channel.theirs, channel.direct_keys, is_read,
-                link.index, link.address.host, link.address.port, link.size,
-            )  # fmt: skip
+                peer.id,
+                channel.boot,
+                channel.mine,
+                channel.theirs,
+                channel.direct_keys,
+                is_read,
+                link.index,
+                link.address.host,
+                link.address.port,
+                link.size,
+            )
             sessions.append(session)
         return tuple(sessions)
 

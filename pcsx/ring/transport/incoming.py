@@ -120,9 +120,20 @@ class Incoming:
         detector, health = self._state.detector, peer.health
         fields, payload = packets.unpack_beat(plain)
         (
-            flags, links_heard, size, number, sent_ms, echo_ms, held_ms,
-            brain_age_ms, _, fresh, hears, row_seq, _,
-        ) = fields  # fmt: skip
+            flags,
+            links_heard,
+            size,
+            number,
+            sent_ms,
+            echo_ms,
+            held_ms,
+            brain_age_ms,
+            _,
+            fresh,
+            hears,
+            row_seq,
+            _,
+        ) = fields
         link.record_heartbeat(
             number=number,
             sent_ms=sent_ms,

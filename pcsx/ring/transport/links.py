@@ -52,7 +52,7 @@ class Link:
         "size",
         "size_heard",
         "size_heard_ms",
-    )  # fmt: skip
+    )
 
     def __init__(self, index: int, address: Address, priority: int) -> None:
         self.index = index
@@ -132,9 +132,16 @@ class Link:
             self.size_heard_ms = now_ms
 
     def record_heartbeat(
-        self, *, number: int, sent_ms: int, echo_ms: int, held_ms: int, reaches: bool,
-        size: int, now_ms: int,
-    ) -> None:  # fmt: skip
+        self,
+        *,
+        number: int,
+        sent_ms: int,
+        echo_ms: int,
+        held_ms: int,
+        reaches: bool,
+        size: int,
+        now_ms: int,
+    ) -> None:
         """Update the link from a heartbeat that arrived on it."""
         # A late heartbeat counts too, because a busy heart reads its two sockets out of order.
         # A size probe repeats the number of the heartbeat before it.

@@ -43,9 +43,13 @@ def _is_usable(suite: CipherSuite) -> bool:
     try:
         static = CURVES[suite].derive_static(secret)
         Handshake(
-            protocol_name("KK", suite), initiator=True, prologue=b"", entropy=lambda _: secret,
-            static=static, peer_key=static.expand(static.key),
-        ).write()  # fmt: skip
+            protocol_name("KK", suite),
+            initiator=True,
+            prologue=b"",
+            entropy=lambda _: secret,
+            static=static,
+            peer_key=static.expand(static.key),
+        ).write()
         compute_mac(suite, secret, b"", size=16)
     except _UNSUPPORTED_ERRORS:
         return False

@@ -47,10 +47,14 @@ class RingHandshake:
     def __init__(self, parties: Parties, head: bytes) -> None:
         self._is_initiator, static = parties.calls, parties.static
         self._noise = Handshake(
-            protocol_name(PATTERN, static.suite), initiator=parties.calls,
-            prologue=PROLOGUE + parties.cluster + head, entropy=parties.entropy, static=static,
-            peer_key=static.expand(parties.peer_key), psk=parties.psk,
-        )  # fmt: skip
+            protocol_name(PATTERN, static.suite),
+            initiator=parties.calls,
+            prologue=PROLOGUE + parties.cluster + head,
+            entropy=parties.entropy,
+            static=static,
+            peer_key=static.expand(parties.peer_key),
+            psk=parties.psk,
+        )
 
     def write(self, head: bytes, payload: bytes) -> bytes:
         """Return the part of this end's packet that follows *head*, or raise `BadMessage`."""

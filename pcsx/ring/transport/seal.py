@@ -77,13 +77,24 @@ class SealedChannel:
         "seq",
         "suite",
         "theirs",
-    )  # fmt: skip
+    )
 
     def __init__(
-        self, *, node: int, boot: Boot, seq: int, mine: int, theirs: int, created_ms: int,
-        seal_out: Aead, seal_in: Aead, notice_key_out: bytes, notice_key_in: bytes,
-        direct_keys: DirectKeys | None = None, suite: CipherSuite = CipherSuite.DEFAULT,
-    ) -> None:  # fmt: skip
+        self,
+        *,
+        node: int,
+        boot: Boot,
+        seq: int,
+        mine: int,
+        theirs: int,
+        created_ms: int,
+        seal_out: Aead,
+        seal_in: Aead,
+        notice_key_out: bytes,
+        notice_key_in: bytes,
+        direct_keys: DirectKeys | None = None,
+        suite: CipherSuite = CipherSuite.DEFAULT,
+    ) -> None:
         self.node = node
         self.boot = boot
         self.seq = seq

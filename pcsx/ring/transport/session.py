@@ -128,10 +128,20 @@ class LocalIdentity:
         assert frame.psks, "the cluster key is missing"
         assert all(len(psk) == 32 for psk in frame.psks), "a cluster key is not 32 bytes long"
         return cls(
-            frame.me, frame.boot, frame.identity, frame.psks, config.cluster.encode(),
-            config.lineage, entropy, ciphers, frame.others, config.level, features, config.suite,
+            frame.me,
+            frame.boot,
+            frame.identity,
+            frame.psks,
+            config.cluster.encode(),
+            config.lineage,
+            entropy,
+            ciphers,
+            frame.others,
+            config.level,
+            features,
+            config.suite,
             config.suites_among(frame.usable_suites),
-        )  # fmt: skip
+        )
 
     @property
     def key_pairs(self) -> list[KeyPair]:
@@ -572,9 +582,15 @@ class Association:
         if self.current is not None and attempt.seq < self.current.seq:
             raise Dropped("late")
         channel = self._create_channel(
-            handshake, key_pair.suite, welcome.cipher, welcome.boot, attempt.seq, session_id,
-            theirs, now_ms,
-        )  # fmt: skip
+            handshake,
+            key_pair.suite,
+            welcome.cipher,
+            welcome.boot,
+            attempt.seq,
+            session_id,
+            theirs,
+            now_ms,
+        )
         refusal = self._check_boot(welcome.lineage, welcome.boot) or self._check_features(
             welcome.features
         )
@@ -713,17 +729,32 @@ class Association:
             raise Dropped("malformed") from None
 
     def _create_channel(
-        self, handshake: RingHandshake, suite: CipherSuite, cipher: int, boot: Boot, seq: int,
-        mine: int, theirs: int, now_ms: int,
-    ) -> SealedChannel:  # fmt: skip
+        self,
+        handshake: RingHandshake,
+        suite: CipherSuite,
+        cipher: int,
+        boot: Boot,
+        seq: int,
+        mine: int,
+        theirs: int,
+        now_ms: int,
+    ) -> SealedChannel:
         sending, receiving = handshake.keys()
         new_cipher = self.local.ciphers[cipher]
         return SealedChannel(
-            node=self.peer.id, boot=boot, seq=seq, mine=mine, theirs=theirs, created_ms=now_ms,
-            seal_out=new_cipher(sending.packets), seal_in=new_cipher(receiving.packets),
-            notice_key_out=sending.notice, notice_key_in=receiving.notice,
-            direct_keys=DirectKeys(cipher, sending.direct, receiving.direct), suite=suite,
-        )  # fmt: skip
+            node=self.peer.id,
+            boot=boot,
+            seq=seq,
+            mine=mine,
+            theirs=theirs,
+            created_ms=now_ms,
+            seal_out=new_cipher(sending.packets),
+            seal_in=new_cipher(receiving.packets),
+            notice_key_out=sending.notice,
+            notice_key_in=receiving.notice,
+            direct_keys=DirectKeys(cipher, sending.direct, receiving.direct),
+            suite=suite,
+        )
 
     # --- cookies ------------------------------------------------------------------------------
 

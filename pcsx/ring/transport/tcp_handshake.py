@@ -59,9 +59,12 @@ class TcpHandshake:
         self._ciphers: tuple[CipherState, CipherState] | None = None
         self._noise = Handshake(
             protocol_name(PATTERN_WITH_SECRET if shared else PATTERN, static.suite),
-            initiator=opener, prologue=head, entropy=entropy, static=static,
+            initiator=opener,
+            prologue=head,
+            entropy=entropy,
+            static=static,
             psk=shared and hashlib.sha256(b"pcsx psk" + shared).digest(),
-        )  # fmt: skip
+        )
         self.is_open = False
 
     @property

@@ -299,22 +299,27 @@ unsupported.register(
     {
         "status": (
             "pcsx does not report booth's status",
-            "Use booth status, booth peers or booth list."),
+            "Use booth status, booth peers or booth list.",
+        ),
         "restart": (
-            "booth's resources are restarted like any other resource", "pcsx resource restart ID"),
+            "booth's resources are restarted like any other resource",
+            "pcsx resource restart ID",
+        ),
         "pull": (_NO_COPYING, f"scp NODE:{DIRECTORY}/booth.* {DIRECTORY}/"),
         "sync": (_NO_COPYING, f"scp {DIRECTORY}/booth.* NODE:{DIRECTORY}/"),
-        "ticket grant": (_BOOTH_DECIDES,
+        "ticket grant": (
+            _BOOTH_DECIDES,
             "Run booth grant -s SITE TICKET. If you do not use booth, run: pcsx ticket grant "
-            "TICKET"),
+            "TICKET",
+        ),
         "ticket revoke": (
             _BOOTH_DECIDES,
-                "Run booth revoke -s SITE TICKET. If you do not use booth, run: pcsx ticket "
-                "revoke TICKET",
+            "Run booth revoke -s SITE TICKET. If you do not use booth, run: pcsx ticket "
+            "revoke TICKET",
         ),
         **{
             verb: ("a booth arbitrator runs as a systemd service", f"systemctl {verb} booth@booth")
             for verb in ("enable", "disable", "start", "stop")
         },
     },
-)  # fmt: skip
+)

@@ -26,9 +26,14 @@ from pcsx.shell.sources.live import LiveSource
 INTENT = Intent.LOCAL
 
 UNITS = (
-    "pcsx.service", "pcsx-corosync.service", "pcsx-witness.service", "pcsx-exporter.service",
-    "pcsx-metrics.timer", "pcsx-web.service", "pcsx-sbd.service",
-)  # fmt: skip
+    "pcsx.service",
+    "pcsx-corosync.service",
+    "pcsx-witness.service",
+    "pcsx-exporter.service",
+    "pcsx-metrics.timer",
+    "pcsx-web.service",
+    "pcsx-sbd.service",
+)
 _PAUSE_UNIT = "pcsx-upgrading.service"
 """Keeps this node in maintenance while its files are replaced (`contrib/packaging/pause`)."""
 _REMOTE_CREDENTIALS = "/var/lib/pcsx/remote.json"
@@ -267,8 +272,11 @@ def _restart(run: Run) -> bool:
             raise Failed("the daemon did not start again", "To see why, run: journalctl -u pcsx")
 
     restarting.DaemonRestart(
-        LiveSource(_ANSWER_S), restart_daemon, run.note, holds_locks=holds_locks(),
+        LiveSource(_ANSWER_S),
+        restart_daemon,
+        run.note,
+        holds_locks=holds_locks(),
         is_busy_remote=os.path.exists(_REMOTE_CREDENTIALS) and _may_run_resources(),
-    ).run()  # fmt: skip
+    ).run()
     run.print("The daemon was restarted. Its resources kept running.")
     return True

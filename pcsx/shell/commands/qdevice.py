@@ -46,8 +46,10 @@ unsupported.register(
             "On the third machine, run pcsx witness and pcsx witness token. Then, on this node, "
             "run pcsx quorum witness add TOKEN.",
         ),
-        "status": ("the status of a witness is available only on the witness host",
-            "On the witness host, run: pcsx witness status"),
+        "status": (
+            "the status of a witness is available only on the witness host",
+            "On the witness host, run: pcsx witness status",
+        ),
         "destroy": (
             "clusters must be removed from a witness one at a time",
             "On the witness host, run pcsx witness forget UUID, then systemctl disable --now "
@@ -59,9 +61,12 @@ unsupported.register(
                 f"On the witness host, run: systemctl {action} pcsx-witness",
             )
             for verb, action in (
-                ("start", "start"), ("stop", "stop"), ("kill", "kill -s KILL"),
-                ("enable", "enable"), ("disable", "disable"),
+                ("start", "start"),
+                ("stop", "stop"),
+                ("kill", "kill -s KILL"),
+                ("enable", "enable"),
+                ("disable", "disable"),
             )
         },
     },
-)  # fmt: skip
+)

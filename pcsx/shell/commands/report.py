@@ -174,9 +174,11 @@ def _readme(run: Run, parts: dict[str, str], missing: list[str]) -> str:
 
     lines = [
         f"pcsx {__version__}, {time.strftime('%Y-%m-%dT%H:%M:%S%z')}, {os.uname().nodename}",
-        "Passwords, and parameters that an agent marks as private, are hidden in all files.", "",
-        *sorted(parts), "",
-    ]  # fmt: skip
+        "Passwords, and parameters that an agent marks as private, are hidden in all files.",
+        "",
+        *sorted(parts),
+        "",
+    ]
     lines += [f"Missing: {text}" for text in missing]
     return "\n".join(lines) + "\n"
 

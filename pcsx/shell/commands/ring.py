@@ -57,12 +57,19 @@ def status(run: Run, words: list[str]) -> None:
     suite = cluster["cipher_suite"]
     run.give(
         {
-            "view": cluster["view"], "quorate": cluster["quorate"], "profile": cluster["profile"],
-            "log": log, "rt": stats["rt"], "doubt": stats.get("doubt", 0),
-            "missed": stats["schedmiss"]["count"], "peers": summaries,
-            "held_out": ring["held_out"], "feature": ring["feature"], "cipher_suite": suite,
+            "view": cluster["view"],
+            "quorate": cluster["quorate"],
+            "profile": cluster["profile"],
+            "log": log,
+            "rt": stats["rt"],
+            "doubt": stats.get("doubt", 0),
+            "missed": stats["schedmiss"]["count"],
+            "peers": summaries,
+            "held_out": ring["held_out"],
+            "feature": ring["feature"],
+            "cipher_suite": suite,
         }
-    )  # fmt: skip
+    )
     view = cluster["view"]
     run.print(
         f"View: {f'{view[0]}.{view[1]}' if view else 'none yet'}, profile {cluster['profile']}"
@@ -72,7 +79,8 @@ def status(run: Run, words: list[str]) -> None:
     run.print(f"Log: {log['role']}, term {log['term']}, leader {leader}, index {log['commit']}")
     run.print(
         f"rt: {'yes' if stats['rt'] else 'no'}, local health penalty {stats.get('doubt', 0)} "
-        f"of 7, {stats['schedmiss']['count']} missed scheduling deadlines")  # fmt: skip
+        f"of 7, {stats['schedmiss']['count']} missed scheduling deadlines"
+    )
     is_changing = cluster.get("cipher_stage", "settled") != "settled"
     run.print(f"Cipher suite: {suite}{' (a change is in progress)' if is_changing else ''}")
     feature = ring["feature"]

@@ -273,8 +273,11 @@ def plan_of(cib: Cib, options: dict[str, Any], *, is_file: bool) -> ReplayPlan:
 
 _BOOLEANS: Final = {"no": "false", "yes": "true", "off": "false", "on": "true"}
 _TICKET_VERBS: Final = {
-    "granted": "grant", "revoked": "revoke", "standby": "standby", "active": "activate",
-}  # fmt: skip
+    "granted": "grant",
+    "revoked": "revoke",
+    "standby": "standby",
+    "active": "activate",
+}
 _OPERATION: Final = re.compile(r"([^:]+(?::\d+)?):([a-z_-]+)(?::(\d+))?@([^=]+)=(-?\d+)")
 
 
@@ -345,4 +348,4 @@ def _as_json(result: ReplayResult) -> dict[str, Any]:
             for reason in (result.transition.reasons if result.transition is not None else ())
         ],
         "complete": result.complete,
-    }  # fmt: skip
+    }

@@ -230,8 +230,12 @@ def nodes(run: Run, words: list[str]) -> None:
         run.print("\n".join(_pcs_node_lines(value["nodes"])))
         return
     groups: dict[str, list[str]] = {
-        "Online": [], "Standby": [], "Maintenance": [], "Offline": [], "Unclean": [],
-    }  # fmt: skip
+        "Online": [],
+        "Standby": [],
+        "Maintenance": [],
+        "Offline": [],
+        "Unclean": [],
+    }
     for node in value["nodes"]:
         if node["unclean"]:
             word = "Unclean"
@@ -251,9 +255,12 @@ def _pcs_node_lines(nodes: list[StatusNode]) -> Iterator[str]:
     """Return the lines of `pcs status nodes`, which scripts read."""
     for title, is_remote in (("Pacemaker Nodes:", False), ("Pacemaker Remote Nodes:", True)):
         groups: dict[str, list[str]] = {
-            "Online": [], "Standby": [], "Standby with resource(s) running": [],
-            "Maintenance": [], "Offline": [],
-        }  # fmt: skip
+            "Online": [],
+            "Standby": [],
+            "Standby with resource(s) running": [],
+            "Maintenance": [],
+            "Offline": [],
+        }
         for node in nodes:
             if (node["type"] != "member") != is_remote:
                 continue

@@ -24,9 +24,11 @@ ON_PAPER = "--on-paper"
 
 @click.command("web", context_settings={"help_option_names": ["-h", "--help"]})
 @click.option(
-    "--listen", default="", metavar="ADDRESS[:PORT]",
+    "--listen",
+    default="",
+    metavar="ADDRESS[:PORT]",
     help="Listen on this address instead of 127.0.0.1:5480. Remote connections use TLS.",
-)  # fmt: skip
+)
 @click.option("--read-only", is_flag=True, help="Do not allow changes.")
 @click.option("--wall", is_flag=True, help="Serve a read-only wall display with a permanent link.")
 @click.option(ON_PAPER, "on_paper", is_flag=True, hidden=True)

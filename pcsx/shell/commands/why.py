@@ -42,9 +42,12 @@ ALL_RESOURCES: Final = "*"
 )
 @click.option("--moved", metavar="RESOURCE", help="Explain why the resource moved or is moving.")
 @click.option(
-    "--failed", metavar="[RESOURCE]", is_flag=False, flag_value=ALL_RESOURCES,
+    "--failed",
+    metavar="[RESOURCE]",
+    is_flag=False,
+    flag_value=ALL_RESOURCES,
     help="Show the failed operations of the resource, or of all resources.",
-)  # fmt: skip
+)
 @click.option(
     "--transition",
     type=int,

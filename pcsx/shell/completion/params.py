@@ -81,8 +81,9 @@ def _parameter_names(text: bytes) -> Iterator[str]:
     def reject_entity(*_: object) -> None:
         raise ValueError("XML entities are not allowed in metadata")
 
-    xml_start = min((at for at in (text.find(b"<?xml"), text.find(b"<resource-agent")) if at >= 0),
-                 default=0)  # fmt: skip
+    xml_start = min(
+        (at for at in (text.find(b"<?xml"), text.find(b"<resource-agent")) if at >= 0), default=0
+    )
     parser = expat.ParserCreate()
     parser.StartElementHandler = begin
     parser.EndElementHandler = lambda _tag: path.pop()

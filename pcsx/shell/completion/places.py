@@ -108,9 +108,17 @@ _KINDS_BY_PLACEHOLDER: Final[dict[str, tuple[str, ...]]] = {
     "CONSTRAINT": tuple(sorted(CONSTRAINTS)),
 }
 _NAMED_KINDS: Final = (
-    *sorted(RESOURCES), *sorted(CONSTRAINTS), "template", "tag", "alert", "role", "user",
-    "usergroup", "node", "set",
-)  # fmt: skip
+    *sorted(RESOURCES),
+    *sorted(CONSTRAINTS),
+    "template",
+    "tag",
+    "alert",
+    "role",
+    "user",
+    "usergroup",
+    "node",
+    "set",
+)
 _KINDS_BY_NOUN: Final[dict[str, tuple[str, ...]]] = {
     "resource": tuple(sorted(RESOURCES)),
     "stonith": ("device",),
@@ -119,9 +127,16 @@ _KINDS_BY_NOUN: Final[dict[str, tuple[str, ...]]] = {
     "tag": tuple(sorted(RESOURCES)),
 }
 KIND_WORDS: Final = {
-    "RESOURCE": "resource", "NODE": "node", "TARGET": "node", "DEVICE": "fence device",
-    "GROUP": "group", "TAG": "tag", "ALERT": "alert", "CONSTRAINT": "constraint", "ROLE": "role",
-}  # fmt: skip
+    "RESOURCE": "resource",
+    "NODE": "node",
+    "TARGET": "node",
+    "DEVICE": "fence device",
+    "GROUP": "group",
+    "TAG": "tag",
+    "ALERT": "alert",
+    "CONSTRAINT": "constraint",
+    "ROLE": "role",
+}
 _CREATING_VERBS: Final = frozenset(("create", "add", "new", "set", "clone", "promotable"))
 _PLACEHOLDER_HELP: Final = {
     "ID": "an id",
@@ -156,8 +171,9 @@ def kinds_of(placeholder: str, path: Path) -> tuple[str, ...]:
     noun, verb = (path[0] if path else ""), (path[-1] if path else "")
     if noun == "configure":
         if verb in ("show", "edit", "delete", "rename", "save", "filter") and placeholder in (
-            "WHAT", "NAME",
-        ):  # fmt: skip
+            "WHAT",
+            "NAME",
+        ):
             return _NAMED_KINDS
         if placeholder == "NODE" and verb == "node":
             return ()
@@ -293,10 +309,15 @@ def section_words(cursor: CursorPosition) -> list[str]:
 
 def suggest_options(match: CommandMatch, word: str) -> Iterator[Suggestion]:
     taken = {word.partition("=")[0] for word in match.rest}
-    own = [(name + ("=" if value else ""), text, value)
-           for name, text, value in options_of(match.command)]  # fmt: skip
-    global_options = [(f"--{o.name}" + ("=" if o.value == "yes" else ""), o.text, o.value == "yes")
-                  for o in GLOBAL if len(o.name) > 1]  # fmt: skip
+    own = [
+        (name + ("=" if value else ""), text, value)
+        for name, text, value in options_of(match.command)
+    ]
+    global_options = [
+        (f"--{o.name}" + ("=" if o.value == "yes" else ""), o.text, o.value == "yes")
+        for o in GLOBAL
+        if len(o.name) > 1
+    ]
     for name, text, value in (*own, *global_options):
         if name.startswith(word) and name.rstrip("=") not in taken:
             yield Suggestion(name, text, ends_word=not value)

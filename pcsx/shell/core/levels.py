@@ -119,8 +119,10 @@ Advanced
   update-scsi-devices  Change the disks of a fence device
 """
 LEVELS: Final[Mapping[str, str]] = {
-    "resource": _RESOURCE, "cluster": _CLUSTER, "stonith": _STONITH,
-}  # fmt: skip
+    "resource": _RESOURCE,
+    "cluster": _CLUSTER,
+    "stonith": _STONITH,
+}
 
 
 def listing(level: str, known: Iterable[str]) -> Iterator[str]:

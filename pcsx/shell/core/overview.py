@@ -91,9 +91,11 @@ _FIRST_CLUSTER: Final = (
 )
 
 SUMMARY: Final = {
-    word: text for groups in (FIRST, MORE) for group in groups.values()
+    word: text
+    for groups in (FIRST, MORE)
+    for group in groups.values()
     for word, text in group.items()
-}  # fmt: skip
+}
 """A short description of each listed command."""
 
 

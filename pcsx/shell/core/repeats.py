@@ -12,11 +12,22 @@ from pcsx.shell.core.run import Run
 HINT: Final = "To accept what already exists, add --idempotent. To change it, also add --update."
 _CODES: Final = frozenset(
     (
-        "id-exists", "id-taken", "constraint-duplicate", "already-cloned", "already-a-clone",
-        "recipient-exists", "level-exists", "role-assigned", "check-exists", "operation-twice",
-        "in-group", "in-tag", "in-this-cluster", "in-a-cluster",
+        "id-exists",
+        "id-taken",
+        "constraint-duplicate",
+        "already-cloned",
+        "already-a-clone",
+        "recipient-exists",
+        "level-exists",
+        "role-assigned",
+        "check-exists",
+        "operation-twice",
+        "in-group",
+        "in-tag",
+        "in-this-cluster",
+        "in-a-cluster",
     )
-)  # fmt: skip
+)
 
 
 def recommend_idempotent(run: Run, error: PcsxError) -> PcsxError:

@@ -121,9 +121,11 @@ UNLISTED: Final = "-"
 TABLE: Final[Mapping[str, CommandOption]] = {
     **{option.name: option for option in GLOBAL},
     **{name: CommandOption(name, "") for name in FLAGS},
-    **{name: CommandOption(name, "", "yes", metavar, name if len(name) == 1 else "")
-       for name, metavar in VALUES.items()},
-}  # fmt: skip
+    **{
+        name: CommandOption(name, "", "yes", metavar, name if len(name) == 1 else "")
+        for name, metavar in VALUES.items()
+    },
+}
 EVERYWHERE: Final = frozenset(option.name for option in GLOBAL)
 _FOLLOW_HINT: Final = "To follow a log, run journalctl -f on the node."
 _CHECK_EXAMPLES: Final = {

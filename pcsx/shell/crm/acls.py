@@ -43,10 +43,15 @@ _SHORTCUTS: Final = (
 """Shortcuts and their paths; `@` stands for a name in the shortcut."""
 
 _SELECTOR_ATTRIBUTES: Final = {
-    "xpath": "xpath", "ref": "reference", "reference": "reference", "tag": "object-type",
-    "type": "object-type", "object-type": "object-type", "attribute": "attribute",
+    "xpath": "xpath",
+    "ref": "reference",
+    "reference": "reference",
+    "tag": "object-type",
+    "type": "object-type",
+    "object-type": "object-type",
+    "attribute": "attribute",
     "attr": "attribute",
-}  # fmt: skip
+}
 
 
 def _expand_shortcut(word: str) -> str | None:

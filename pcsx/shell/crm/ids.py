@@ -19,9 +19,17 @@ _EXPRESSIONS: Final = frozenset(
     ("expression", "date_expression", "rsc_expression", "op_expression")
 )
 _ALWAYS_NUMBERED: Final = frozenset(
-    ("resource_set", "acl_permission", "attribute", "port-mapping", "storage-mapping",
-     "read", "write", "deny")
-)  # fmt: skip
+    (
+        "resource_set",
+        "acl_permission",
+        "attribute",
+        "port-mapping",
+        "storage-mapping",
+        "read",
+        "write",
+        "deny",
+    )
+)
 
 
 class IdGenerator:

@@ -44,9 +44,15 @@ def at_line(finding: Finding, number: int) -> LineFinding:
     """Return *finding* as one about the line *number*, instead of any line that it had."""
     detail = finding.detail if isinstance(finding, LineFinding) else finding.text
     return LineFinding(
-        finding.severity, finding.code, finding.subject, f"line {number}: {detail}", finding.hint,
-        finding.force, number, detail,
-    )  # fmt: skip
+        finding.severity,
+        finding.code,
+        finding.subject,
+        f"line {number}: {detail}",
+        finding.hint,
+        finding.force,
+        number,
+        detail,
+    )
 
 
 def syntax_error(number: int, text: str) -> Refused:

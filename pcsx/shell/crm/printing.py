@@ -46,9 +46,17 @@ _PRINTERS: Final[dict[str, Printer]] = {
 }
 _OPTION_KEYWORDS: Final = {section: word for word, (section, _, _) in SECTIONS.items()}
 _SECTION_ORDER: Final = (
-    "nodes", "resources", "tags", "constraints", "fencing-topology", "crm_config", "rsc_defaults",
-    "op_defaults", "acls", "alerts",
-)  # fmt: skip
+    "nodes",
+    "resources",
+    "tags",
+    "constraints",
+    "fencing-topology",
+    "crm_config",
+    "rsc_defaults",
+    "op_defaults",
+    "acls",
+    "alerts",
+)
 
 
 class _Piece:

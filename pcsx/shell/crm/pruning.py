@@ -16,8 +16,14 @@ from pcsx.cib.elements import COLLECTIVES, RESOURCES
 from pcsx.values import INFINITY, parse_score
 
 REFERRING: Final = (
-    "rsc", "with-rsc", "first", "then", "template", "reference", "ref",
-)  # fmt: skip
+    "rsc",
+    "with-rsc",
+    "first",
+    "then",
+    "template",
+    "reference",
+    "ref",
+)
 """Attributes that refer to another element."""
 
 # For each resource of a two-resource constraint: the attribute with its id, the attribute with its

@@ -22,9 +22,20 @@ from pcsx.shell.crm.lexer import pair, quote
 COMPARISONS: Final = ("lt", "gt", "lte", "gte", "eq", "ne")
 _TYPES: Final = ("string", "number", "integer", "version")
 _UNITS: Final = (
-    "hours", "monthdays", "weekdays", "yearsdays", "yeardays", "months", "weeks", "years",
-    "weekyears", "moon", "days", "minutes", "seconds",
-)  # fmt: skip
+    "hours",
+    "monthdays",
+    "weekdays",
+    "yearsdays",
+    "yeardays",
+    "months",
+    "weeks",
+    "years",
+    "weekyears",
+    "moon",
+    "days",
+    "minutes",
+    "seconds",
+)
 _OPTIONS: Final = ("id", "id-ref", "role", "boolean-op", "score")
 _PLAIN_EXPRESSIONS: Final = {
     "rsc_expression": ("class", "provider", "type"),

@@ -489,8 +489,11 @@ class Session:
     def _extra_operations(self, element: Element) -> list[str]:
         """Return the operations that the cluster needs for *element*, besides start and stop."""
         names = []
-        if any(e.get("name") == "allow-migrate" and e.get("value") == "true"
-               for e in element.walk() if e.tag == "nvpair"):  # fmt: skip
+        if any(
+            e.get("name") == "allow-migrate" and e.get("value") == "true"
+            for e in element.walk()
+            if e.tag == "nvpair"
+        ):
             names += ["migrate_to", "migrate_from"]
         parent = self.workspace.root.parent_of(element)
         if parent.tag == "master" or any(
@@ -551,9 +554,14 @@ class Session:
         text = self.text(self.wanted(names))
         try:
             result = subprocess.run(
-                program, shell=True, input=text, capture_output=True, text=True,
-                timeout=_FILTER_TIMEOUT_S, check=False,
-            )  # fmt: skip
+                program,
+                shell=True,
+                input=text,
+                capture_output=True,
+                text=True,
+                timeout=_FILTER_TIMEOUT_S,
+                check=False,
+            )
         except (OSError, subprocess.TimeoutExpired, UnicodeDecodeError) as error:
             raise Failed(f"the filter failed: {error}") from error
         if result.returncode:
@@ -645,10 +653,16 @@ class Session:
 
 
 _TAG_BY_KEYWORD: Final = {
-    "location": "rsc_location", "colocation": "rsc_colocation", "order": "rsc_order",
-    "rsc_template": "template", "ms": "master", "role": "acl_role", "user": "acl_target",
-    "property": "cluster_property_set", "fencing_topology": "fencing-topology",
-}  # fmt: skip
+    "location": "rsc_location",
+    "colocation": "rsc_colocation",
+    "order": "rsc_order",
+    "rsc_template": "template",
+    "ms": "master",
+    "role": "acl_role",
+    "user": "acl_target",
+    "property": "cluster_property_set",
+    "fencing_topology": "fencing-topology",
+}
 _MANDATORY_SECTIONS: Final = ("crm_config", "nodes", "resources", "constraints")
 """The sections that every CIB has."""
 _SECTION_WORDS: Final = {"fencing_topology": "fencing-topology"}

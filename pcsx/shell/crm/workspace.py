@@ -284,9 +284,13 @@ class _DefinitionApplier:
     """Applies the definitions of one `Workspace.define` call, and collects their errors."""
 
     def __init__(
-        self, workspace: Workspace, definitions: Sequence[Definition], *, replace: bool,
+        self,
+        workspace: Workspace,
+        definitions: Sequence[Definition],
+        *,
+        replace: bool,
         merge_nodes: bool,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.workspace = workspace
         self.definitions = definitions
         self.replace = replace
@@ -504,9 +508,14 @@ class _DefinitionApplier:
     def move_members_in(self, definition: Definition) -> None:
         container = definition.element
         resources = self.workspace.section("resources")
-        insert_at = sum(child.tag in ("docker", "podman", "rkt", "network", "storage")
-                    for child in container.children) if container.tag == "bundle" else len(
-            container.children)  # fmt: skip
+        insert_at = (
+            sum(
+                child.tag in ("docker", "podman", "rkt", "network", "storage")
+                for child in container.children
+            )
+            if container.tag == "bundle"
+            else len(container.children)
+        )
         members = []
         for name in definition.members:
             member = self.workspace.find(name)
@@ -514,9 +523,10 @@ class _DefinitionApplier:
                 self.refuse_unknown(definition, "resource", name)
             elif member.tag not in ELEMENTS[container.tag].members:
                 self.refuse(
-                    definition, "member-kind",
+                    definition,
+                    "member-kind",
                     f"{container.id} cannot contain {name}, which is a {member.tag}",
-                )  # fmt: skip
+                )
             elif member in members:
                 self.refuse(definition, "member-twice", f"{name} is listed twice")
             elif (parent_element := self.workspace.root.parent_of(member)) is not resources:

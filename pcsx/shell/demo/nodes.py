@@ -148,16 +148,26 @@ class Nodes:
         # The daemon must find pcsx where this process did, installed or not.
         environment["PYTHONPATH"] = os.pathsep.join(filter(None, sys.path))
         words = [
-            *python_command(), "-m", "pcsx", "daemon",
-            "--config", os.devnull,
-            "--name", node.name,
-            "--state-dir", str(node.place / "state"),
-            "--address", node.address,
-            "--port", str(PORT),
-            "--bootstrap-key", str(self._key),
-            "--discovery", "no",
+            *python_command(),
+            "-m",
+            "pcsx",
+            "daemon",
+            "--config",
+            os.devnull,
+            "--name",
+            node.name,
+            "--state-dir",
+            str(node.place / "state"),
+            "--address",
+            node.address,
+            "--port",
+            str(PORT),
+            "--bootstrap-key",
+            str(self._key),
+            "--discovery",
+            "no",
             *self.daemon_options,
-        ]  # fmt: skip
+        ]
         with node.log.open("ab") as log:
             node.daemon = subprocess.Popen(
                 words,

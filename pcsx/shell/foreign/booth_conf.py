@@ -16,13 +16,32 @@ from pcsx.errors import Finding, Refused
 
 TICKET_NAME: Final = re.compile(r"[A-Za-z0-9-]{1,63}")
 OPTIONS: Final = (
-    "acquire-after", "attr-prereq", "before-acquire-handler", "expire", "mode", "renewal-freq",
-    "retries", "timeout", "weights",
-)  # fmt: skip
+    "acquire-after",
+    "attr-prereq",
+    "before-acquire-handler",
+    "expire",
+    "mode",
+    "renewal-freq",
+    "retries",
+    "timeout",
+    "weights",
+)
 """Options of a ticket."""
-_GLOBAL: Final = ("site", "arbitrator", "authfile", "transport", "port", "name", "maxtimeskew",
-                  "site-user", "site-group", "arbitrator-user", "arbitrator-group", "debug",
-                  "ticket")  # fmt: skip
+_GLOBAL: Final = (
+    "site",
+    "arbitrator",
+    "authfile",
+    "transport",
+    "port",
+    "name",
+    "maxtimeskew",
+    "site-user",
+    "site-group",
+    "arbitrator-user",
+    "arbitrator-group",
+    "debug",
+    "ticket",
+)
 _LINE: Final = re.compile(r"\s*([A-Za-z_-]+)\s*=\s*(.*?)\s*")
 
 

@@ -181,9 +181,10 @@ def faults(setup: Setup) -> Iterator[Finding]:
     yield from _node_errors(setup)
     if setup.transport not in TRANSPORTS:
         yield Finding.error(
-            "corosync-transport", setup.transport,
+            "corosync-transport",
+            setup.transport,
             f"'{setup.transport}' is not a valid transport value, use {listed(TRANSPORTS)}",
-        )  # fmt: skip
+        )
         return
     yield from option_faults(
         setup.transport_options, TRANSPORT[setup.transport], f"{setup.transport} transport"
@@ -197,19 +198,21 @@ def faults(setup: Setup) -> Iterator[Finding]:
         for word, values in (("compression", setup.compression), ("crypto", setup.crypto)):
             if values:
                 yield Finding.error(
-                    "corosync-transport", word,
+                    "corosync-transport",
+                    word,
                     f"Cannot configure {word} for transport '{setup.transport}', it is only "
                     "available for transport 'knet'",
-                )  # fmt: skip
+                )
     yield from option_faults(setup.totem, TOTEM, "totem")
     yield from option_faults(setup.quorum, QUORUM, "quorum")
     window = "last_man_standing_window"
     if window in setup.quorum and setup.quorum.get("last_man_standing", "0") != "1":
         yield Finding.error(
-            "corosync-option", window,
+            "corosync-option",
+            window,
             f"If quorum option '{window}' is enabled, quorum option 'last_man_standing' must be "
             "enabled as well",
-        )  # fmt: skip
+        )
 
 
 def option_faults(
@@ -218,17 +221,19 @@ def option_faults(
     """Yield the errors in the options *values*; *known* has the valid options."""
     for name in sorted(set(values) - set(known)):
         yield Finding.error(
-            "corosync-option", name,
+            "corosync-option",
+            name,
             f"invalid {what} option '{name}', allowed options are: {listed(sorted(known))}",
-        )  # fmt: skip
+        )
     for name, value in values.items():
         if removable and value == "":
             continue
         if re.search(r"[{}\n\r]", value):
             yield Finding.error(
-                "corosync-option", name,
+                "corosync-option",
+                name,
                 f"{what} option '{name}' cannot contain braces or line breaks",
-            )  # fmt: skip
+            )
             continue
         expected = known[name].fault(value) if name in known else ""
         if expected:
@@ -246,12 +251,13 @@ def _name_errors(name: str) -> Iterator[Finding]:
         )
     elif not re.fullmatch(r"[A-Za-z0-9_-]{1,32}", name):
         yield Finding.error(
-            "cluster-name-gfs2", name,
+            "cluster-name-gfs2",
+            name,
             f"Chosen cluster name '{name}' will prevent mounting GFS2 volumes in the cluster, use "
             "at most 32 of a-z A-Z 0-9 _- characters; you may safely override this if you do not "
             "intend to use GFS2",
             force="cluster-name-gfs2",
-        )  # fmt: skip
+        )
 
 
 def _node_errors(setup: Setup) -> Iterator[Finding]:
@@ -272,9 +278,10 @@ def _node_errors(setup: Setup) -> Iterator[Finding]:
     duplicates = sorted({address for address in all_addresses if all_addresses.count(address) > 1})
     if duplicates:
         yield Finding.error(
-            "node-address", duplicates[0],
+            "node-address",
+            duplicates[0],
             f"Node addresses must be unique, duplicate addresses: {listed(duplicates)}",
-        )  # fmt: skip
+        )
     counts = {len(addresses) for _, addresses in setup.nodes}
     if len(counts) > 1:
         joined = "; ".join(
@@ -282,19 +289,21 @@ def _node_errors(setup: Setup) -> Iterator[Finding]:
             for name, addrs in setup.nodes
         )
         yield Finding.error(
-            "node-address", setup.name,
+            "node-address",
+            setup.name,
             f"All nodes must have the same number of addresses; {joined}",
-        )  # fmt: skip
+        )
     yield from _address_family_errors(setup)
     limit = MAX_LINKS if setup.transport == KNET else 1
     for name, addresses in setup.nodes:
         if not 1 <= len(addresses) <= limit:
             yield Finding.error(
-                "node-address", name,
+                "node-address",
+                name,
                 f"At least 1 and at most {limit} address{'' if limit == 1 else 'es'} must be "
                 f"specified for a node when using transport '{setup.transport}', "
                 f"{len(addresses)} specified for node '{name}'",
-            )  # fmt: skip
+            )
 
 
 def _ip_version(address: str) -> int:
@@ -313,16 +322,18 @@ def _address_family_errors(setup: Setup) -> Iterator[Finding]:
         for address in addresses:
             if required_version and _ip_version(address) not in (0, required_version):
                 yield Finding.error(
-                    "node-address", address,
+                    "node-address",
+                    address,
                     f"Address '{address}' cannot be used in link '{number}' because the link uses "
                     f"IPv{required_version} addresses",
-                )  # fmt: skip
+                )
     if mixed:
         yield Finding.error(
-            "node-address", mixed[0],
+            "node-address",
+            mixed[0],
             "Using both IPv4 and IPv6 on one link is not allowed; please, use either IPv4 or IPv6 "
             f"on link(s): {listed(mixed)}",
-        )  # fmt: skip
+        )
 
 
 def host_names(setup: Setup) -> list[str]:
@@ -339,15 +350,17 @@ def _link_errors(setup: Setup) -> Iterator[Finding]:
         for option, other in (("ping_interval", "ping_timeout"), ("ping_timeout", "ping_interval")):
             if setup.transport == KNET and option in link and other not in link:
                 yield Finding.error(
-                    "corosync-links", option,
+                    "corosync-links",
+                    option,
                     f"If link option '{option}' is specified, link option '{other}' must be "
                     "specified as well",
-                )  # fmt: skip
+                )
     if len(setup.links) > max(count, 1):
         yield Finding.error(
-            "corosync-links", setup.name,
+            "corosync-links",
+            setup.name,
             f"Cannot set options of {len(setup.links)} links, the nodes have {count} addresses",
-        )  # fmt: skip
+        )
     numbers = [number for number, _ in number_links(setup.links)]
     for number in dict.fromkeys(n for n in numbers if numbers.count(n) > 1):
         yield Finding.error(
@@ -356,17 +369,19 @@ def _link_errors(setup: Setup) -> Iterator[Finding]:
     for number in numbers:
         if number.isdigit() and int(number) >= max(count, 1):
             yield Finding.error(
-                "corosync-links", number,
+                "corosync-links",
+                number,
                 f"Cannot set options of link '{number}', the nodes have {count} addresses",
-            )  # fmt: skip
+            )
     for link in setup.links:
         if setup.transport == KNET:
             break
         if link.get("broadcast") == "1" and "mcastaddr" in link:
             yield Finding.error(
-                "corosync-links", "mcastaddr",
+                "corosync-links",
+                "mcastaddr",
                 "If link option 'broadcast' is enabled, link option 'mcastaddr' cannot be set",
-            )  # fmt: skip
+            )
 
 
 def _crypto_errors(crypto: Values) -> Iterator[Finding]:
@@ -376,9 +391,10 @@ def _crypto_errors(crypto: Values) -> Iterator[Finding]:
         return
     if cipher != "none" and hash_name == "none":
         yield Finding.error(
-            "corosync-crypto", "hash",
+            "corosync-crypto",
+            "hash",
             "If crypto option 'cipher' is enabled, crypto option 'hash' must be enabled as well",
-        )  # fmt: skip
+        )
 
 
 def number_links(links: Sequence[Values]) -> list[tuple[str, Values]]:

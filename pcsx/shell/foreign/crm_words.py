@@ -235,14 +235,29 @@ _STATUS_OPTIONS: Final = {
 }  # fmt: skip
 """The arguments of crm's `status`, and the options of `crm_mon` that they stand for."""
 _FLAGS: Final = {
-    "-w": "--wait", "--wait": "--wait", "-F": "--force", "--force": "--force", "-d": "--debug",
-    "--debug": "--debug", "-R": "", "--regression-tests": "",
-}  # fmt: skip
+    "-w": "--wait",
+    "--wait": "--wait",
+    "-F": "--force",
+    "--force": "--force",
+    "-d": "--debug",
+    "--debug": "--debug",
+    "-R": "",
+    "--regression-tests": "",
+}
 """crm's options that take no value, and their pcsx equivalents."""
 _WITH_VALUE: Final = (
-    "-c", "--cib", "-f", "--file", "-D", "--display", "-H", "--history", "--scriptdir", "-o",
+    "-c",
+    "--cib",
+    "-f",
+    "--file",
+    "-D",
+    "--display",
+    "-H",
+    "--history",
+    "--scriptdir",
+    "-o",
     "--opt",
-)  # fmt: skip
+)
 _FORCEABLE: Final = ("move", "migrate", "ban", "cleanup", "refresh", "reprobe")
 _LIFETIME: Final = re.compile(r"P(?=T?\d)(\d+[YMWD])*(T(\d+[HMS])+)?")
 

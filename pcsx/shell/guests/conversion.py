@@ -31,10 +31,20 @@ from pcsx.shell.output.running import nodes_of, read_now
 _Params = Mapping[str, str]
 
 _TRANSLATED: Final = (
-    "config", "hypervisor", "force_stop", "shutdown_mode", "remoteuri", "migrateuri", "migrateport",
-    "migrate_options", "migration_transport", "migration_user", "migration_network_suffix",
-    "migration_speed", "migration_downtime",
-)  # fmt: skip
+    "config",
+    "hypervisor",
+    "force_stop",
+    "shutdown_mode",
+    "remoteuri",
+    "migrateuri",
+    "migrateport",
+    "migrate_options",
+    "migration_transport",
+    "migration_user",
+    "migration_network_suffix",
+    "migration_speed",
+    "migration_downtime",
+)
 _OBSOLETE: Final = r"(auto|un)set_utilization_.*|sync_config_on_stop|trace_.*"
 """Parameters whose purpose the new agent serves without them."""
 

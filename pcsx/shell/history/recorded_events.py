@@ -19,9 +19,15 @@ if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
 
 NO_HISTORY: Final = HistoryPage(
-    events=[], more=0, is_kept=False, is_current=True, count=0, began_ms=0, deleted_ms=0,
+    events=[],
+    more=0,
+    is_kept=False,
+    is_current=True,
+    count=0,
+    began_ms=0,
+    deleted_ms=0,
     moves_deleted_ms=0,
-)  # fmt: skip
+)
 
 
 def read_pages(call: Callable[[GetEvents], HistoryPage], request: GetEvents) -> HistoryPage:

@@ -130,9 +130,16 @@ def _command_entry(records: Sequence[Record]) -> TimelineEntry:
 def _event_entry(event: EventJson) -> TimelineEntry:
     id = str(event["id"]) if event["kind"] == EventKind.DECISION and event["resource"] else ""
     return TimelineEntry(
-        time_of(event["at_ms"]), event["kind"], event["text"], id, event["who"],
-        frozenset(event["about"]), event["remark"], event["away_ms"], event["times"],
-    )  # fmt: skip
+        time_of(event["at_ms"]),
+        event["kind"],
+        event["text"],
+        id,
+        event["who"],
+        frozenset(event["about"]),
+        event["remark"],
+        event["away_ms"],
+        event["times"],
+    )
 
 
 def _deletion_entries(recorded: HistoryPage) -> Iterator[TimelineEntry]:

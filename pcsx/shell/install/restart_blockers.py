@@ -79,9 +79,12 @@ def read_outlook(source: LiveSource, me: str) -> QuorumOutlook:
         fault, node = faults.get(name, MemberFaults(**NO_FAULTS, slow=False)), nodes.get(name)
         can_vote = node is not None and node["online"] and node.get("reach") == "up"
         return OnlinePeer(
-            name, votes, can_vote and not (fault["disk"] or fault["slow"]),
-            not fault["witness"], bool(node and node.get("watchdog_bites")),
-        )  # fmt: skip
+            name,
+            votes,
+            can_vote and not (fault["disk"] or fault["slow"]),
+            not fault["witness"],
+            bool(node and node.get("watchdog_bites")),
+        )
 
     witness = quorum["witness"]
     offline = [node["name"] for node in quorum["nodes"] if node["votes"] and not node["present"]]
@@ -189,10 +192,14 @@ def _was_stopped(source: LiveSource, work: WorkingSet, rsc: Primitive, node: Nod
     timeouts = (duration_ms_of(op.timeout) for op in rsc.ops if op.name == "monitor" and op.timeout)
     timeout_ms = max(timeouts, default=0) or _PROBE_TIMEOUT_MS
     probe = RunAgent(
-        ":".join(filter(None, rsc.agent)), "monitor", history_name(rsc),
-        tuple(sorted(params_of(work, rsc, node).items())), tuple(sorted(rsc.meta.items())),
-        timeout_ms, node.name,
-    )  # fmt: skip
+        ":".join(filter(None, rsc.agent)),
+        "monitor",
+        history_name(rsc),
+        tuple(sorted(params_of(work, rsc, node).items())),
+        tuple(sorted(rsc.meta.items())),
+        timeout_ms,
+        node.name,
+    )
     if node.connection is None:
         rc = plain(source.call(probe, timeout_s=timeout_ms / 1000 + 30)["rc"])
     else:  # the cluster runs no agent at the request of a remote node

@@ -127,9 +127,12 @@ def _is_installed(target: Path, content: bytes) -> bool:
 def _unpack(binary: Path, root: Path) -> None:
     """Have *binary* unpack its runtime now, because the units without root could not."""
     result = subprocess.run(
-        [str(binary), "--version"], env={"PCSX_CACHE": str(root / RUNTIMES)},
-        capture_output=True, text=True, check=False,
-    )  # fmt: skip
+        [str(binary), "--version"],
+        env={"PCSX_CACHE": str(root / RUNTIMES)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     if result.returncode:
         reason = result.stderr.partition("\n")[0].removeprefix("Error: ")
         raise Failed(reason or f"the binary exited with status {result.returncode}")

@@ -350,10 +350,16 @@ def constraints_object(constraints: Iterable[Constraint]) -> dict[str, object]:
     by_kind: dict[str, list[dict[str, object]]] = {
         name: []
         for name in (
-            "location", "location_set", "order", "order_set", "colocation", "colocation_set",
-            "ticket", "ticket_set",
+            "location",
+            "location_set",
+            "order",
+            "order_set",
+            "colocation",
+            "colocation_set",
+            "ticket",
+            "ticket_set",
         )
-    }  # fmt: skip
+    }
     for constraint in constraints:
         kind = str(constraint.tag).removeprefix("rsc_")
         by_kind[f"{kind}_set" if constraint.sets else kind].append(_constraint_object(constraint))

@@ -33,15 +33,22 @@ def descriptions_json(options: Iterable[Option], read_only: Sequence[str]) -> st
     """Return the descriptions of the cluster's *options*."""
     described = [
         {
-            "name": option.name, "shortdesc": option.text, "longdesc": None,
+            "name": option.name,
+            "shortdesc": option.text,
+            "longdesc": None,
             "type": "select" if option.choices else str(option.kind),
-            "default": option.default or None, "enum_values": list(option.choices) or None,
-            "required": False, "advanced": option.advanced, "deprecated": False,
-            "deprecated_by": [], "deprecated_desc": None, "unique_group": None,
+            "default": option.default or None,
+            "enum_values": list(option.choices) or None,
+            "required": False,
+            "advanced": option.advanced,
+            "deprecated": False,
+            "deprecated_by": [],
+            "deprecated_desc": None,
+            "unique_group": None,
             "reloadable": False,
         }
         for option in options
-    ]  # fmt: skip
+    ]
     return json.dumps({"properties_metadata": described, "readonly_properties": read_only})
 
 

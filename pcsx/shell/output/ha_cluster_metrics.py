@@ -102,9 +102,10 @@ def _lines(
             [({}, changed_s)],
         )
     yield from family(
-        f"{_COROSYNC}quorate", "Whether this partition has quorum.",
+        f"{_COROSYNC}quorate",
+        "Whether this partition has quorum.",
         [({}, value["cluster"]["quorate"])],
-    )  # fmt: skip
+    )
     yield from family(
         f"{_COROSYNC}quorum_votes",
         "The number of expected votes, votes in this partition, and votes needed for quorum.",
@@ -139,10 +140,15 @@ def _resources(value: Status) -> Iterator[Sample]:
         for node in resource["nodes"] or [""]:
             for status in statuses or [""]:
                 labels = {
-                    "agent": resource["agent"], "clone": clone, "group": group,
-                    "managed": str(resource["managed"]).lower(), "node": node,
-                    "resource": resource["name"], "role": role, "status": status,
-                }  # fmt: skip
+                    "agent": resource["agent"],
+                    "clone": clone,
+                    "group": group,
+                    "managed": str(resource["managed"]).lower(),
+                    "node": node,
+                    "resource": resource["name"],
+                    "role": role,
+                    "status": status,
+                }
                 if (key := tuple(labels.values())) not in seen:
                     seen.add(key)
                     yield labels, 1
@@ -168,10 +174,11 @@ def _locations(configuration: Element) -> Iterator[Sample]:
             continue
         score = location.get("score", "0").replace("INFINITY", "Inf")
         labels = {
-            "constraint": location.id, "node": location.get("node"),
+            "constraint": location.id,
+            "node": location.get("node"),
             "resource": location.get("rsc"),
             "role": location.get("role").lower(),
-        }  # fmt: skip
+        }
         try:
             yield labels, float(score)
         except ValueError:  # a score may name an attribute

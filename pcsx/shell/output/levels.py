@@ -32,18 +32,30 @@ def level_commands(levels: Sequence[LevelEntry]) -> list[str]:
     """Return the commands that create the levels."""
     return [
         shlex.join(
-            ["pcs", "stonith", "level", "add", "--force", "--", level.index, level.target.spelled,
-             *level.devices, f"id={level.id}"]
+            [
+                "pcs",
+                "stonith",
+                "level",
+                "add",
+                "--force",
+                "--",
+                level.index,
+                level.target.spelled,
+                *level.devices,
+                f"id={level.id}",
+            ]
         )
         for level in levels
-    ]  # fmt: skip
+    ]
 
 
 def levels_object(levels: Sequence[LevelEntry]) -> dict[str, list[dict[str, object]]]:
     """Return the levels by kind of target (node, pattern, attribute), for callers of pcs."""
     kinds: dict[str, list[dict[str, object]]] = {
-        "target_node": [], "target_regex": [], "target_attribute": [],
-    }  # fmt: skip
+        "target_node": [],
+        "target_regex": [],
+        "target_attribute": [],
+    }
     for level in levels:
         index = int(level.index) if level.index.isdigit() else 0
         value = {"id": level.id, "index": index, "devices": list(level.devices)}

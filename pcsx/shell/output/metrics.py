@@ -64,11 +64,17 @@ def _lines(
         ("fencing_required", "Whether fencing is enabled.", fencing["required"]),
         ("fence_devices", "The number of fence devices.", fencing["devices"]),
         ("instances", "The number of resource instances.", counts["instances"]),
-        ("instances_disabled", "The number of disabled resource instances.",
-         counts["instances_disabled"]),
-        ("instances_blocked", "The number of blocked resource instances.",
-         counts["instances_blocked"]),
-    ):  # fmt: skip
+        (
+            "instances_disabled",
+            "The number of disabled resource instances.",
+            counts["instances_disabled"],
+        ),
+        (
+            "instances_blocked",
+            "The number of blocked resource instances.",
+            counts["instances_blocked"],
+        ),
+    ):
         yield from family(f"pcsx_{metric}", help, [(name, number)])
     yield from family(
         "pcsx_node_state",
@@ -317,12 +323,14 @@ def _failover_metrics(failovers: Sequence[IncidentJson]) -> Iterator[str]:
         "pcsx_last_interruption_seconds",
         "The duration of a service's last outage.",
         (
-            ({"resource": id, "from": outage["from"], "to": outage["to"]},
-             (outage["back"] - outage["began"]) / 1000)
+            (
+                {"resource": id, "from": outage["from"], "to": outage["to"]},
+                (outage["back"] - outage["began"]) / 1000,
+            )
             for id, outage in services.items()
             if outage["back"]
         ),
-    )  # fmt: skip
+    )
 
 
 def family(name: str, help: str, samples: Iterable[Sample]) -> Iterator[str]:

@@ -20,13 +20,18 @@ _QUESTIONS: Final = (
     "get-nodes, get-members, get-index-in-group"
 )
 _QUANTIFIERS: Final[Mapping[str, Callable[[Iterable[bool]], bool]]] = {
-    "all": all, "any": any, "none": lambda answers: not any(answers),
-}  # fmt: skip
+    "all": all,
+    "any": any,
+    "none": lambda answers: not any(answers),
+}
 _TASKS: Final = {
-    "starting": ("start",), "stopping": ("stop",), "promoting": ("promote",),
-    "demoting": ("demote",), "migrating": ("migrate_to", "migrate_from"),
+    "starting": ("start",),
+    "stopping": ("stop",),
+    "promoting": ("promote",),
+    "demoting": ("demote",),
+    "migrating": ("migrate_to", "migrate_from"),
     "monitoring": ("monitor", "probe"),
-}  # fmt: skip
+}
 """The transitional states, each with the pending operations that put a resource in it."""
 _CONTAINER_STATES: Final = ("disabled", "enabled", "orphaned")
 """States of a group, clone or bundle itself, regardless of its members."""

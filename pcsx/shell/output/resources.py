@@ -27,9 +27,15 @@ if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
 
 OPERATION_ORDER = (
-    "description", "start-delay", "interval-origin", "timeout", "enabled", "record-pending", "role",
+    "description",
+    "start-delay",
+    "interval-origin",
+    "timeout",
+    "enabled",
+    "record-pending",
+    "role",
     "on-fail",
-)  # fmt: skip
+)
 
 
 def show_resources(run: Run, words: Sequence[str], *, stonith: bool) -> None:
@@ -183,8 +189,14 @@ def container_of(bundle: BundleDefinition) -> ContainerImage | None:
 
 
 CONTAINER_ORDER = (
-    "image", "replicas", "replicas_per_host", "promoted_max", "run_command", "network", "options",
-)  # fmt: skip
+    "image",
+    "replicas",
+    "replicas_per_host",
+    "promoted_max",
+    "run_command",
+    "network",
+    "options",
+)
 NETWORK_ORDER = ("ip_range_start", "control_port", "host_interface", "host_netmask", "add_host")
 PORT_ORDER = ("port", "internal_port", "range")
 STORAGE_ORDER = ("source_dir", "source_dir_root", "target_dir", "options")
@@ -458,16 +470,24 @@ def _bundle_object(bundle: BundleDefinition) -> dict[str, object]:
         "container_options": options,
         "network": network,
         "port_mappings": [
-            {"id": p.id, "port": _optional_int(p.port),
-             "internal_port": _optional_int(p.internal_port),
-             "range": p.range}
+            {
+                "id": p.id,
+                "port": _optional_int(p.port),
+                "internal_port": _optional_int(p.internal_port),
+                "range": p.range,
+            }
             for p in ports
         ],
         "storage_mappings": [
-            {"id": m.id, "source_dir": m.source_dir, "source_dir_root": m.source_dir_root,
-             "target_dir": m.target_dir, "options": m.options}
+            {
+                "id": m.id,
+                "source_dir": m.source_dir,
+                "source_dir_root": m.source_dir_root,
+                "target_dir": m.target_dir,
+                "options": m.options,
+            }
             for m in mappings
         ],
         "meta_attributes": _blocks(bundle.meta),
         "instance_attributes": _blocks(bundle.params),
-    }  # fmt: skip
+    }

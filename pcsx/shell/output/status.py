@@ -257,9 +257,12 @@ def _placement(value: Status) -> Iterator[tuple[str, list[str]]]:
         for ticket in value["tickets"]
     ]
     other_rows = (
-        ("clones", clones), ("fencing", devices), ("stopped", stopped), ("unknown", unknown),
+        ("clones", clones),
+        ("fencing", devices),
+        ("stopped", stopped),
+        ("unknown", unknown),
         ("tickets", tickets),
-    )  # fmt: skip
+    )
     yield from ((title, names) for title, names in other_rows if names)
 
 
@@ -314,8 +317,11 @@ def ticket_line(ticket: StatusTicket) -> str:
     if ticket["last_granted"]:
         words.append(f"last granted {ticket['last_granted']}")
     built_in = ("granted", "standby", "last-granted")
-    words += [f"{name}={value}" for name, value in sorted(ticket["attributes"].items())
-              if name not in built_in]  # fmt: skip
+    words += [
+        f"{name}={value}"
+        for name, value in sorted(ticket["attributes"].items())
+        if name not in built_in
+    ]
     if ticket["constraints"]:
         words.append(f"needed by {', '.join(ticket['constraints'])}")
     return ", ".join(words)

@@ -28,10 +28,16 @@ _SWEEPS: Final = 8
 _LARGE_TRANSITION: Final = 3000
 """From this many actions on, redundant lines are drawn too, as finding them takes too long."""
 _COLOURS: Final = {
-    "start": "#d9f2dd", "promote": "#c8e6f5", "stop": "#fbdcd8", "demote": "#fdebc8",
-    "stonith": "#f5b7b1", "monitor": "#f1f1f4", "migrate_to": "#e6dcf7",
-    "migrate_from": "#e6dcf7", "notify": "#f7f3e3",
-}  # fmt: skip
+    "start": "#d9f2dd",
+    "promote": "#c8e6f5",
+    "stop": "#fbdcd8",
+    "demote": "#fdebc8",
+    "stonith": "#f5b7b1",
+    "monitor": "#f1f1f4",
+    "migrate_to": "#e6dcf7",
+    "migrate_from": "#e6dcf7",
+    "notify": "#f7f3e3",
+}
 _TASK_LABELS: Final = {"stonith": "fence", "do_shutdown": "shut down", "lrm_delete": "forget"}
 
 

@@ -130,9 +130,14 @@ def _change_entries(older: RecordedState, newer: RecordedState) -> Iterator[Time
     who = "@".join(filter(None, (root.get("update-user"), root.get("update-origin"))))
     version = newer.cib.version
     yield TimelineEntry(
-        at, EventKind.CHANGE, text, f"{version.admin_epoch}.{version.epoch}", who,
-        names_in(" ".join(lines)), root.get("update-client", ""),
-    )  # fmt: skip
+        at,
+        EventKind.CHANGE,
+        text,
+        f"{version.admin_epoch}.{version.epoch}",
+        who,
+        names_in(" ".join(lines)),
+        root.get("update-client", ""),
+    )
 
 
 def _unexplained_starts(

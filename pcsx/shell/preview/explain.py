@@ -139,12 +139,15 @@ class CibExplanation:
             "deep_checks": deep_check_advice,
             "outcomes": ["" if outcome is None else outcome.text for _, outcome in advice],
             "advice": [
-                {"aim": remedy.aim, "command": remedy.command,
-                 "helps": None if outcome is None else outcome.helps,
-                 "steps": {} if outcome is None else dict(outcome.steps)}
+                {
+                    "aim": remedy.aim,
+                    "command": remedy.command,
+                    "helps": None if outcome is None else outcome.helps,
+                    "steps": {} if outcome is None else dict(outcome.steps),
+                }
                 for remedy, outcome in advice
             ],
-        }  # fmt: skip
+        }
         return lines
 
     def _find_takeovers(self, primitives: list[Primitive]) -> dict[str, list[str]]:

@@ -37,10 +37,19 @@ from pcsx.shell.procedures.outages import OutageMeter, find_downtime_check
 from pcsx.shell.procedures.relocation import MOVE_TIMEOUT_S, Relocator
 from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require
 
-DrillRow = TypedDict("DrillRow", {
-    "action": str, "node": str, "service": str, "from": str, "passed": bool, "took_s": float,
-    "outage_s": float | None, "measured_by": str,
-})  # fmt: skip
+DrillRow = TypedDict(
+    "DrillRow",
+    {
+        "action": str,
+        "node": str,
+        "service": str,
+        "from": str,
+        "passed": bool,
+        "took_s": float,
+        "outage_s": float | None,
+        "measured_by": str,
+    },
+)
 """The result of one step for one service. `outage_s` is None if no health check measured it."""
 
 
@@ -224,13 +233,18 @@ class Drill:
                 time.sleep(0.2)  # let the meters see whether the service is already back
             for id in step.services or ("",):
                 service_meter = meters.get(id)
-                self.rows.append({
-                    "action": step.action, "node": step.node, "service": id,
-                    "from": ", ".join(sources.get(id, ())), "passed": has_passed,
-                    "took_s": round(took_s, 2),
-                    "outage_s": round(service_meter.end(), 2) if service_meter else None,
-                    "measured_by": service_meter.check.label if service_meter else "",
-                })  # fmt: skip
+                self.rows.append(
+                    {
+                        "action": step.action,
+                        "node": step.node,
+                        "service": id,
+                        "from": ", ".join(sources.get(id, ())),
+                        "passed": has_passed,
+                        "took_s": round(took_s, 2),
+                        "outage_s": round(service_meter.end(), 2) if service_meter else None,
+                        "measured_by": service_meter.check.label if service_meter else "",
+                    }
+                )
 
     def _record_results(self, step: DrillStep, sources: Places, *, has_passed: bool) -> None:
         if step.action != FENCE:

@@ -42,10 +42,11 @@ _ARMING_S: Final = 5
 _POLL_S: Final = 0.1
 
 NEEDS_WITNESS: Final = Finding.error(
-    "watchdog-needs-witness", "cluster",
+    "watchdog-needs-witness",
+    "cluster",
     "watchdog fencing of two nodes needs a witness, because a link failure would reset both",
     hint=f"Add a witness to the cluster (pcsx quorum witness add), and then run: {ENABLE_COMMAND}",
-)  # fmt: skip
+)
 
 
 def read_hardware(run: Run, nodes: Iterable[DaemonNode]) -> dict[str, FencingHardware]:

@@ -42,9 +42,16 @@ _COMPRESSIONS: Final[dict[bytes, Callable[[io.BytesIO], io.BufferedIOBase]]] = {
 }
 """How to open compressed data, by its first bytes."""
 _ARCHIVE_ERRORS: Final = (
-    tarfile.TarError, lzma.LZMAError, zlib.error, OSError, EOFError, ValueError, OverflowError,
-    IndexError, RecursionError,
-)  # fmt: skip
+    tarfile.TarError,
+    lzma.LZMAError,
+    zlib.error,
+    OSError,
+    EOFError,
+    ValueError,
+    OverflowError,
+    IndexError,
+    RecursionError,
+)
 """The exceptions that the libraries raise for an invalid archive."""
 
 

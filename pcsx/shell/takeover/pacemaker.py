@@ -245,10 +245,16 @@ def _run(program: str, *words: str, limit_s: float = _CALL_TIMEOUT_S) -> str:
     path = path and str(original(Path(path)))
     try:
         process = subprocess.run(
-            [program, *words], executable=path, capture_output=True, encoding="utf-8",
-            errors="replace", timeout=limit_s, check=False, env=environment,
+            [program, *words],
+            executable=path,
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
+            timeout=limit_s,
+            check=False,
+            env=environment,
             stdin=subprocess.DEVNULL,
-        )  # fmt: skip
+        )
     except FileNotFoundError as error:
         raise Failed(f"{program} is not installed on this node") from error
     except subprocess.TimeoutExpired as error:

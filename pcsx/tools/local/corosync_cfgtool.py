@@ -43,8 +43,10 @@ def links_text(facts: ClusterFacts, links: Links, *, is_brief: bool = False) -> 
         }
         lines += [f"LINK ID {number} udp", f"\taddr\t= {address}"]
         if is_brief:
-            signs = ("n" if node.id == facts.me else "3" if is_up.get(str(node.id)) else "1"
-                     for node in facts.nodes)  # fmt: skip
+            signs = (
+                "n" if node.id == facts.me else "3" if is_up.get(str(node.id)) else "1"
+                for node in facts.nodes
+            )
             lines.append(f"\tstatus\t= {''.join(signs)}")
             continue
         lines.append("\tstatus:")

@@ -14,9 +14,11 @@ from pcsx.tools.port import ToolResult, shown
 
 NOT_QUORATE: Final = 2
 _FLAGS: Final = {
-    "wait_for_all": "WaitForAll", "last_man_standing": "LastManStanding",
-    "auto_tie_breaker": "AutoTieBreaker", "allow_downscale": "AllowDownscale",
-}  # fmt: skip
+    "wait_for_all": "WaitForAll",
+    "last_man_standing": "LastManStanding",
+    "auto_tie_breaker": "AutoTieBreaker",
+    "allow_downscale": "AllowDownscale",
+}
 
 
 def corosync_quorumtool(call: ToolCall) -> ToolResult:

@@ -22,9 +22,13 @@ def run_here(child: Invocation) -> Exit:
     with _memory() as stdout, _memory() as stderr:
         try:
             process = subprocess.Popen(
-                child.argv, env=dict(child.env), stdin=subprocess.PIPE, stdout=stdout,
-                stderr=stderr, process_group=0,
-            )  # fmt: skip
+                child.argv,
+                env=dict(child.env),
+                stdin=subprocess.PIPE,
+                stdout=stdout,
+                stderr=stderr,
+                process_group=0,
+            )
         except OSError as error:
             return Exit(errno=error.errno)
         try:

@@ -28,20 +28,30 @@ _DEFAULT_SECTIONS: Final = SUMMARY | {
 _ON_REQUEST: Final = {"attributes", "bans", "failcounts", "operations", "options", "tickets"}
 EVERYTHING: Final = _DEFAULT_SECTIONS | _FENCING | _ON_REQUEST
 _GROUPS: Final = {
-    "all": EVERYTHING - {"options"}, "default": _DEFAULT_SECTIONS, "summary": SUMMARY,
+    "all": EVERYTHING - {"options"},
+    "default": _DEFAULT_SECTIONS,
+    "summary": SUMMARY,
     "fencing": _FENCING,
-}  # fmt: skip
+}
 _BY_OPTION: Final = {
-    "show-node-attributes": "attributes", "operations": "operations",
-    "timing-details": "operations", "failcounts": "failcounts", "tickets": "tickets",
+    "show-node-attributes": "attributes",
+    "operations": "operations",
+    "timing-details": "operations",
+    "failcounts": "failcounts",
+    "tickets": "tickets",
     "neg-locations": "bans",
-}  # fmt: skip
+}
 _FENCE_LEVELS: Final = {
-    "0": frozenset[str](), "1": _FENCING - {"fencing-succeeded"}, "2": _FENCING, "3": _FENCING,
-}  # fmt: skip
+    "0": frozenset[str](),
+    "1": _FENCING - {"fencing-succeeded"},
+    "2": _FENCING,
+    "3": _FENCING,
+}
 _SECTION_BY_STATUS: Final = {
-    "failed": "fencing-failed", "pending": "fencing-pending", "success": "fencing-succeeded",
-}  # fmt: skip
+    "failed": "fencing-failed",
+    "pending": "fencing-pending",
+    "success": "fencing-succeeded",
+}
 _BANS: Final = re.compile(r"\bbans:([^,]*)")
 """Matches `bans:PREFIX` in --include, which selects bans by the prefix of their ids."""
 

@@ -25,9 +25,11 @@ from pcsx.tools.mon.view import MonitorView
 from pcsx.tools.table import VERSION
 
 _QUORUM_POLICIES: Final = {
-    "stop": "Stop ALL resources", "freeze": "Freeze resources", "ignore": "Ignore",
+    "stop": "Stop ALL resources",
+    "freeze": "Freeze resources",
+    "ignore": "Ignore",
     "demote": "Demote promotable resources and stop all other resources",
-}  # fmt: skip
+}
 
 
 def status_text(view: MonitorView, options: Arguments, *, mask_secrets: bool) -> str:
@@ -106,10 +108,13 @@ def _summary(view: MonitorView) -> list[str]:
         *([("times", f"Last updated: {time_text(work.now_s)}")] if view.chosen.shows_clock else ()),
         ("times", f"Last change:  {change['time']} {author}".rstrip()),
         ("counts", f"{counted(len(work.nodes), 'node')} configured"),
-        ("counts", f"{counted(total, 'resource instance')} configured"
-         + (f" ({', '.join(inactive_counts)})" if inactive_counts else "")),
+        (
+            "counts",
+            f"{counted(total, 'resource instance')} configured"
+            + (f" ({', '.join(inactive_counts)})" if inactive_counts else ""),
+        ),
         *(("options", text) for text in _cluster_options(work)),
-    )  # fmt: skip
+    )
     lines = [f"  * {text}" for section, text in parts if section in shown]
     lines = ["Cluster Summary:", *lines] if lines else []
     if work.options.maintenance_mode and "maint-mode" in shown:

@@ -87,15 +87,22 @@ def _summary(view: MonitorView) -> Iterator[list[str]]:
 def _node(view: MonitorView, node: Node, *, by_node: bool) -> list[str]:
     launcher = node.connection.launcher if node.connection is not None else None
     values = {
-        "name": node.name, "id": node.id, "online": node.online and not node.is_lost,
-        "standby": node.standby, "standby_onfail": node.standby_by_failure,
-        "maintenance": node.in_maintenance and not node.is_lost, "pending": node.pending,
-        "unclean": node.unclean, "health": health_of(view.work, node).lower() or "green",
-        "shutdown": node.shutting_down, "expected_up": node.expected_up, "is_dc": node.is_dc,
+        "name": node.name,
+        "id": node.id,
+        "online": node.online and not node.is_lost,
+        "standby": node.standby,
+        "standby_onfail": node.standby_by_failure,
+        "maintenance": node.in_maintenance and not node.is_lost,
+        "pending": node.pending,
+        "unclean": node.unclean,
+        "health": health_of(view.work, node).lower() or "green",
+        "shutdown": node.shutting_down,
+        "expected_up": node.expected_up,
+        "is_dc": node.is_dc,
         "resources_running": len({rsc.id for rsc in node.running}),
         "type": "remote" if node.is_pcmk_remote else "member",
         "id_as_resource": launcher and launcher.id,
-    }  # fmt: skip
+    }
     running = (_primitive(rsc) for rsc in node.running if by_node and view.chosen.has(rsc))
     return element("node", values, joined(running))
 
@@ -119,9 +126,14 @@ def resource_xml(rsc: Resource, chosen: Selection = ALL) -> list[str]:
             "group", {"id": rsc.id, "number_resources": len(rsc.children), **state}, inner
         )
     values = {
-        "id": rsc.id, "multi_state": rsc.promotable, "unique": rsc.globally_unique, **state,
-        "failed": is_failed, "failure_ignored": False, "target_role": rsc.meta.get("target-role"),
-    }  # fmt: skip
+        "id": rsc.id,
+        "multi_state": rsc.promotable,
+        "unique": rsc.globally_unique,
+        **state,
+        "failed": is_failed,
+        "failure_ignored": False,
+        "target_role": rsc.meta.get("target-role"),
+    }
     return element("clone", values, inner)
 
 
@@ -146,14 +158,20 @@ def _primitive(rsc: Primitive) -> list[str]:
     # Galera's agent asks during its own promotion whether an instance is promoted already.
     pending = PENDING.get(rsc.pending_task or "")
     values = {
-        "id": shown_name(rsc), "resource_agent": agent_name(rsc),
-        "role": pending or shown_role(rsc).label, "target_role": rsc.meta.get("target-role"),
-        "active": is_active(rsc, partly=True), "orphaned": rsc.removed, "blocked": rsc.blocked,
-        **_management(rsc), "failed": rsc.failed, "failure_ignored": rsc.failure_ignored,
+        "id": shown_name(rsc),
+        "resource_agent": agent_name(rsc),
+        "role": pending or shown_role(rsc).label,
+        "target_role": rsc.meta.get("target-role"),
+        "active": is_active(rsc, partly=True),
+        "orphaned": rsc.removed,
+        "blocked": rsc.blocked,
+        **_management(rsc),
+        "failed": rsc.failed,
+        "failure_ignored": rsc.failure_ignored,
         "nodes_running_on": len(rsc.active),
         "pending": pending or ("Monitoring" if rsc.pending_task == "monitor" else None),
         "locked_to": rsc.lock_node and rsc.lock_node.name,
-    }  # fmt: skip
+    }
     nodes = ({"name": node.name, "id": node.id, "cached": node.online} for node in rsc.active)
     return element("resource", values, joined(element("node", node) for node in nodes))
 
@@ -182,14 +200,16 @@ def _recorded(record: RecordedResource, *, with_operations: bool) -> list[str]:
         }
     operations = (
         {
-            "call": entry.call_id, "task": task_of(entry), "rc": entry.exit_code,
+            "call": entry.call_id,
+            "task": task_of(entry),
+            "rc": entry.exit_code,
             "rc_text": RESULTS.get(entry.exit_code, "unknown"),
             "interval": f"{entry.interval_ms}ms" if entry.interval_ms else None,
             "last-rc-change": time_text(entry.changed_s) if entry.changed_s > 0 else None,
             **{name: f"{ms}ms" for name in ("exec-time", "queue-time") if (ms := entry.get(name))},
         }
         for entry in (record.operations if with_operations else ())
-    )  # fmt: skip
+    )
     inner = joined(element("operation_history", operation) for operation in operations)
     return element("resource_history", values, inner)
 
@@ -198,16 +218,21 @@ def _failure(failure: FailedOperation) -> list[str]:
     entry = failure.operation
     values = {
         "op_key": f"{failure.rsc.base_id}_{entry.task}_{entry.interval_ms}",
-        "node": failure.node.name, "exitstatus": RESULTS.get(failure.exit_code, "unknown"),
-        "exitreason": entry.get("exit-reason") or "none", "exitcode": failure.exit_code,
-        "call": entry.call_id, "status": STATES.get(failure.status, "unknown"),
-    }  # fmt: skip
+        "node": failure.node.name,
+        "exitstatus": RESULTS.get(failure.exit_code, "unknown"),
+        "exitreason": entry.get("exit-reason") or "none",
+        "exitcode": failure.exit_code,
+        "call": entry.call_id,
+        "status": STATES.get(failure.status, "unknown"),
+    }
     if entry.changed_s > 0:
         values |= {
             "last-rc-change": f"{datetime.fromtimestamp(entry.changed_s, UTC):%Y-%m-%d %H:%M:%SZ}",
-            "queued": entry.get("queue-time") or "0", "exec": entry.get("exec-time") or "0",
-            "interval": entry.interval_ms, "task": entry.task,
-        }  # fmt: skip
+            "queued": entry.get("queue-time") or "0",
+            "exec": entry.get("exec-time") or "0",
+            "interval": entry.interval_ms,
+            "task": entry.task,
+        }
     return element("failure", values)
 
 

@@ -18,9 +18,13 @@ from pcsx.tools.resource.chosen import resource_of
 from pcsx.tools.resource.values import overrides_of
 
 TASKS: Final = {
-    "validate": "validate-all", "force-check": "monitor", "force-start": "start",
-    "force-stop": "stop", "force-promote": "promote", "force-demote": "demote",
-}  # fmt: skip
+    "validate": "validate-all",
+    "force-check": "monitor",
+    "force-start": "start",
+    "force-stop": "stop",
+    "force-promote": "promote",
+    "force-demote": "demote",
+}
 _LIMIT_MS: Final = 20_000
 
 
@@ -77,13 +81,19 @@ def run_agent(call: ToolCall) -> ToolResult:
         line += f"returned {rc} ({result}{reason})"
     standard, *provider, type_ = request.agent.split(":")
     about = {
-        "action": command, "class": standard, "type": type_,
-        "rsc": call.options.get("resource"), "provider": "".join(provider) or None,
-    }  # fmt: skip
+        "action": command,
+        "class": standard,
+        "type": type_,
+        "rsc": call.options.get("resource"),
+        "provider": "".join(provider) or None,
+    }
     outcome = {
-        "code": rc, "message": result, "execution_code": status,
-        "execution_message": STATES.get(status, "unknown"), "reason": reply["reason"] or None,
-    }  # fmt: skip
+        "code": rc,
+        "message": result,
+        "execution_code": status,
+        "execution_message": STATES.get(status, "unknown"),
+        "reason": reply["reason"] or None,
+    }
     streams = {name: reply[name] for name in ("stdout", "stderr") if reply[name]}
     outputs = joined(element("output", {"source": name}, text=streams[name]) for name in streams)
     inner = element("agent-status", outcome)
@@ -113,9 +123,14 @@ def _request(call: ToolCall, command: str) -> RunAgent:
     if level := options[command]:
         params["OCF_CHECK_LEVEL"] = level
     return RunAgent(
-        agent, task, id, tuple(sorted(params.items())), tuple(sorted(meta.items())),
-        timeout_ms or _LIMIT_MS, traced=len(options.all_of("verbose")) > 1,
-    )  # fmt: skip
+        agent,
+        task,
+        id,
+        tuple(sorted(params.items())),
+        tuple(sorted(meta.items())),
+        timeout_ms or _LIMIT_MS,
+        traced=len(options.all_of("verbose")) > 1,
+    )
 
 
 def _primitive(call: ToolCall, task: str) -> Primitive:

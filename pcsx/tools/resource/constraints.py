@@ -95,8 +95,10 @@ def _details(constraint: Colocation, *, dependents: bool) -> str:
 def _element(constraint: Colocation) -> list[str]:
     roles = {"rsc-role": constraint.dependent_role, "with-rsc-role": constraint.primary_role}
     values = {
-        "id": constraint.id, "rsc": constraint.dependent.id, "with-rsc": constraint.primary.id,
+        "id": constraint.id,
+        "rsc": constraint.dependent.id,
+        "with-rsc": constraint.primary.id,
         "score": score_text(constraint.score),
         **{name: role.label for name, role in roles.items() if role > Role.STARTED},
-    }  # fmt: skip
+    }
     return element("rsc_colocation", values)

@@ -71,10 +71,16 @@ def operations(call: ToolCall) -> ToolResult:
             f"exec={taken}ms): {status}"
         )
         values = {
-            "op": key, "node": node.name, "call": entry.call_id, "rc": entry.exit_code,
-            "status": status, "rsc": rsc.base_id, "agent": agent_name(rsc),
-            "last-rc-change": when, "exec-time": taken,
-        }  # fmt: skip
+            "op": key,
+            "node": node.name,
+            "call": entry.call_id,
+            "rc": entry.exit_code,
+            "status": status,
+            "rsc": rsc.base_id,
+            "agent": agent_name(rsc),
+            "last-rc-change": when,
+            "exec-time": taken,
+        }
         xml += element("operation", values)
     return shown(lines, element("operations", None, xml) if xml else ())
 

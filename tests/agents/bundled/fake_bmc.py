@@ -52,10 +52,27 @@ class FakeBmc:
         self.lock = threading.Lock()
         key, certificate = place / "bmc.key", place / "bmc.crt"
         subprocess.run(
-            ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-             "-nodes", "-keyout", key, "-out", certificate, "-days", "2", "-subj", "/CN=bmc"],
-            check=True, capture_output=True,
-        )  # fmt: skip
+            [
+                "openssl",
+                "req",
+                "-x509",
+                "-newkey",
+                "ec",
+                "-pkeyopt",
+                "ec_paramgen_curve:P-256",
+                "-nodes",
+                "-keyout",
+                key,
+                "-out",
+                certificate,
+                "-days",
+                "2",
+                "-subj",
+                "/CN=bmc",
+            ],
+            check=True,
+            capture_output=True,
+        )
         self.pin = hashlib.sha256(ssl.PEM_cert_to_DER_cert(certificate.read_text())).hexdigest()
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), type("H", (_Handler,), {"bmc": self}))
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -74,9 +91,12 @@ class FakeBmc:
     @property
     def options(self) -> dict[str, str]:
         return {
-            "ip": "127.0.0.1", "ipport": self.port, "username": "admin", "password": "secret",
+            "ip": "127.0.0.1",
+            "ipport": self.port,
+            "username": "admin",
+            "password": "secret",
             "fingerprint": self.pin,
-        }  # fmt: skip
+        }
 
     def log_in(self) -> str:
         """Return a new session, or nothing where there is no room."""
@@ -123,10 +143,17 @@ class _Handler(BaseHTTPRequestHandler):
         if self.bmc.settles and self.bmc.reads >= 2:
             self.bmc.power, self.bmc.settles = self.bmc.settles, ""
         system = {
-            "@odata.id": SYSTEM, "PowerState": self.bmc.power, "Manufacturer": "x", "SKU": "",
-            "Actions": {"#ComputerSystem.Reset": {
-                "target": RESET, "ResetType@Redfish.AllowableValues": ["On", "ForceOff"]}},
-        }  # fmt: skip
+            "@odata.id": SYSTEM,
+            "PowerState": self.bmc.power,
+            "Manufacturer": "x",
+            "SKU": "",
+            "Actions": {
+                "#ComputerSystem.Reset": {
+                    "target": RESET,
+                    "ResetType@Redfish.AllowableValues": ["On", "ForceOff"],
+                }
+            },
+        }
         if path == SYSTEM and self.bmc.orders and self.bmc.lagging_reads:
             self.bmc.lagging_reads -= 1
             system["PowerState"] = "On"

@@ -90,10 +90,16 @@ class FakeServer:
         state = parse_state(self.node, read(f"{self.data}/{STATE_FILE}"))
         end = len(self.wal) * RECORD_BYTES
         return WalPosition(
-            SYSTEM, self.is_primary, self.timeline, end, end - self.unreplayed * RECORD_BYTES,
-            self.is_settled, reached=parse_point(state.get("reached", "")),
-            is_unordered=state.get("unordered") == "yes", promoted_to=int(state.get("promoted", 0)),
-        )  # fmt: skip
+            SYSTEM,
+            self.is_primary,
+            self.timeline,
+            end,
+            end - self.unreplayed * RECORD_BYTES,
+            self.is_settled,
+            reached=parse_point(state.get("reached", "")),
+            is_unordered=state.get("unordered") == "yes",
+            promoted_to=int(state.get("promoted", 0)),
+        )
 
     # --- what the roles call
 

@@ -55,18 +55,27 @@ class PostgresqlNode:
         self.port = str(free_port())
         self.package = Path(postgresql.__file__).parent
         self.parameters = {
-            "first": "n1", "password": "correct-horse", "data": str(self.data), "port": self.port,
-            "bindir": BINDIR, "user": self.account.pw_name,
-        }  # fmt: skip
+            "first": "n1",
+            "password": "correct-horse",
+            "data": str(self.data),
+            "port": self.port,
+            "bindir": BINDIR,
+            "user": self.account.pw_name,
+        }
 
     def program(self, name: str, *words: str, **environment: str) -> str:
         """Run one of PostgreSQL's programs as its account; return the output."""
         is_root = os.getuid() == 0
         done = subprocess.run(
-            [f"{BINDIR}/{name}", *words], cwd="/", env=environment, capture_output=True, text=True,
-            user=self.account.pw_uid if is_root else None, check=False,
+            [f"{BINDIR}/{name}", *words],
+            cwd="/",
+            env=environment,
+            capture_output=True,
+            text=True,
+            user=self.account.pw_uid if is_root else None,
+            check=False,
             group=self.account.pw_gid if is_root else None,
-        )  # fmt: skip
+        )
         assert done.returncode == 0, done.stderr
         return done.stdout.strip()
 
@@ -74,9 +83,14 @@ class PostgresqlNode:
         """Create a stopped database, as an administrator would have before the adoption."""
         self.program("initdb", "--no-sync", "--auth-local=peer", "--auth-host=md5", str(self.data))
         self.append(
-            "postgresql.conf", f"listen_addresses = '{HOST}'", f"port = {self.port}", "fsync = off",
-            f"unix_socket_directories = '{self.place}'", "shared_buffers = 2MB", *settings,
-        )  # fmt: skip
+            "postgresql.conf",
+            f"listen_addresses = '{HOST}'",
+            f"port = {self.port}",
+            "fsync = off",
+            f"unix_socket_directories = '{self.place}'",
+            "shared_buffers = 2MB",
+            *settings,
+        )
         (self.data / "pg_hba.conf").write_text("\n".join(["local all all peer", *ACCESS, ""]))
 
     def append(self, file: str, *lines: str) -> None:
@@ -98,15 +112,21 @@ class PostgresqlNode:
         """Call the agent; *parameters* apply to this call only."""
         meta = {"CRM_meta_timeout": "60000", "CRM_meta_interval": "2000"}
         environment = {
-            "OCF_RESOURCE_INSTANCE": "db", "PCSX_NODE": "n1", "PCSX_RUN_DIR": f"{self.place}/run",
-            "HA_SBIN_DIR": f"{self.place}/tools", "PATH": os.defpath,
-        }  # fmt: skip
+            "OCF_RESOURCE_INSTANCE": "db",
+            "PCSX_NODE": "n1",
+            "PCSX_RUN_DIR": f"{self.place}/run",
+            "HA_SBIN_DIR": f"{self.place}/tools",
+            "PATH": os.defpath,
+        }
         for name, value in (meta | self.parameters | parameters).items():
             environment[f"OCF_RESKEY_{name}"] = value
         return subprocess.run(
             [sys.executable, "-I", "-S", f"{self.package}/__main__.py", action],
-            env=environment, capture_output=True, text=True, check=False,
-        )  # fmt: skip
+            env=environment,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
 
     def must(self, *actions: str, **parameters: str) -> None:
         """Call the agent for each action, which succeeds."""

@@ -63,10 +63,17 @@ class RedisNode:
         self._by_hand: list[subprocess.Popen[bytes]] = []
         self.data.mkdir()
         self.configure(
-            f"bind {name}", f"port {port}", f"dir {self.data}", "appendonly yes", "appendfsync no",
-            f"requirepass {PASSWORD}", f"masterauth {PASSWORD}", "repl-diskless-sync-delay 0",
-            f"logfile {place}/{name}.log", f"pidfile {place}/{name}.pid",
-        )  # fmt: skip
+            f"bind {name}",
+            f"port {port}",
+            f"dir {self.data}",
+            "appendonly yes",
+            "appendfsync no",
+            f"requirepass {PASSWORD}",
+            f"masterauth {PASSWORD}",
+            "repl-diskless-sync-delay 0",
+            f"logfile {place}/{name}.log",
+            f"pidfile {place}/{name}.pid",
+        )
 
     def configure(self, *lines: str) -> None:
         with self.config.open("a") as file:
@@ -88,17 +95,26 @@ class RedisNode:
         """Call the agent, with these *meta* attributes."""
         meta = {"timeout": "60000", "interval": "2000" if action == "monitor" else "0"} | meta
         parameters = {
-            "config": str(self.config), "bin": PROGRAM, "port": self.port,
-            "user": pwd.getpwuid(os.getuid()).pw_name, "primary": meta.pop("primary", ""),
-        } | {f"CRM_meta_{name}": value for name, value in meta.items()}  # fmt: skip
+            "config": str(self.config),
+            "bin": PROGRAM,
+            "port": self.port,
+            "user": pwd.getpwuid(os.getuid()).pw_name,
+            "primary": meta.pop("primary", ""),
+        } | {f"CRM_meta_{name}": value for name, value in meta.items()}
         environment = {
-            "OCF_RESOURCE_INSTANCE": "db", "PCSX_NODE": self.name, "PCSX_RUN_DIR": str(self.run),
-            "HA_SBIN_DIR": f"{self.place}/tools", "PATH": os.defpath,
-        } | {f"OCF_RESKEY_{name}": value for name, value in parameters.items()}  # fmt: skip
+            "OCF_RESOURCE_INSTANCE": "db",
+            "PCSX_NODE": self.name,
+            "PCSX_RUN_DIR": str(self.run),
+            "HA_SBIN_DIR": f"{self.place}/tools",
+            "PATH": os.defpath,
+        } | {f"OCF_RESKEY_{name}": value for name, value in parameters.items()}
         return subprocess.run(
             [sys.executable, "-I", "-S", f"{Path(redis.__file__).parent}/__main__.py", action],
-            env=environment, capture_output=True, text=True, check=False,
-        )  # fmt: skip
+            env=environment,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
 
     def must(self, *actions: str, **meta: str) -> None:
         for action in actions:

@@ -46,9 +46,13 @@ def certificate(path: Path) -> ssl.SSLContext:
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "test")])
     address = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))])
     builder = x509.CertificateBuilder(
-        name, name, key.public_key(), 1, now.replace(tzinfo=None) - timedelta(days=1),
+        name,
+        name,
+        key.public_key(),
+        1,
+        now.replace(tzinfo=None) - timedelta(days=1),
         now.replace(tzinfo=None) + timedelta(days=1),
-    )  # fmt: skip
+    )
     signed = builder.add_extension(address, critical=False).sign(key, hashes.SHA256())
     pem, form = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8
     private = key.private_bytes(pem, form, serialization.NoEncryption())

@@ -109,12 +109,14 @@ def test_a_resource_that_is_down_or_in_another_role_does_not_serve(ask):
 def test_two_primaries_without_a_link_are_split(ask, second_role, link, is_split):
     instances = [
         {
-            "id": "r0", "nodes": [node], "pending": "",
+            "id": "r0",
+            "nodes": [node],
+            "pending": "",
             "role": "Promoted" if role == "Primary" else "Unpromoted",
             "replica": ask(drbd8(role, "UpToDate", *link.split())).replica,
         }
         for node, role in (("n1", "Primary"), ("n2", second_role))
-    ]  # fmt: skip
+    ]
     kinds = [problem["kind"] for problem in replica_problems(instances)]
     assert ("replicas-split" in kinds) == is_split
 

@@ -211,23 +211,57 @@ def test_ipmi_switches_a_bmc_and_believes_only_what_it_says(tmp_path: Path):
 def test_redfish_switches_a_bmc_whose_certificate_it_knows(tmp_path: Path):
     key, certificate = tmp_path / "bmc.key", tmp_path / "bmc.crt"
     subprocess.run(
-        ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-         "-nodes", "-keyout", key, "-out", certificate, "-days", "2", "-subj", "/CN=bmc"],
-        check=True, capture_output=True,
-    )  # fmt: skip
-    pin = subprocess.run(
-        ["openssl", "x509", "-in", certificate, "-noout", "-fingerprint", "-sha256"],
-        check=True, capture_output=True, text=True,
-    ).stdout.strip().partition("=")[2]  # fmt: skip
+        [
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-keyout",
+            key,
+            "-out",
+            certificate,
+            "-days",
+            "2",
+            "-subj",
+            "/CN=bmc",
+        ],
+        check=True,
+        capture_output=True,
+    )
+    pin = (
+        subprocess.run(
+            ["openssl", "x509", "-in", certificate, "-noout", "-fingerprint", "-sha256"],
+            check=True,
+            capture_output=True,
+            text=True,
+        )
+        .stdout.strip()
+        .partition("=")[2]
+    )
     port = str(free_port())
     hook, stuck = tmp_path / "hook", tmp_path / "stuck"
     hook.write_text(f"#!/bin/sh\n! test -e {stuck}\n")
     hook.chmod(0o755)
     server = subprocess.Popen(
-        [sys.executable, RIGS / "redfish" / "fake_redfish.py", "--listen", f"127.0.0.1:{port}",
-         "--cert", certificate, "--key", key, "--hook", hook],
-        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-    )  # fmt: skip
+        [
+            sys.executable,
+            RIGS / "redfish" / "fake_redfish.py",
+            "--listen",
+            f"127.0.0.1:{port}",
+            "--cert",
+            certificate,
+            "--key",
+            key,
+            "--hook",
+            hook,
+        ],
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )
     try:
         _wait_for(port)
         bmc = {"ip": "127.0.0.1", "ipport": port, "username": "admin", "password": "secret"}

@@ -20,12 +20,20 @@ class Server:
 
     def __init__(self) -> None:
         self.status = {
-            "wsrep_cluster_status": "Primary", "wsrep_cluster_size": "3",
-            "wsrep_cluster_weight": "3", "wsrep_local_state": "4", "wsrep_gcomm_uuid": "a",
-            "wsrep_local_state_comment": "Synced", "read_only": "OFF",
-            "wsrep_reject_queries": "NONE", "wsrep_on": "ON", "max_connections": "151",
-            "Threads_connected": "151", "wsrep_local_recv_queue": "0", "wsrep_last_committed": "7",
-        }  # fmt: skip
+            "wsrep_cluster_status": "Primary",
+            "wsrep_cluster_size": "3",
+            "wsrep_cluster_weight": "3",
+            "wsrep_local_state": "4",
+            "wsrep_gcomm_uuid": "a",
+            "wsrep_local_state_comment": "Synced",
+            "read_only": "OFF",
+            "wsrep_reject_queries": "NONE",
+            "wsrep_on": "ON",
+            "max_connections": "151",
+            "Threads_connected": "151",
+            "wsrep_local_recv_queue": "0",
+            "wsrep_last_committed": "7",
+        }
         self.options = DEFAULTS | {"pc.weight": "1"}
         self.is_peer_silent = self.has_ignored_split = False
 

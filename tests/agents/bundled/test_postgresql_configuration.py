@@ -225,9 +225,23 @@ def test_server_without_enough_memory_starts_with_its_previous_parameters(primar
 def enable_tls(node):
     key = node.data / "server.key"
     subprocess.run(
-        ["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=db",
-         "-keyout", key, "-out", node.data / "server.crt"], check=True, capture_output=True,
-    )  # fmt: skip
+        [
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ed25519",
+            "-nodes",
+            "-subj",
+            "/CN=db",
+            "-keyout",
+            key,
+            "-out",
+            node.data / "server.crt",
+        ],
+        check=True,
+        capture_output=True,
+    )
     os.chown(key, node.account.pw_uid, node.account.pw_gid)
     node.append("postgresql.conf", "ssl = on")
 

@@ -114,10 +114,14 @@ def test_replica_is_monitored_without_plpgsql(node: PostgresqlNode):
     until(lambda: "ready" in (node.data / "postmaster.pid").read_text(), 60, "it is open")
     server = f"host={node.place} port={node.port} dbname=postgres"
     done = subprocess.run(
-        [f"{BINDIR}/psql", "-XAtq", "--set=ON_ERROR_STOP=1", server], input=replica._RECEIVER_QUERY,
-        user=node.account.pw_uid if os.getuid() == 0 else None, cwd="/", text=True,
-        capture_output=True, check=False,
-    )  # fmt: skip
+        [f"{BINDIR}/psql", "-XAtq", "--set=ON_ERROR_STOP=1", server],
+        input=replica._RECEIVER_QUERY,
+        user=node.account.pw_uid if os.getuid() == 0 else None,
+        cwd="/",
+        text=True,
+        capture_output=True,
+        check=False,
+    )
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
 
 

@@ -51,10 +51,12 @@ def test_agent_works_from_a_private_installation(node, tmp_path):
 @pytest.mark.slow
 def test_password_reaches_neither_statistics_nor_log(node):
     node.create_database(
-        "shared_preload_libraries = pg_stat_statements", "log_statement = all",
-        "log_min_duration_sample = 0", "log_transaction_sample_rate = 1",
+        "shared_preload_libraries = pg_stat_statements",
+        "log_statement = all",
+        "log_min_duration_sample = 0",
+        "log_transaction_sample_rate = 1",
         "password_encryption = md5",
-    )  # fmt: skip
+    )
     node.bring_up()
     node.sql("CREATE EXTENSION pg_stat_statements")
     for password in ("it's:a\\b", "soft\u00adhyphen\u00a0\u2168", "bell\a\u2168", "\u0627\u21681"):

@@ -35,10 +35,20 @@ class Scenario:
 
     def run(self) -> None:
         weights = {
-            self.write: 8, self.monitor: 8, self.fail_over: 8, self.crash: 2, self.start: 4,
-            self.world_settles: 2, self.force: 1, self.decide: 1, self.act_by_hand: 1,
-            self.restore: 2, self.set_count: 1, self.lag: 2, self.rebuild_cluster: 1,
-        }  # fmt: skip
+            self.write: 8,
+            self.monitor: 8,
+            self.fail_over: 8,
+            self.crash: 2,
+            self.start: 4,
+            self.world_settles: 2,
+            self.force: 1,
+            self.decide: 1,
+            self.act_by_hand: 1,
+            self.restore: 2,
+            self.set_count: 1,
+            self.lag: 2,
+            self.rebuild_cluster: 1,
+        }
         for step in self.chance.choices(list(weights), list(weights.values()), k=STEPS):
             step(self.chance.choice(sorted(self.world.servers)))
             assert self.acknowledged <= self.surviving(), "the last copy of a commit is lost"

@@ -36,9 +36,13 @@ def test_restore_command_gets_the_filter_once(line, is_filtered):
 
 @pytest.mark.parametrize(
     ("name", "limit", "status"),
-    [("0000000A.history", "10", 0), ("0000000B.history", "10", 1), ("0000000B.history", "", 0),
-     ("0000000B" + "0" * 16, "0", 0)],
-)  # fmt: skip
+    [
+        ("0000000A.history", "10", 0),
+        ("0000000B.history", "10", 1),
+        ("0000000B.history", "", 0),
+        ("0000000B" + "0" * 16, "0", 0),
+    ],
+)
 def test_filter_hides_only_the_histories_of_later_timelines(name, limit, status):
     line = TIMELINE_FILTER.replace("%f", name).replace("%%", "%") + "true"
     environment = {"PCSX_TIMELINE_MAX": limit} if limit else {}
@@ -104,9 +108,11 @@ def test_logical_wal_level_that_awaits_a_restart_ends_no_standby(node: Postgresq
     node.bring_up()
     node.must("demote")
     until(lambda: "ready to be promoted" in node.health(), 60, "it is open")
-    node.parameters["settings"] = "wal_level=logical sync_replication_slots=on" if (
-        int((node.data / "PG_VERSION").read_text()) >= 17
-    ) else "wal_level=logical"  # fmt: skip
+    node.parameters["settings"] = (
+        "wal_level=logical sync_replication_slots=on"
+        if (int((node.data / "PG_VERSION").read_text()) >= 17)
+        else "wal_level=logical"
+    )
     until(lambda: "pending restart for wal_level" in node.health(), 60, "it is reloaded")
     assert node.sql("SELECT current_setting('sync_replication_slots', true)") in ("", "off")
 

@@ -199,9 +199,13 @@ def test_newest_replica_is_chosen_by_flushed_wal():
 
 @pytest.mark.parametrize(
     ("timeline", "lsn", "name"),
-    [(3, 0x12000100, "3/12"), (3, 0x13000000, "4/13"), (4, 0x13003300, "6/13"),
-     (6, 0x13009000, "6/13")],
-)  # fmt: skip
+    [
+        (3, 0x12000100, "3/12"),
+        (3, 0x13000000, "4/13"),
+        (4, 0x13003300, "6/13"),
+        (6, 0x13009000, "6/13"),
+    ],
+)
 def test_streaming_needs_the_next_timelines_copy_of_a_segment_with_two_forks(timeline, lsn, name):
     forks = {2: 0x800B4B8, 3: 0x130032D0, 4: 0x13004000}
     found = wal.streamed_segment(wal.WalPoint(timeline, lsn), 6, forks, 16 << 20)

@@ -45,14 +45,23 @@ def test_monitor_writes_no_wal(node: PostgresqlNode):
     before = node.sql(position), node.sql("SELECT pg_current_wal_insert_lsn()")
     assert "critical" not in node.health()
     assert node.replica_state() == {
-        "serves": True, "is_current": True, "is_excluded": False, "needs": 1,
-    }  # fmt: skip
+        "serves": True,
+        "is_current": True,
+        "is_excluded": False,
+        "needs": 1,
+    }
     assert node.sql(position) == before[0]
     node.sql("CREATE TABLE t ()")
     records = node.program(
-        "pg_waldump", "--path", f"{node.data}/pg_wal", "--timeline=2", "--start", before[1],
-        "--end", node.sql("SELECT pg_current_wal_flush_lsn()"),
-    )  # fmt: skip
+        "pg_waldump",
+        "--path",
+        f"{node.data}/pg_wal",
+        "--timeline=2",
+        "--start",
+        before[1],
+        "--end",
+        node.sql("SELECT pg_current_wal_flush_lsn()"),
+    )
     assert records.count("COMMIT") == 1 and "LogicalMessage" not in records
 
 
@@ -261,9 +270,13 @@ def test_switchover_waits_for_no_consumer_archiver_or_silent_client(node: Postgr
     hang = node.place / "hang"
     command = f"touch {hang}; while [ -e {hang} ]; do sleep 0.1; done; touch {node.place}/finished"
     node.create_database(
-        "wal_level = logical", "wal_sender_timeout = 0", "authentication_timeout = 600",
-        "archive_mode = on", f"archive_command = '{command}'", "update_process_title = off",
-    )  # fmt: skip
+        "wal_level = logical",
+        "wal_sender_timeout = 0",
+        "authentication_timeout = 600",
+        "archive_mode = on",
+        f"archive_command = '{command}'",
+        "update_process_title = off",
+    )
     node.bring_up()
     node.sql("SELECT pg_create_logical_replication_slot('cdc', 'test_decoding')")
     consumer = ("--start", "--slot=cdc", "--file=/dev/null", "--no-loop")

@@ -40,11 +40,18 @@ def test_all_forms_of_a_reserved_parameter_are_disabled():
 @pytest.mark.parametrize(
     ("name", "value"),
     [
-        ("include", "/x"), ("a b", "1"), ("work_mem", "1\nport = 2"), ("primary_conninfo", "x"),
-        ("wal_level", "MINIMAL"), ("max_wal_senders", "0"), ("listen_addresses", "localhost, ::1"),
-        ("unix_socket_directories", ""), ("recovery_target_time", "now"), ("hba_file", "/x"),
+        ("include", "/x"),
+        ("a b", "1"),
+        ("work_mem", "1\nport = 2"),
+        ("primary_conninfo", "x"),
+        ("wal_level", "MINIMAL"),
+        ("max_wal_senders", "0"),
+        ("listen_addresses", "localhost, ::1"),
+        ("unix_socket_directories", ""),
+        ("recovery_target_time", "now"),
+        ("hba_file", "/x"),
     ],
-)  # fmt: skip
+)
 def test_harmful_setting_is_rejected(name, value):
     assert settings.setting_error(name, value)
 

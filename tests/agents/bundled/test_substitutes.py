@@ -29,9 +29,12 @@ class Machine:
         self.place, self.programs, self.kernel = place, place / "bin", place / "kernel"
         self.programs.mkdir()
         self.host = Host(
-            node="n1", ocf_root=str(place / "ocf"), var_run=str(place),
-            compat_dir=str(self.programs), extra=(("PCSX_KERNEL_DIR", str(self.kernel)),),
-        )  # fmt: skip
+            node="n1",
+            ocf_root=str(place / "ocf"),
+            var_run=str(place),
+            compat_dir=str(self.programs),
+            extra=(("PCSX_KERNEL_DIR", str(self.kernel)),),
+        )
         for name in ("attrd_updater", "stonith_admin"):
             self.program(name, f'echo {name} "$@" >>{place}/calls')
         self.program("crm_node", "echo n1")

@@ -79,8 +79,11 @@ def test_guest_starts_migrates_and_stops(hosts: Hosts):
     steps = [("start", "n1"), ("migrate_to", "n1"), ("stop", "n1"), ("migrate_from", "n2")]
     assert [hosts.call(*step).rc for step in (*steps, ("stop", "n2"))] == [0] * 5
     assert hosts.libvirt.events() == [
-        "n1 vm1 boots", "n1 vm1 leaves for n2", "n1 vm1 has arrived on n2", "n2 vm1 shuts down",
-    ]  # fmt: skip
+        "n1 vm1 boots",
+        "n1 vm1 leaves for n2",
+        "n1 vm1 has arrived on n2",
+        "n2 vm1 shuts down",
+    ]
 
 
 def test_refused_migration_reports_libvirts_reason_and_keeps_the_guest(running: Hosts):

@@ -52,17 +52,22 @@ class Warm:
         path = next(word for word in made.argv if word.endswith(".py"))
         self._server = subprocess.Popen(
             [sys.executable, "-I", "-c", SERVER, path, LIBRARIES[agent]],
-            env=dict(made.env), cwd=Path(path).parent, text=True,
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-        )  # fmt: skip
+            env=dict(made.env),
+            cwd=Path(path).parent,
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        )
 
     def __enter__(self) -> Warm:
         return self
 
     def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None,
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
         trace: TracebackType | None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._server.communicate()
 
     def run(self, made: Invocation) -> Exit:

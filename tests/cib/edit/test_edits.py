@@ -127,8 +127,14 @@ def test_a_new_section_comes_after_all_others_as_scripts_expect_it() -> None:
     conf = EDITS["defaults"](EDITS["alert"](EDITS["tag"](TWO))).tree.find("configuration")
     assert conf is not None
     assert [child.tag for child in conf] == [
-        "crm_config", "nodes", "resources", "constraints", "tags", "alerts", "rsc_defaults",
-    ]  # fmt: skip
+        "crm_config",
+        "nodes",
+        "resources",
+        "constraints",
+        "tags",
+        "alerts",
+        "rsc_defaults",
+    ]
 
 
 def test_a_member_moves_beside_another_in_its_own_group() -> None:
@@ -146,11 +152,24 @@ def test_a_new_preference_to_move_takes_the_ban_on_that_node_away() -> None:
 @pytest.mark.parametrize(
     "words",
     [
-        "", "and", "(", ")", "defined", "a", "a eq", "a zz 1", "a eq 1 and", "( a eq 1",
-        "a eq 1 )", "date", "date in_range 2020-01-01", "date-spec", "date-spec hours=x",
+        "",
+        "and",
+        "(",
+        ")",
+        "defined",
+        "a",
+        "a eq",
+        "a zz 1",
+        "a eq 1 and",
+        "( a eq 1",
+        "a eq 1 )",
+        "date",
+        "date in_range 2020-01-01",
+        "date-spec",
+        "date-spec hours=x",
         "date in_range 2020-01-01 to duration hours=1-2",
     ],
-)  # fmt: skip
+)
 def test_a_broken_rule_is_refused(words: str) -> None:
     with pytest.raises(Refused):
         rules.parse(words.split())

@@ -15,17 +15,33 @@ CIB = small.cluster(small.primitive("web") + small.group("shop", small.primitive
 @pytest.mark.parametrize(
     ("edit", "code", "text", "hint"),
     [
-        (lambda: resources.set_meta(CIB, "wep", {}), "no-such-resource",
-         "resource 'wep' does not exist", "Did you mean: web?"),
-        (lambda: resources.set_utilization(CIB, "shop", {}), "no-such-resource",
-         "'shop' is a group, not a primitive", ""),
-        (lambda: clones.clone(CIB, "zzz", "", {}), "no-such-resource",
-         "resource 'zzz' does not exist", ""),
-        (lambda: constraints.delete(CIB, ["web"]), "no-such-constraint",
-         "'web' is a primitive, not a constraint", ""),
+        (
+            lambda: resources.set_meta(CIB, "wep", {}),
+            "no-such-resource",
+            "resource 'wep' does not exist",
+            "Did you mean: web?",
+        ),
+        (
+            lambda: resources.set_utilization(CIB, "shop", {}),
+            "no-such-resource",
+            "'shop' is a group, not a primitive",
+            "",
+        ),
+        (
+            lambda: clones.clone(CIB, "zzz", "", {}),
+            "no-such-resource",
+            "resource 'zzz' does not exist",
+            "",
+        ),
+        (
+            lambda: constraints.delete(CIB, ["web"]),
+            "no-such-constraint",
+            "'web' is a primitive, not a constraint",
+            "",
+        ),
         (lambda: tags.delete(CIB, ["x"]), "no-such-tag", "tag 'x' does not exist", ""),
     ],
-)  # fmt: skip
+)
 def test_one_message_for_what_does_not_exist(edit, code, text, hint):
     with pytest.raises(Refused) as caught:
         edit()

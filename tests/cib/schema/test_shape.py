@@ -71,9 +71,11 @@ def test_what_does_not_fit_is_named(inside: str, fault: str) -> None:
 def test_all_faults_are_told_with_their_places() -> None:
     found = check_shape(cib("<nodes><node/><x/></nodes><tags><tag id='t'><y/></tag></tags>"))
     assert [f.subject for f in found] == [
-        "/configuration/nodes/node", "/configuration/nodes/node", "/configuration/nodes",
+        "/configuration/nodes/node",
+        "/configuration/nodes/node",
+        "/configuration/nodes",
         "/configuration/tags/tag[@id='t']",
-    ]  # fmt: skip
+    ]
 
 
 def test_what_is_shared_need_not_be_said() -> None:

@@ -17,9 +17,14 @@ from pcsx.pe.transition import ActionKind
 from tests.bench.takeover import DUMMY, Dc
 
 PROBE = GraphAction(
-    id=1, kind=ActionKind.RSC, task="monitor", key="r1_monitor_0", node="n2", resource="r1",
+    id=1,
+    kind=ActionKind.RSC,
+    task="monitor",
+    key="r1_monitor_0",
+    node="n2",
+    resource="r1",
     agent=DUMMY,
-)  # fmt: skip
+)
 
 
 def carry_out(dc: Dc, job: int) -> None:

@@ -21,9 +21,18 @@ from tests.bench.takeover import DUMMY, Dc
 
 def action(id, task, resource, *, inputs=(), priority=0, kind=ActionKind.RSC, meta=()):
     return GraphAction(
-        id=id, kind=kind, task=task, key=f"{resource}_{task}_0", node="n2", resource=resource,
-        agent=DUMMY, inputs=inputs, priority=priority, timeout_ms=60_000, meta=meta,
-    )  # fmt: skip
+        id=id,
+        kind=kind,
+        task=task,
+        key=f"{resource}_{task}_0",
+        node="n2",
+        resource=resource,
+        agent=DUMMY,
+        inputs=inputs,
+        priority=priority,
+        timeout_ms=60_000,
+        meta=meta,
+    )
 
 
 class Run:

@@ -29,9 +29,24 @@ NOW = Now(0, datetime(2026, 1, 2, 3, 4, 5, 678_901, tzinfo=UTC))
 def record(task: str, rc: int, *, interval_ms: int = 0, wanted: int = 0, status: int = 0):
     agent = ("ocf", "pcsx", "dummy")
     return OpRecord(
-        "r", agent, f"r_{task}_{interval_ms}", task, interval_ms, 1, rc, status, "broken", 1, 1, 1,
-        wanted, 0, 12, 0, "",
-    )  # fmt: skip
+        "r",
+        agent,
+        f"r_{task}_{interval_ms}",
+        task,
+        interval_ms,
+        1,
+        rc,
+        status,
+        "broken",
+        1,
+        1,
+        1,
+        wanted,
+        0,
+        12,
+        0,
+        "",
+    )
 
 
 def made_alerts(*tellers: AlertRecipient) -> Alerts:

@@ -79,10 +79,19 @@ def test_a_writer_reads_what_it_wrote_though_it_is_held():
 
 @pytest.mark.parametrize(
     ("text", "current", "value"),
-    [("5", "1", "5"), ("x++", "", "1"), ("x++", "4", "5"), ("x+=10", "5", "15"),
-     ("value+=-3", "5", "2"), ("x+=INFINITY", "5", "INFINITY"), ("x++", "INFINITY", "INFINITY"),
-     ("x+=much", "5", "x+=much"), ("++", "5", "++"), ("x++", "red", "1")],
-)  # fmt: skip
+    [
+        ("5", "1", "5"),
+        ("x++", "", "1"),
+        ("x++", "4", "5"),
+        ("x+=10", "5", "15"),
+        ("value+=-3", "5", "2"),
+        ("x+=INFINITY", "5", "INFINITY"),
+        ("x++", "INFINITY", "INFINITY"),
+        ("x+=much", "5", "x+=much"),
+        ("++", "5", "++"),
+        ("x++", "red", "1"),
+    ],
+)
 def test_a_sum_is_made_of_what_is_there(text: str, current: str, value: str):
     assert apply_increment(text, current) == value
 
@@ -90,12 +99,15 @@ def test_a_sum_is_made_of_what_is_there(text: str, current: str, value: str):
 @given(
     st.lists(
         st.tuples(
-            st.integers(1, 2), st.sampled_from("xy"), st.sampled_from([None, "1", "2"]),
-            st.sampled_from([None, 0, 100]), st.integers(0, 80),
+            st.integers(1, 2),
+            st.sampled_from("xy"),
+            st.sampled_from([None, "1", "2"]),
+            st.sampled_from([None, 0, 100]),
+            st.integers(0, 80),
         ),
         max_size=30,
     )
-)  # fmt: skip
+)
 def test_the_last_word_on_each_attribute_is_told_in_the_end(
     story: list[tuple[int, str, str | None, int | None, int]],
 ):

@@ -89,10 +89,18 @@ class Rig:
         self, task: str, resource: str = "r", *, interval_ms: int = 0, **more: Any
     ) -> ActionOrder:
         base = ActionOrder(
-            term=1, transition=1, action=next(self._actions), resource=resource, task=task,
-            key=f"{resource}_{task}_{interval_ms}", agent=AGENT, params=(), meta=(),
-            interval_ms=interval_ms, timeout_ms=20_000,
-        )  # fmt: skip
+            term=1,
+            transition=1,
+            action=next(self._actions),
+            resource=resource,
+            task=task,
+            key=f"{resource}_{task}_{interval_ms}",
+            agent=AGENT,
+            params=(),
+            meta=(),
+            interval_ms=interval_ms,
+            timeout_ms=20_000,
+        )
         return replace(base, **more)
 
     def obey(self, task: str, resource: str = "r", **more: Any) -> ActionOrder:

@@ -15,25 +15,49 @@ def records(*story: str) -> list[OpRecord]:
         task, rc, *status = line.split()
         made.append(
             OpRecord(
-                "r", ("ocf", "x", "y"), f"r_{task}_0", task, 0, call, int(rc),
-                int(status[0]) if status else 0, "", 1, 1, call, 0, 0, 0, 0, "",
+                "r",
+                ("ocf", "x", "y"),
+                f"r_{task}_0",
+                task,
+                0,
+                call,
+                int(rc),
+                int(status[0]) if status else 0,
+                "",
+                1,
+                1,
+                call,
+                0,
+                0,
+                0,
+                0,
+                "",
             )
-        )  # fmt: skip
+        )
     return made
 
 
 @pytest.mark.parametrize(
     ("story", "role"),
     [
-        (("monitor 7",), ""), (("monitor 0",), "Started"), (("monitor 8",), "Promoted"),
-        (("start 0",), "Started"), (("start 0", "stop 0"), ""),
-        (("start 0", "promote 0"), "Promoted"), (("start 0", "promote 0", "demote 0"), "Started"),
-        (("start 0", "monitor 190"), "Started"), (("start 0", "monitor 7"), ""),
-        (("start 0", "migrate_to 0"), ""), (("migrate_from 0",), "Started"),
-        (("start 1",), "Started"), (("start 0", "stop 1"), "Started"),
-        (("start 0", "stop 193 -1"), "Started"), (("monitor 5",), ""), ((), ""),
+        (("monitor 7",), ""),
+        (("monitor 0",), "Started"),
+        (("monitor 8",), "Promoted"),
+        (("start 0",), "Started"),
+        (("start 0", "stop 0"), ""),
+        (("start 0", "promote 0"), "Promoted"),
+        (("start 0", "promote 0", "demote 0"), "Started"),
+        (("start 0", "monitor 190"), "Started"),
+        (("start 0", "monitor 7"), ""),
+        (("start 0", "migrate_to 0"), ""),
+        (("migrate_from 0",), "Started"),
+        (("start 1",), "Started"),
+        (("start 0", "stop 1"), "Started"),
+        (("start 0", "stop 193 -1"), "Started"),
+        (("monitor 5",), ""),
+        ((), ""),
     ],
-)  # fmt: skip
+)
 def test_the_newest_operation_that_came_out_decides(story: tuple[str, ...], role: str):
     found = running_on("n", reversed(records(*story)))
     assert [entry.promoted for entry in found] == [role == "Promoted"] * bool(role)

@@ -17,9 +17,14 @@ def device(**params: str) -> Device:
 
 @pytest.mark.parametrize(
     ("text", "plugs"),
-    [("b:1;c:2,3", {"b": "1", "c": "2,3"}), ("b=1 c=2", {"b": "1", "c": "2"}),
-     (r"b:a\;b\ c", {"b": "a;b c"}), ("b:x:y;;:z;d:", {"b": "x:y"}), ("", {})],
-)  # fmt: skip
+    [
+        ("b:1;c:2,3", {"b": "1", "c": "2,3"}),
+        ("b=1 c=2", {"b": "1", "c": "2"}),
+        (r"b:a\;b\ c", {"b": "a;b c"}),
+        ("b:x:y;;:z;d:", {"b": "x:y"}),
+        ("", {}),
+    ],
+)
 def test_a_host_map_is_read_as_the_field_reads_it(text: str, plugs: dict[str, str]):
     assert host_map(device(pcmk_host_map=text)) == plugs
 

@@ -128,10 +128,16 @@ def test_the_agent_is_told_action_plug_and_node_and_its_success_is_the_answer():
 
 @pytest.mark.parametrize(
     "exit",
-    [{"code": 1}, {"code": 2}, {"code": None, "signal": 9}, {"code": None, "errno": 2},
-     {"code": 0, "timed_out": True}, {"code": None, "timed_out": True}],
+    [
+        {"code": 1},
+        {"code": 2},
+        {"code": None, "signal": 9},
+        {"code": None, "errno": 2},
+        {"code": 0, "timed_out": True},
+        {"code": None, "timed_out": True},
+    ],
     ids=str,
-)  # fmt: skip
+)
 def test_nothing_but_exit_status_0_is_success(exit: dict[str, Any]):
     rig = Rig(device("d"))
     rig.fence()

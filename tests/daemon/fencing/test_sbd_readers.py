@@ -21,10 +21,11 @@ def rig_with(attributes: dict[str, str] | None, *params: tuple[str, str]) -> Rig
         {} if attributes is None else {2: SimpleNamespace(attributes=attributes, recalled=False)}
     )
     cluster_state = SimpleNamespace(
-        id_of=lambda name: 2, is_clean_down=lambda id: False,
+        id_of=lambda name: 2,
+        is_clean_down=lambda id: False,
         node_table=SimpleNamespace(nodes=nodes),
         config=configuration(2),
-    )  # fmt: skip
+    )
     rig = Rig(Device("pill", "fence_sbd", params))
     rig.fencer.known.sbd_readers = SbdReaders(cluster_state)
     return rig

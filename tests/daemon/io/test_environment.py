@@ -29,10 +29,17 @@ def test_all_that_the_file_sets_reaches_agents_but_for_the_settings(tmp_path: Pa
 
 def test_of_the_daemons_own_environment_proxies_and_credentials_reach_agents():
     given = {
-        "HTTPS_PROXY": "http://p", "https_proxy": "http://p", "AWS_PROFILE": "fence",
-        "OS_CLOUD": "c", "SSL_CERT_FILE": "/f", "LD_PRELOAD": "x", "PYTHONPATH": "/x",
-        "LC_ALL": "de_DE", "PCSX_NAME": "n1", "MY_AWS_PROFILE": "x",
-    }  # fmt: skip
+        "HTTPS_PROXY": "http://p",
+        "https_proxy": "http://p",
+        "AWS_PROFILE": "fence",
+        "OS_CLOUD": "c",
+        "SSL_CERT_FILE": "/f",
+        "LD_PRELOAD": "x",
+        "PYTHONPATH": "/x",
+        "LC_ALL": "de_DE",
+        "PCSX_NAME": "n1",
+        "MY_AWS_PROFILE": "x",
+    }
     names = [name for name, _ in environment.read(given, ())]
     assert names == ["AWS_PROFILE", "HTTPS_PROXY", "OS_CLOUD", "SSL_CERT_FILE", "https_proxy"]
 

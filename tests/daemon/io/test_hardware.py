@@ -80,9 +80,13 @@ def test_a_copy_gives_the_reason_and_the_one_command_that_makes_it_the_node(stat
     install("uuid-2", "c d")
     stored, chance = read(state), Random(1)
     brain = Brain(
-        me("a"), host=Host(), random=chance, entropy=chance.randbytes, away=stored.away,
+        me("a"),
+        host=Host(),
+        random=chance,
+        entropy=chance.randbytes,
+        away=stored.away,
         copy_reason=stored.copy_reason,
-    )  # fmt: skip
+    )
     journal = brain.begin(now(0))
     answer = brain.step(Requested(1, 1, GetStatus().to_json(), ROOT), now(1))
     for text in (str(journal), str([each for each in answer if isinstance(each, Reply)])):

@@ -38,9 +38,12 @@ def test_the_journal_gets_the_priority_of_each_line(tmp_path: Path):
 
 def test_another_stream_than_the_journal_gets_the_time():
     done = subprocess.run(
-        [sys.executable, "-c", SAY], capture_output=True, text=True, check=True,
+        [sys.executable, "-c", SAY],
+        capture_output=True,
+        text=True,
+        check=True,
         env=os.environ | {"JOURNAL_STREAM": "1:2"},
-    )  # fmt: skip
+    )
     assert re.fullmatch(r"[\d:.]{12} ring a\n\| b\n", done.stderr)
 
 

@@ -37,8 +37,10 @@ LEFT = StoreDeathNotices(
 def test_a_packet_for_every_address_is_sealed_with_a_key_for_this_alone() -> None:
     lines = panic.packets_of(LEFT)
     assert [(line.host, line.port) for line in lines] == [
-        ("127.0.0.1", 5450), ("::1", 5451), ("127.0.0.2", 5450),
-    ]  # fmt: skip
+        ("127.0.0.1", 5450),
+        ("::1", 5451),
+        ("127.0.0.2", 5450),
+    ]
     assert open_panic_notice(lines[0].packet, panic_key(bytes(range(32)))) == Boot(3, 4)
 
 

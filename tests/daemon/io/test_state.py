@@ -62,8 +62,10 @@ def test_decisions_are_there_at_the_next_start_as_they_were_last_kept(state: Sta
     state.write_decision(WriteDecision(8, b"late", None))
     kept = dict(state.open(CLUSTER).decisions)
     assert {head: body[:1] for head, body in kept.items()} == {
-        b"complete": b"\x09", b"running": b"\x0a", b"new": b"x",
-    }  # fmt: skip
+        b"complete": b"\x09",
+        b"running": b"\x0a",
+        b"new": b"x",
+    }
     assert len(kept[b"complete"]) == 100_000
 
 

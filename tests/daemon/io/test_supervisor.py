@@ -70,9 +70,12 @@ class Story:
             with contextlib.suppress(BaseException):
                 os.dup2(os.open(os.devnull, os.O_WRONLY), 2)
                 code = supervise(
-                    heart, brain, group_wait_s=group_wait_s, crash_file=self.crashes,
+                    heart,
+                    brain,
+                    group_wait_s=group_wait_s,
+                    crash_file=self.crashes,
                     groups_dir=self.groups,
-                )  # fmt: skip
+                )
             os._exit(code)
 
     def status(self) -> int:

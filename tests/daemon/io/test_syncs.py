@@ -85,10 +85,24 @@ def test_nothing_is_answered_before_it_is_synced(tmp_path: Path, before: str):
     calls = ",".join(f"?{call}" for call in (*WRITES, *SYNCS, *RENAMES, "access", "faccessat"))
     code = f"import os; {before}; from {__name__} import *; work(Path({str(place / 'c')!r}))"
     subprocess.run(
-        ["strace", "-f", "--seccomp-bpf", "-y", "-s", "0", "-o", record, "-e", f"trace={calls}",
-         sys.executable, "-c", code],
-        check=True, cwd=Path(__file__).parents[3],
-    )  # fmt: skip
+        [
+            "strace",
+            "-f",
+            "--seccomp-bpf",
+            "-y",
+            "-s",
+            "0",
+            "-o",
+            record,
+            "-e",
+            f"trace={calls}",
+            sys.executable,
+            "-c",
+            code,
+        ],
+        check=True,
+        cwd=Path(__file__).parents[3],
+    )
     found = answers(record.read_text(), place)
     assert {name: unsynced for name, (_, unsynced) in found.items()} == {
         name: set() for name in ("founding", "boot", *STEPS)

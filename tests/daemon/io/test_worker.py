@@ -42,9 +42,13 @@ def no_collection(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def _history(name: str, task: str, rc: int, expected: int) -> ResourceHistory:
     pairs = (
-        ("operation", task), ("call-id", "1"), ("rc-code", str(rc)), ("op-status", "0"),
-        ("interval", "0"), ("transition-key", f"1:1:{expected}:u"),
-    )  # fmt: skip
+        ("operation", task),
+        ("call-id", "1"),
+        ("rc-code", str(rc)),
+        ("op-status", "0"),
+        ("interval", "0"),
+        ("transition-key", f"1:1:{expected}:u"),
+    )
     return ResourceHistory(
         name, ("ocf", "pacemaker", "Dummy"), (OperationRecord(f"{name}_last_0", pairs),)
     )
@@ -298,8 +302,13 @@ def test_the_loss_of_a_node_is_planned_before_it_happens(
         await check(2, replace(idle, states=(idle.states[0], lost)))
         await check(3, idle)
         assert log.read_text().split("\n") == [
-            "not ready", "kept a", "kept b", "ready", "not ready", "",
-        ]  # fmt: skip
+            "not ready",
+            "kept a",
+            "kept b",
+            "ready",
+            "not ready",
+            "",
+        ]
 
     _with_worker(act, lambda: idle)
 

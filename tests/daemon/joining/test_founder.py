@@ -43,8 +43,10 @@ def test_a_node_without_an_address_is_found_by_its_name_or_by_its_announcement()
     made.stand()
     assert made.founded is not None
     assert [str(node.addresses[0].host) for node in made.founded.config.nodes] == [
-        "192.0.2.1", "192.0.2.2", "192.0.2.3",
-    ]  # fmt: skip
+        "192.0.2.1",
+        "192.0.2.2",
+        "192.0.2.3",
+    ]
 
 
 def test_all_on_loopback_is_right():
@@ -83,13 +85,14 @@ def test_with_a_code_both_ends_show_the_same_digits_and_both_must_agree():
         (("n1=192.0.2.1", "n 2=192.0.2.2"), "web", "'n 2' is not a valid node name"),
         (("n1=192.0.2.1", "n1=192.0.2.2"), "web", "node n1 is listed twice"),
         (
-            ("n1=192.0.2.1", "n2=192.0.2.1"), "web",
+            ("n1=192.0.2.1", "n2=192.0.2.1"),
+            "web",
             "192.0.2.1 is the address of both n1 and n2",
         ),
         (("n1=192.0.2.1", "n2=192.0.2.2:x"), "web", "'192.0.2.2:x' is not a valid address for n2"),
         (("n2=192.0.2.2",), "web", "this node, n1, is not in the list of nodes"),
     ],
-)  # fmt: skip
+)
 def test_a_wrong_request_is_told_before_anybody_is_asked(
     words: tuple[str, ...], name: str, text: str
 ):

@@ -55,9 +55,14 @@ def answer_to(
     question: dict[str, Any], key: str, known: RingConfig = THREE, *, quorate: bool = True
 ) -> Any:
     return answer_as_member(
-        question, key=public_of(identity(key)), config=known, keys=KEYS, quorate=quorate,
-        offered=lambda: OFFERED, here=OFFERED,
-    )  # fmt: skip
+        question,
+        key=public_of(identity(key)),
+        config=known,
+        keys=KEYS,
+        quorate=quorate,
+        offered=lambda: OFFERED,
+        here=OFFERED,
+    )
 
 
 def now(ms: int) -> Now:
@@ -153,9 +158,13 @@ class Call:
                 case PeerRequest(stream, cluster, key, question):
                     assert cluster == THREE.cluster
                     word = answer_as_member(
-                        question, key=key, config=self.known, keys=KEYS, quorate=self.quorate,
+                        question,
+                        key=key,
+                        config=self.known,
+                        keys=KEYS,
+                        quorate=self.quorate,
                         offered=lambda: OFFERED,
-                    )  # fmt: skip
+                    )
                     assert isinstance(word, dict)
                     if self.former:
                         new = public_of(identity(self.answers))

@@ -59,9 +59,13 @@ def test_failed_search_refuses(exit: Exit):
 def node(*, stopped: bool = False) -> Brain:
     chance = Random(1)
     made = Brain(
-        me("n1"), host=Host(), random=chance, entropy=chance.randbytes,
-        away=THREE if stopped else None, discovery=False,
-    )  # fmt: skip
+        me("n1"),
+        host=Host(),
+        random=chance,
+        entropy=chance.randbytes,
+        away=THREE if stopped else None,
+        discovery=False,
+    )
     made.begin(now(0))
     return made
 

@@ -71,9 +71,13 @@ class Trip:
                     self._do(self.fetcher.step(StreamData(stream, data)))
                 case PeerRequest(stream, _, key, question):
                     word = answer_as_member(
-                        question, key=key, config=THREE, keys=KEYS, quorate=True,
+                        question,
+                        key=key,
+                        config=THREE,
+                        keys=KEYS,
+                        quorate=True,
                         offered=lambda: OFFERED,
-                    )  # fmt: skip
+                    )
                     if not isinstance(word, Snapshot):
                         self._answer(self.acceptor.send_json(stream, word or {}))
                     elif self.raw and question["raw"]:

@@ -134,9 +134,11 @@ class Town:
         request, acceptor = ClusterSetup(name, tuple(nodes), **more), house.acceptor
         house.founded = house.error = None
         house.setup = SharedSetup(
-            request, house.name, acceptor,
+            request,
+            house.name,
+            acceptor,
             lambda: Founder(request, house.own, house.numbers, acceptor, acceptor.cluster),
-        )  # fmt: skip
+        )
         self._founder(house, house.setup.begin(self.now(house)))
 
     def found(self, *words: str, **more: Any) -> None:

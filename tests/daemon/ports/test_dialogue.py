@@ -28,9 +28,12 @@ class Call:
         self.acceptor = ConnectionAcceptor(Credentials(me(answers), chance.randbytes), count(2, 2))
         self.acceptor.is_node = lambda _key: True
         self.dialogue = Dialogue(
-            count(2, 2), PLACES, Credentials(me("n1"), chance.randbytes).by_node_key(THREE.cluster),
-            accepts_key=public_of(identity("n2")).__eq__, question={"ask": "anything"},
-        )  # fmt: skip
+            count(2, 2),
+            PLACES,
+            Credentials(me("n1"), chance.randbytes).by_node_key(THREE.cluster),
+            accepts_key=public_of(identity("n2")).__eq__,
+            question={"ask": "anything"},
+        )
         self.steps: list[DialogueStep] = []
         self.asked: list[dict[str, Any]] = []
         self.closed: list[int] = []

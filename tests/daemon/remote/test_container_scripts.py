@@ -38,8 +38,10 @@ def test_a_call_ends_with_the_agent_s_exit_code(tools: Path, leads: bool):
     agent.chmod(0o755)
     ran = subprocess.run(
         ["/bin/sh", tools / "run", "sql", "5", agent, "monitor"],
-        env=environment(tools), start_new_session=leads, check=False,
-    )  # fmt: skip
+        env=environment(tools),
+        start_new_session=leads,
+        check=False,
+    )
     assert ran.returncode == 7
 
 
@@ -50,8 +52,9 @@ def test_nothing_is_left_of_a_call_that_is_ended(tools: Path, leads: bool):
     agent.chmod(0o755)
     call = subprocess.Popen(
         ["/bin/sh", tools / "run", "sql", "5", agent, "monitor"],
-        env=environment(tools), start_new_session=leads,
-    )  # fmt: skip
+        env=environment(tools),
+        start_new_session=leads,
+    )
     child = tools / "child"
     while not (child.exists() and child.read_text().endswith("\n")):
         time.sleep(0.01)
@@ -74,14 +77,19 @@ def carried_out(place: Path, task: str, **env: str) -> list[str]:
         (place / name).write_text(text)
         (place / name).chmod(0o755)
     given = {
-        "OCF_RESKEY_name": "box", "OCF_RESKEY_image": "db:1", "OCF_RESKEY_run_cmd": "sleep 9",
-        "OCF_RESKEY_run_opts": "-v /a:/a", "OCF_RESKEY_monitor_cmd": "/bin/true",
+        "OCF_RESKEY_name": "box",
+        "OCF_RESKEY_image": "db:1",
+        "OCF_RESKEY_run_cmd": "sleep 9",
+        "OCF_RESKEY_run_opts": "-v /a:/a",
+        "OCF_RESKEY_monitor_cmd": "/bin/true",
         "OCF_RESKEY_mount_points": f"{place}/one,{place}/two",
-    }  # fmt: skip
+    }
     subprocess.run(
         ["/bin/sh", PLACE / bundled.CONTAINER_ENGINE, "./engine", "./agent", task],
-        cwd=place, env={"PATH": f"{place}:/usr/bin:/bin", **given, **env}, check=True,
-    )  # fmt: skip
+        cwd=place,
+        env={"PATH": f"{place}:/usr/bin:/bin", **given, **env},
+        check=True,
+    )
     return (place / "calls").read_text().splitlines()
 
 
@@ -100,7 +108,7 @@ def test_the_first_process_of_a_new_container_is_known_without_a_call(tmp_path: 
         file.write_text(process)
         return subprocess.run(
             look.argv, env=dict(look.env), cwd=tmp_path, capture_output=True, text=True, check=True
-        ).stdout  # fmt: skip
+        ).stdout
 
     (tmp_path / "engine").write_text("#!/bin/sh\necho asked\n")
     (tmp_path / "engine").chmod(0o755)

@@ -134,13 +134,22 @@ def test_a_bug_in_reading_ends_only_its_request(single, monkeypatch, function, a
 
 
 def test_xpath_and_patterns_are_left_to_a_child_and_their_changes_are_made(single) -> None:
-    for words in (("cibadmin", "-Q", "-A", "//*"), ("cibadmin", "-Q", "-o", "*[//*]"),
-                  ("cibadmin", "-P"), ("attrd_updater", "-DP", "a"), ("crm_mon", "-1"),
-                  ("crm_attribute", "-P", "a"), ("crm_resource",)):  # fmt: skip
+    for words in (
+        ("cibadmin", "-Q", "-A", "//*"),
+        ("cibadmin", "-Q", "-o", "*[//*]"),
+        ("cibadmin", "-P"),
+        ("attrd_updater", "-DP", "a"),
+        ("crm_mon", "-1"),
+        ("crm_attribute", "-P", "a"),
+        ("crm_resource",),
+    ):
         with pytest.raises(NeedsChild):
             answer(ToolCall(words[0], words[1:], {}, FACTS))
-    for words in (("cibadmin", "-Q", "-o", "nodes"), ("crm_resource", "-W", "-r", "db"),
-                  ("crm_resource", "-r", "vm", "-z", "-g", "cpu")):  # fmt: skip
+    for words in (
+        ("cibadmin", "-Q", "-o", "nodes"),
+        ("crm_resource", "-W", "-r", "db"),
+        ("crm_resource", "-r", "vm", "-z", "-g", "cpu"),
+    ):
         assert answer(ToolCall(words[0], words[1:], {}, FACTS)).stdout
     assert answer_to(single, "cibadmin", "-D", "-A", "//nvpair[@id='db-s']")["status"] == 0
     assert answer_to(single, "cibadmin", "-Q", "-A", "//nvpair[@id='db-s']")["status"] == 105

@@ -13,11 +13,13 @@ DELETE = Commit((0, 1, 0), "", "", "pcsx resource delete www", "c", 1)
 def test_a_refused_change_is_told_with_its_command():
     error = NotAuthorised("alice", "delete www")
     assert note(DELETE, "alice", error.to_json()) == [
-        Note("requests",
-             "the request 'pcsx resource delete www' from alice was refused: "
-             "alice is not allowed to delete www",
-             Priority.WARNING)
-    ]  # fmt: skip
+        Note(
+            "requests",
+            "the request 'pcsx resource delete www' from alice was refused: "
+            "alice is not allowed to delete www",
+            Priority.WARNING,
+        )
+    ]
 
 
 def test_other_requests_are_told_by_their_word():

@@ -64,11 +64,15 @@ def test_the_privileged_may_all(user: str) -> None:
 
 def test_each_may_what_the_roles_say() -> None:
     assert (may("reader", Changes()), may("reader", Cleanup()), may("reader", FENCE)) == (
-        True, False, False,
-    )  # fmt: skip
+        True,
+        False,
+        False,
+    )
     assert (may("cleaner", Changes()), may("cleaner", Cleanup()), may("cleaner", FENCE)) == (
-        False, True, False,
-    )  # fmt: skip
+        False,
+        True,
+        False,
+    )
 
 
 @pytest.mark.parametrize("kind", [Changes, Diary, GetEvents, Transitions])

@@ -184,10 +184,16 @@ def test_a_remote_node_is_not_a_member_even_without_access_lists():
     remote = made.add_remote()
     made.until(lambda: made.online("n3"), 20_000)
     for request in (
-        ask.ClusterToken(), ask.KeyRotate(), ask.NodeStop(), ask.NodeStop("n1"),
-        ask.NodeRemove("n2", force=True), ask.ConfirmFence("n2"), ask.LockAcquire("x"),
-        ask.StoreSet("view.node.n1.x", "1"), ask.RunAgent("ocf:pcsx:dummy", "start", "x"),
-    ):  # fmt: skip
+        ask.ClusterToken(),
+        ask.KeyRotate(),
+        ask.NodeStop(),
+        ask.NodeStop("n1"),
+        ask.NodeRemove("n2", force=True),
+        ask.ConfirmFence("n2"),
+        ask.LockAcquire("x"),
+        ask.StoreSet("view.node.n1.x", "1"),
+        ask.RunAgent("ocf:pcsx:dummy", "start", "x"),
+    ):
         assert code_of(asked(made, 3, request)) == DENIED, request
     assert code_of(tool(made, 3, ROOT, "crm_attribute -n batch-limit -v 3")) == 0
     report = encode_message(messages.StopRequested(1))
@@ -225,10 +231,14 @@ def test_operator_confirms_her_own_change_but_not_that_of_root(made, at):
         new = with_attribute(cib, "web", name, f"at-{at}", "meta_attributes", of="resource")
         version = cib.version
         commit = ask.Commit(
-            patch=diff(cib, new).to_bytes().decode(), base_digest=cib.digest, confirm_ms=600_000,
+            patch=diff(cib, new).to_bytes().decode(),
+            base_digest=cib.digest,
+            confirm_ms=600_000,
             base=(version.admin_epoch, version.epoch, version.num_updates),
-            command="test", client=f"{name}-{at}", seq=1,
-        )  # fmt: skip
+            command="test",
+            client=f"{name}-{at}",
+            seq=1,
+        )
         assert code_of(asked(made, at, commit, caller)) == 0
         made.run(500)
         return max(made.machines[at].node.member.ledger.trials, key=lambda name: int(name[2:]))

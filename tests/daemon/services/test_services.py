@@ -38,9 +38,16 @@ from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Call, Cluster
 
 KEYS = {
-    "quorate", "view", "members", "votes", "expected_votes", "needed_votes", "flags", "reason",
+    "quorate",
+    "view",
+    "members",
+    "votes",
+    "expected_votes",
+    "needed_votes",
+    "flags",
+    "reason",
     "revision",
-}  # fmt: skip
+}
 
 
 def cluster(options: tuple[tuple[str, str], ...] = ()) -> Cluster:

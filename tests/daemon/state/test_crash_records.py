@@ -29,10 +29,13 @@ CHAINED = f"{PLAIN}\nDuring handling of it, another exception occurred:\n\n" + P
         (70, "Traceback (most recent call last):\n  File x\nAssertionError\n", "AssertionError"),
         (-9, "", "killed by SIGKILL"),
         (3, "", "exit status 3"),
-        (-11, "Fatal Python error: Segmentation fault\n\n  File x\n",
-         "Fatal Python error: Segmentation fault"),
+        (
+            -11,
+            "Fatal Python error: Segmentation fault\n\n  File x\n",
+            "Fatal Python error: Segmentation fault",
+        ),
     ],
-)  # fmt: skip
+)
 def test_the_cause_is_one_line(status: int, trace: str, cause: str):
     assert Crash(1, status, trace).cause == cause
 

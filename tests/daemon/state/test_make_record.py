@@ -13,10 +13,18 @@ from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.pe.digests import digest_of
 
 ORDER = ActionOrder(
-    term=3, transition=2, action=1, resource="r", task="start", key="r_start_0",
-    agent=("ocf", "x", "y"), params=(("a", "1"), ("b", "2")), meta=(), interval_ms=0,
+    term=3,
+    transition=2,
+    action=1,
+    resource="r",
+    task="start",
+    key="r_start_0",
+    agent=("ocf", "x", "y"),
+    params=(("a", "1"), ("b", "2")),
+    meta=(),
+    interval_ms=0,
     timeout_ms=20_000,
-)  # fmt: skip
+)
 RELOADS = AgentDescription(
     "y",
     parameters=(Parameter("a", reloadable=True), Parameter("b"), Parameter("c", private=True)),

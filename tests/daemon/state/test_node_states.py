@@ -20,9 +20,24 @@ from tests.pe import small
 def record(task: str, rc: int, *, interval_ms: int = 0, wanted: int = 0, status: int = 0):
     agent = ("ocf", "pcsx", "dummy")
     return OpRecord(
-        "r", agent, f"r_{task}_{interval_ms}", task, interval_ms, 1, rc, status, "", 1, 1, 1,
-        wanted, 0, 0, 0, "",
-    )  # fmt: skip
+        "r",
+        agent,
+        f"r_{task}_{interval_ms}",
+        task,
+        interval_ms,
+        1,
+        rc,
+        status,
+        "",
+        1,
+        1,
+        1,
+        wanted,
+        0,
+        0,
+        0,
+        "",
+    )
 
 
 def status(boot: Boot, *records: OpRecord):

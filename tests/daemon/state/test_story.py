@@ -47,8 +47,9 @@ def test_a_start_after_a_stop_is_a_move_only_if_it_belongs_to_it():
         "move web: n1 -> n2 down for 2.0 s"
     ]
     assert lines(story_of(event(1, "stop"), event(HOUR_S, "start", "n2"))) == [
-        "stop web on n1", "start web on n2",
-    ]  # fmt: skip
+        "stop web on n1",
+        "start web on n2",
+    ]
     instances = event(1, "stop", is_instance=True), event(2, "start", "n2", is_instance=True)
     assert lines(story_of(*instances)) == ["stop web on n1", "start web on n2"]
 

@@ -20,8 +20,9 @@ PROVEN = replace(LIKELY, takeover="proven")
 def started(
     *names: str, why: ReachReason = ReachReason.SILENCE, **attributes: str
 ) -> NodeStatusTable:
-    blank = OpRecord("", ("ocf", "pcsx", "dummy"), "", "start", 0, 1, 0, 0, "", 1, 1, 1, 0, 0, 5,
-                     0, "")  # fmt: skip
+    blank = OpRecord(
+        "", ("ocf", "pcsx", "dummy"), "", "start", 0, 1, 0, 0, "", 1, 1, 1, 0, 0, 5, 0, ""
+    )
     records = [replace(blank, resource=name, key=f"{name}_start_0") for name in names]
     return NodeStatusTable(
         Boot(3, 3), NodeHistory(records), {f"#{k}": v for k, v in attributes.items()}, why=why

@@ -49,9 +49,10 @@ def fuzz(name: str, given: argparse.Namespace) -> tuple[int, int]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(
-        "python -m tests.fuzz.inputs", description=__doc__,
+        "python -m tests.fuzz.inputs",
+        description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
-    )  # fmt: skip
+    )
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"{' '.join(FUZZ_TESTS)}; or all")
     parser.add_argument("--minutes", type=float, default=1, help="for each fuzz test")
     parser.add_argument("--seed", type=int, default=1)

@@ -52,10 +52,16 @@ def value_of(chance: Random, kind: Any) -> Any:
         return kind(**{f.name: value_of(chance, hints[f.name]) for f in fields(kind) if f.init})
     if issubclass(kind, Enum):
         return chance.choice(list(kind))
-    return chance.choice({
-        int: NUMBERS, bool: (False, True), float: (0.5, -1e300), NoneType: (None,),
-        str: ("", "n1", "é\0"), bytes: (b"", b"\xff" * 32),
-    }[kind])  # fmt: skip
+    return chance.choice(
+        {
+            int: NUMBERS,
+            bool: (False, True),
+            float: (0.5, -1e300),
+            NoneType: (None,),
+            str: ("", "n1", "é\0"),
+            bytes: (b"", b"\xff" * 32),
+        }[kind]
+    )
 
 
 def codecs(chance: Random) -> Iterator[object]:

@@ -42,10 +42,25 @@ def odd_value(chance: Random, like: Any) -> Any:
     """Return a value of JSON, mostly of the type of *like*."""
     if chance.random() < 0.6 and type(like) in (int, str):
         return chance.choice(NUMBERS if isinstance(like, int) else TEXTS)
-    return chance.choice((
-        None, True, 0.5, 2**64 - 1, [], {}, [[]], [None], {"name": 1}, [like], [like, like],
-        "\ud800", _MARK, chance.choice(NUMBERS), chance.choice(TEXTS),
-    ))  # fmt: skip
+    return chance.choice(
+        (
+            None,
+            True,
+            0.5,
+            2**64 - 1,
+            [],
+            {},
+            [[]],
+            [None],
+            {"name": 1},
+            [like],
+            [like, like],
+            "\ud800",
+            _MARK,
+            chance.choice(NUMBERS),
+            chance.choice(TEXTS),
+        )
+    )
 
 
 def spoiled_value(chance: Random, value: Any) -> Any:

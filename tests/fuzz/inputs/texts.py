@@ -31,16 +31,35 @@ from tests.test_patterns import random_pattern
 
 NOON = datetime(2030, 1, 31, 12, tzinfo=UTC)
 CONDITIONS = (
-    "a eq 1", "a gt integer 5", "a lt number 1.5", "a gte version 1.2.3", "defined a",
-    "date gt 2026-01-01", "date in_range 2026-01-31 to duration months=1 years=2 hours=3",
-    "date in_range 2026-01-01 to 2031-W05-3", "date-spec hours=9-16 weekdays=1-5 years=2030 moon=1",
-    "resource ocf:pcsx:dummy", "op monitor interval=10s",
-)  # fmt: skip
+    "a eq 1",
+    "a gt integer 5",
+    "a lt number 1.5",
+    "a gte version 1.2.3",
+    "defined a",
+    "date gt 2026-01-01",
+    "date in_range 2026-01-31 to duration months=1 years=2 hours=3",
+    "date in_range 2026-01-01 to 2031-W05-3",
+    "date-spec hours=9-16 weekdays=1-5 years=2030 moon=1",
+    "resource ocf:pcsx:dummy",
+    "op monitor interval=10s",
+)
 MOMENTS = (
-    "2026-01-31", "20260131", "2026-031", "2026-W05-3", "2026-01-31 12:30:59", "12:30", "T123059Z",
-    "2026-01-31T24:00:00+02:00", "2026-01-31 12:30:59.5 -0830", "P1Y2M3W4DT5H6M7S", "PT90M", "10s",
-    "1.5h", "-5min", "epoch",
-)  # fmt: skip
+    "2026-01-31",
+    "20260131",
+    "2026-031",
+    "2026-W05-3",
+    "2026-01-31 12:30:59",
+    "12:30",
+    "T123059Z",
+    "2026-01-31T24:00:00+02:00",
+    "2026-01-31 12:30:59.5 -0830",
+    "P1Y2M3W4DT5H6M7S",
+    "PT90M",
+    "10s",
+    "1.5h",
+    "-5min",
+    "epoch",
+)
 DIGITS = ("", "0", "00", "0000", "1", "0001", "24", "53", "60", "99", "366", "9999", "9" * 12,
           "9" * 25, "9" * 5000, "٣", "²", "-1")  # fmt: skip
 OF_PATTERNS = (

@@ -18,10 +18,26 @@ from tests.tools.support import answer
 from tests.tools.test_tools import FACTS
 
 NAMES = (
-    "standby", "shutdown", "maintenance", "terminate", "master-db", "fail-count-db#start_0",
-    "last-failure-db#start_0", "#watchdog", "#log", "#lost", "#private:fence-faults", "#set:a:b",
-    "#health-x", "#node-unfenced", "last-granted", "granted", "target-role", "ping", "rack",
-)  # fmt: skip
+    "standby",
+    "shutdown",
+    "maintenance",
+    "terminate",
+    "master-db",
+    "fail-count-db#start_0",
+    "last-failure-db#start_0",
+    "#watchdog",
+    "#log",
+    "#lost",
+    "#private:fence-faults",
+    "#set:a:b",
+    "#health-x",
+    "#node-unfenced",
+    "last-granted",
+    "granted",
+    "target-role",
+    "ping",
+    "rack",
+)
 SENSIBLE = {
     "node": ("n1", "n2", "n3"), "resource": ("db", "vm", "c", "db:1"), "ticket": ("t",),
     "lifetime": ("reboot", "forever", "PT1H"),
@@ -41,7 +57,7 @@ ELEMENTS = (
     b'<primitive id="db" class="ocf" provider="pcsx" type="dummy"><meta_attributes id="m">'
     b'<nvpair id="m1" name="priority" value="value++"/></meta_attributes></primitive>',
     b'<resources><group id="g"><primitive id="p" class="lsb" type="x"/></group></resources>',
-    b'<configuration><nodes/></configuration>',
+    b"<configuration><nodes/></configuration>",
     b'<diff format="2"><version><source epoch="0"/></version>'
     b'<change operation="create" path="/cib/configuration/resources" position="0">'
     b'<primitive id="p" class="lsb" type="x"/></change>'
@@ -49,7 +65,7 @@ ELEMENTS = (
     b'<change operation="delete" path="//utilization"/><change operation="modify" path="//op">'
     b'<change-list><change-attr name="interval" operation="set" value="5s"/></change-list>'
     b"</change></diff>",
-)  # fmt: skip
+)
 
 
 @cache

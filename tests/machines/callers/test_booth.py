@@ -44,8 +44,11 @@ def test_the_ticket_moves_after_the_loss_of_a_site(waiting_nodes: Cluster, figur
         machines.power_on(site)
         until(lambda: is_up(machines, site), PATIENCE_S, f"{site} has power")
         run("systemctl start pcsx", site)
-        until(lambda: "Started" in run("pcsx resource status booth-booth-service", site),
-              PATIENCE_S, f"boothd runs at {site}")  # fmt: skip
+        until(
+            lambda: "Started" in run("pcsx resource status booth-booth-service", site),
+            PATIENCE_S,
+            f"boothd runs at {site}",
+        )
 
     machines.everywhere("rm -f /etc/booth/booth.*")
     run(manual("pcsx booth setup"))
@@ -90,8 +93,11 @@ def test_the_ticket_moves_after_the_loss_of_a_site(waiting_nodes: Cluster, figur
     # The first site returns with the ticket in its log. It must not use it.
     since = run("date +@%s", "n2").strip()
     bring_back("n1")
-    until(lambda: SITES["n2"] in machines.run("n1", "booth list", check=False).out,
-          PATIENCE_S, "the first site learns the ticket's owner")  # fmt: skip
+    until(
+        lambda: SITES["n2"] in machines.run("n1", "booth list", check=False).out,
+        PATIENCE_S,
+        "the first site learns the ticket's owner",
+    )
     assert serving() == ["n2"]
     assert "start shop" not in run(f"journalctl --no-pager --since {since} -u pcsx")
 

@@ -58,8 +58,9 @@ class Mirror:
         nodes += f" UP_TO_DATE_NODES=0x{3 if peer_disk == 'UpToDate' else 1}"
         self.cluster.run(
             f"echo {disk} {peer_disk} >/run/disks; echo ' 0: cs:WFConnection ro:Primary/Unknown "
-            f"ds:{disk}/{peer_disk} C r-----' >/run/proc-drbd", node,
-        )  # fmt: skip
+            f"ds:{disk}/{peer_disk} C r-----' >/run/proc-drbd",
+            node,
+        )
         began = time.monotonic()
         ran = self.cluster.machines.run(
             node,

@@ -8,8 +8,11 @@ MONITORED = history("x", operation("x", "start", 2), operation("x", "monitor", 3
 def test_a_resource_that_may_migrate_moves_alive() -> None:
     decision = Decision(cluster(LIVE, constraints=AWAY, histories={"a": MONITORED}))
     assert decision.real == [
-        "migrate_from x b", "migrate_to x a", "monitor=10000 x b", "stop x a",
-    ]  # fmt: skip
+        "migrate_from x b",
+        "migrate_to x a",
+        "monitor=10000 x b",
+        "stop x a",
+    ]
     assert decision.before("migrate_from x b") == ["migrate_to x a"]
     assert decision.before("stop x a") == ["migrate_from x b", "migrate_to x a"]
     step = decision.step("migrate_to x a")

@@ -31,8 +31,12 @@ def test_every_instance_of_a_unique_clone_is_probed_everywhere() -> None:
 def test_members_of_a_group_are_probed_one_by_one() -> None:
     cib = cluster(group("g", primitive("x"), primitive("y")), probed=False)
     assert Decision(cib).before("start y a") == [
-        "probe x a", "probe x b", "probe y a", "probe y b", "start x a",
-    ]  # fmt: skip
+        "probe x a",
+        "probe x b",
+        "probe y a",
+        "probe y b",
+        "start x a",
+    ]
 
 
 def test_a_location_can_forbid_the_question() -> None:

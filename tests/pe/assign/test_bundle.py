@@ -46,8 +46,11 @@ def test_no_node_has_more_containers_than_allowed():
     work = bundle_work(4)
     assign(work, work.by_id["b"])
     assert sorted(map(str, places(work, *(f"b-docker-{n}" for n in range(4))))) == [
-        "None", "a", "b", "c",
-    ]  # fmt: skip
+        "None",
+        "a",
+        "b",
+        "c",
+    ]
 
 
 def test_asked_again_a_bundle_tells_its_scores_again_and_nothing_moves():

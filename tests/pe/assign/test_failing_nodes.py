@@ -166,9 +166,11 @@ def test_no_running_service_loses_its_capacity(capacity: int, expected: str):
 
     cib = rated(
         sized("web", "priority=10") + sized("batch", "resource-stickiness=1"),
-        {"b": "web"}, location("web", "b", 100),
-        histories={"c": started("batch")}, options="placement-strategy=utilization",
-    )  # fmt: skip
+        {"b": "web"},
+        location("web", "b", 100),
+        histories={"c": started("batch")},
+        options="placement-strategy=utilization",
+    )
     text = cib.to_bytes().decode()
     for node in "bc":
         size, start = (

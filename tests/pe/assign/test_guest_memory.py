@@ -67,9 +67,12 @@ def test_guests_with_higher_priority_get_the_memory_and_start_first():
 def test_overcommitted_host_keeps_its_guests_and_services(strategy):
     web = small.primitive("web", meta="resource-stickiness=1")
     cib = hosts(
-        {"v1": 8, "v2": 8, "new": 9}, {"a": "v1 v2 web"}, meta={"new": "priority=9"}, more=web,
+        {"v1": 8, "v2": 8, "new": 9},
+        {"a": "v1 v2 web"},
+        meta={"new": "priority=9"},
+        more=web,
         options=f"placement-strategy={strategy}",
-    )  # fmt: skip
+    )
     assert decided(cib) == []
 
 
@@ -77,9 +80,10 @@ def test_guest_without_room_elsewhere_stays_on_its_host_with_its_storage():
     cib = hosts(
         {"v1": 6, "v2": 6, "v3": 6, "small": 2},
         {"a": "v1 small fs", "b": "v2 fs", "c": "v3 fs"},
-        standby="a", more=small.clone("storage", small.primitive("fs")),
+        standby="a",
+        more=small.clone("storage", small.primitive("fs")),
         constraints=small.order("storage", "v1"),
-    )  # fmt: skip
+    )
     assert decided(cib) == ["migrate_from small b", "migrate_to small a", "stop small a"]
     work = working_set(cib, NOON)
     decide(work)

@@ -71,9 +71,10 @@ def test_an_order_that_names_nothing_is_noticed_and_ignored(constraint: str) -> 
 
 def test_naming_a_clones_primitive_that_a_history_knows_means_the_whole_clone() -> None:
     cib = cluster(
-        clone("c", primitive("x")) + primitive("y"), constraints=order("x", "y"),
+        clone("c", primitive("x")) + primitive("y"),
+        constraints=order("x", "y"),
         histories={"a": stopped("x")},
-    )  # fmt: skip
+    )
     assert Decision(cib).before("start y a") == ["start x:0 a", "start x:1 b"]
 
 

@@ -129,10 +129,15 @@ def _add_colocation(chance: Random, scenario: Scenario, id: str) -> None:
     role = ANY if role == UNPROMOTED else role
     scenario.constraints.append(
         _element(
-            "rsc_colocation", id=id, rsc=rsc, rsc_role=role, with_rsc=with_rsc,
-            with_rsc_role=with_role, score=score,
+            "rsc_colocation",
+            id=id,
+            rsc=rsc,
+            rsc_role=role,
+            with_rsc=with_rsc,
+            with_rsc_role=with_role,
+            score=score,
         )
-    )  # fmt: skip
+    )
     if "INFINITY" in score:
         scenario.colocations.append((rsc, role, with_rsc, with_role, score == "INFINITY"))
 
@@ -145,10 +150,14 @@ def _add_order(chance: Random, scenario: Scenario, id: str) -> None:
     )
     scenario.constraints.append(
         _element(
-            "rsc_order", id=id, first=first, first_action=first_action, then=then,
+            "rsc_order",
+            id=id,
+            first=first,
+            first_action=first_action,
+            then=then,
             then_action=then_action,
         )
-    )  # fmt: skip
+    )
     scenario.orders.append((first, first_action, then, then_action))
 
 

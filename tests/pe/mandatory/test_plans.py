@@ -47,9 +47,11 @@ def test_group_avoids_two_resources_although_its_member_has_a_colocation():
     ) + "".join(
         f'<rsc_colocation id="with-{other}" rsc="{name}" with-rsc="{other}" score="{score}"/>'
         for name, other, score in (
-            ("app", "backup", "-INFINITY"), ("app", "reports", "-INFINITY"), ("ip", "cache", 100),
+            ("app", "backup", "-INFINITY"),
+            ("app", "reports", "-INFINITY"),
+            ("ip", "cache", 100),
         )
-    )  # fmt: skip
+    )
     resources = "".join(map(primitive, hosts)) + group("app", primitive("ip"), primitive("web"))
     actions = small.decided(small.cluster(resources, nodes="a b c", constraints=constraints))
     assert {"start ip c", "start web c"} <= set(actions)

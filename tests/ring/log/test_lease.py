@@ -249,8 +249,11 @@ def test_stamps_and_answers_of_a_restarted_node_do_not_count_in_open_rounds() ->
 
 def test_seen_lease_never_shrinks_within_its_term() -> None:
     seen = SeenLease()
-    for stamp, lease_ms, expected in ((100, 2400, (2500, 100)), (50, 100, (2500, 100)),
-                                      (300, 2400, (2700, 300))):  # fmt: skip
+    for stamp, lease_ms, expected in (
+        (100, 2400, (2500, 100)),
+        (50, 100, (2500, 100)),
+        (300, 2400, (2700, 300)),
+    ):
         message = decode(encode(App(1000, 0, 0, 0, 1, lease_ms, ((2, stamp),), ())))
         seen.see(message.term, stamp, message.lease_ms)
         assert seen == SeenLease(1000, *expected)

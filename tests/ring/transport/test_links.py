@@ -21,9 +21,14 @@ def paths(*priorities: int) -> PeerLinks:
 def beat(link: Link, number: int, now_ms: int, *, rtt_ms: int = 1) -> None:
     link.heard_ms = now_ms
     link.record_heartbeat(
-        number=number, sent_ms=now_ms, echo_ms=now_ms - rtt_ms, held_ms=0, reaches=True,
-        size=1200, now_ms=now_ms,
-    )  # fmt: skip
+        number=number,
+        sent_ms=now_ms,
+        echo_ms=now_ms - rtt_ms,
+        held_ms=0,
+        reaches=True,
+        size=1200,
+        now_ms=now_ms,
+    )
 
 
 def test_the_first_of_equal_links_is_the_best() -> None:
@@ -106,7 +111,7 @@ def test_one_lost_heartbeat_in_forty_marks_a_lossy_link() -> None:
     link = paths(0).links[0]
     hear = partial(
         link.record_heartbeat, sent_ms=1, echo_ms=0, held_ms=0, reaches=True, size=0, now_ms=1
-    )  # fmt: skip
+    )
     hear(number=1)
     assert not link.is_lossy
     hear(number=3)
@@ -128,5 +133,7 @@ def test_the_largest_packet_is_remembered_for_a_while_only() -> None:
 def test_every_larger_size_is_probed_now_and_then_and_the_first_never() -> None:
     sizes = [paths(0, 0).links[1].probe_size(number) for number in range(1000)]
     assert {size: sizes.count(size) for size in set(sizes)} == {
-        0: 960, PACKET_SIZES[1]: 20, PACKET_SIZES[2]: 20,
-    }  # fmt: skip
+        0: 960,
+        PACKET_SIZES[1]: 20,
+        PACKET_SIZES[2]: 20,
+    }

@@ -58,9 +58,17 @@ def association(
 ) -> Association:
     chance = Random(me)
     local = LocalIdentity(
-        me, Boot(1, me), secret_of(me), (psk,), b"c", 7,
-        chance.randbytes, ciphers, level=level, features=features,
-    )  # fmt: skip
+        me,
+        Boot(1, me),
+        secret_of(me),
+        (psk,),
+        b"c",
+        7,
+        chance.randbytes,
+        ciphers,
+        level=level,
+        features=features,
+    )
     directory: Directory = {}
     return Association(local, ring_of(2).node(3 - me), directory, count(1))
 

@@ -67,12 +67,22 @@ def test_update_replaces_the_recipes_values_and_keeps_the_administrators(shell: 
 @pytest.mark.parametrize(
     "values",
     [
-        "port=80", "command=/a unit=a", "unit=a user=b", "command=+/a", "command=./a",
-        "command=A=1", 'command="/a \'b"', "command=/a port=65536", "command=/a url=health",
-        "command=/a 'directory=/b\nUser=root'", "command=/a env_file=b", "command=/a nic=eth0",
-        "command=/a stop_timeout=0", "command=/a 'url=/\"\nproperty a=b'",
+        "port=80",
+        "command=/a unit=a",
+        "unit=a user=b",
+        "command=+/a",
+        "command=./a",
+        "command=A=1",
+        'command="/a \'b"',
+        "command=/a port=65536",
+        "command=/a url=health",
+        "command=/a 'directory=/b\nUser=root'",
+        "command=/a env_file=b",
+        "command=/a nic=eth0",
+        "command=/a stop_timeout=0",
+        "command=/a 'url=/\"\nproperty a=b'",
     ],
-)  # fmt: skip
+)
 def test_invalid_values_are_refused(shell: Shell, values: str):
     shell.must("resource create other ocf:pcsx:dummy --force")
     answer = shell("recipe app shop --json", *shlex.split(values)).json
@@ -134,10 +144,12 @@ def test_longer_stop_timeout_raises_the_operations_timeout(shell: Shell):
 @pytest.mark.parametrize(
     ("old", "new", "id"),
     [
-        ("shop", "store", "shop"), ("shop", "store", "store"),
-        ("shop-server", "worker", "shop"), ("shop-ip", "vip", "shop"),
+        ("shop", "store", "shop"),
+        ("shop", "store", "store"),
+        ("shop-server", "worker", "shop"),
+        ("shop-ip", "vip", "shop"),
     ],
-)  # fmt: skip
+)
 def test_renamed_part_is_refused_with_the_command_that_restores_it(shell: Shell, old, new, id):
     shell.must(FULL, f"configure rename {old} {new}")
     ran = shell(FULL.replace("app shop", f"app {id} --update"))

@@ -186,10 +186,11 @@ def test_a_quorum_device_in_a_corosync_conf(shell: Shell, tmp_path: Path):
     assert "two_node" not in file.read_text()
     shown = json.loads(shell(f"cluster config --corosync_conf {file} --json").out)["data"]
     assert shown["quorum_device"] == {
-        "model": "net", "model_options": {"algorithm": "ffsplit", "host": "q"},
+        "model": "net",
+        "model_options": {"algorithm": "ffsplit", "host": "q"},
         "generic_options": {"sync_timeout": "30000", "votes": "1"},
         "heuristics_options": {"mode": "on"},
-    }  # fmt: skip
+    }
     assert "already" in shell(f"quorum device add --corosync_conf {file} {device}").err
     shell.must(f"quorum device remove --corosync_conf {file}")
     assert "host" in shell(f"quorum device add --corosync_conf {file} model net algorithm=lms").err

@@ -67,9 +67,13 @@ def test_each_link_works_without_a_daemon(
 
 
 NEEDS_CLUSTER = (
-    "attrd_updater", "cibsecret", "corosync-cfgtool", "corosync-quorumtool", "pcsd",
+    "attrd_updater",
+    "cibsecret",
+    "corosync-cfgtool",
+    "corosync-quorumtool",
+    "pcsd",
     "stonith_admin",
-)  # fmt: skip
+)
 _CIB = "Could not connect to the CIB: Transport endpoint is not connected"
 WITHOUT_CLUSTER = {
     "attrd_updater": ("-n x -U 1", 102, "Could not connect to attrd: Connection refused"),
@@ -146,7 +150,9 @@ def test_a_reader_that_has_seen_enough_is_no_fault(shell: Shell):
     name = "from pcsx.tools.main import main; import sys; sys.exit(main('crm_mon', ['-1']))"
     ran = subprocess.run(
         f"{sys.executable} -c {shlex.quote(name)} | true",
-        shell=True, capture_output=True, env={**os.environ, "CIB_file": str(shell.path)},
+        shell=True,
+        capture_output=True,
+        env={**os.environ, "CIB_file": str(shell.path)},
         check=False,
-    )  # fmt: skip
+    )
     assert not ran.stderr

@@ -21,11 +21,18 @@ COUNTS = b"".join(
     )
     + b"</instance_attributes></transient_attributes></node_state>"
     for node, pairs in (
-        (1, ((b"fail-count-web#monitor_10000", b"2"), (b"last-failure-web#monitor_10000", b"9"),
-             (b"fail-count-web#start_0", b"1"), (b"fail-count-db#stop_0", b"INFINITY"))),
+        (
+            1,
+            (
+                (b"fail-count-web#monitor_10000", b"2"),
+                (b"last-failure-web#monitor_10000", b"9"),
+                (b"fail-count-web#start_0", b"1"),
+                (b"fail-count-db#stop_0", b"INFINITY"),
+            ),
+        ),
         (2, ((b"fail-count-web#monitor_10000", b"3"),)),
     )
-)  # fmt: skip
+)
 RESOURCES = b"".join(
     b'<primitive id="%s" class="ocf" provider="test" type="Service"/>' % id
     for id in (b"web", b"db")
@@ -55,14 +62,18 @@ def test_counts_are_summed_over_a_nodes_operations(failing: Shell, noun: str) ->
     ("words", "expected"),
     [
         ("web node=n2", "Failcounts for resource 'web' on node 'n2'\n  n2: 3\n"),
-        ("node=n1 operation=stop",
-         "Failcounts for operation 'stop' of resource 'db' on node 'n1'\n  n1: INFINITY\n"),
-        ("web operation=monitor interval=10s node=n1",
-         "Failcounts for operation 'monitor' with interval '10s' of resource 'web' on node 'n1'"
-         "\n  n1: 2\n"),
+        (
+            "node=n1 operation=stop",
+            "Failcounts for operation 'stop' of resource 'db' on node 'n1'\n  n1: INFINITY\n",
+        ),
+        (
+            "web operation=monitor interval=10s node=n1",
+            "Failcounts for operation 'monitor' with interval '10s' of resource 'web' on node 'n1'"
+            "\n  n1: 2\n",
+        ),
         ("db node=n2", "No failcounts for resource 'db' on node 'n2'\n"),
     ],
-)  # fmt: skip
+)
 def test_counts_are_filtered(failing: Shell, words: str, expected: str) -> None:
     assert failing(f"resource failcount show {words}").out == expected
 
@@ -116,12 +127,16 @@ class Desk:
     ("words", "given", "wish", "expected"),
     [
         ("", {}, Cleanup(), "Cleaned up all resources on all nodes"),
-        ("web node=n1 operation=monitor interval=10s", {},
-         Cleanup("web", "n1", False, "monitor", 10_000), "Cleaned up web on n1"),
+        (
+            "web node=n1 operation=monitor interval=10s",
+            {},
+            Cleanup("web", "n1", False, "monitor", 10_000),
+            "Cleaned up web on n1",
+        ),
         ("web", {"strict": True}, Cleanup("web", strict=True), "Cleaned up web on all nodes"),
         ("web:0", {"node": "n2"}, Cleanup("web:0", "n2"), "Cleaned up web:0 on n2"),
     ],
-)  # fmt: skip
+)
 def test_cleanup_asks_for_what_its_words_say(
     failing: Shell, words: str, given: dict[str, Any], wish: Cleanup, expected: str
 ) -> None:
@@ -166,9 +181,15 @@ STORY = {
     "stderr": "", "evidence": "12 sleep 60: sleeping", "traced": False,
 }  # fmt: skip
 FAILED = {
-    "resource": "web", "node": "n2", "task": "monitor", "interval_ms": 10_000, "exit_code": 7,
-    "op_status": 0, "reason": "gone", "at": "1970-01-01T00:00:09+00:00",
-}  # fmt: skip
+    "resource": "web",
+    "node": "n2",
+    "task": "monitor",
+    "interval_ms": 10_000,
+    "exit_code": 7,
+    "op_status": 0,
+    "reason": "gone",
+    "at": "1970-01-01T00:00:09+00:00",
+}
 
 
 def test_what_is_on_record_and_no_more_kept_is_told_beside_what_is_known():
@@ -184,9 +205,11 @@ def test_a_story_tells_of_the_timeout_and_rules_no_screen():
     lines = trace.record_lines(STORY)
     assert lines[0].endswith("n1: db start: did not finish within 20 s")
     assert lines[1:] == [
-        "  shortly before the timeout:", "    12 sleep 60: sleeping",
-        "  last stdout:", "    a?[2Jb?",
-    ]  # fmt: skip
+        "  shortly before the timeout:",
+        "    12 sleep 60: sleeping",
+        "  last stdout:",
+        "    a?[2Jb?",
+    ]
 
 
 class Json(Desk):
@@ -200,8 +223,10 @@ class Json(Desk):
             return {"history": []}
         if isinstance(request, GetEvents):
             return NO_HISTORY
-        return {"node": request.node, "stories": [STORY, {**STORY, "traced": True, "status": 0,
-                                                          "rc": 0, "task": "stop"}]}  # fmt: skip
+        return {
+            "node": request.node,
+            "stories": [STORY, {**STORY, "traced": True, "status": 0, "rc": 0, "task": "stop"}],
+        }
 
     def print(self, text: str) -> None:
         self.printed += f"{text}\n"

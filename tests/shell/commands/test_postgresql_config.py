@@ -24,20 +24,24 @@ def test_parameters_are_set_changed_and_removed(db):
     assert db("postgresql set Work_Mem='8MB' jit=off", "archive_command=cp '%p' /a").status == 0
     db.must("postgresql set db jit= password_encryption=md5")
     assert shown(db)["settings"] == {
-        "archive_command": "cp '%p' /a", "password_encryption": "md5", "work_mem": "8MB",
-    }  # fmt: skip
+        "archive_command": "cp '%p' /a",
+        "password_encryption": "md5",
+        "work_mem": "8MB",
+    }
     assert db("postgresql set work_mem=8MB --json").json["changed"] is False
 
 
 @pytest.mark.parametrize(
     "words",
     [
-        ("set", "work_mem=1MB", "port=1"), ("set", "wal_level=minimal", "--force"),
-        ("hba", "add", "host", "all", "all", "all", "md5"), ("hba", "set", "db"),
+        ("set", "work_mem=1MB", "port=1"),
+        ("set", "wal_level=minimal", "--force"),
+        ("hba", "add", "host", "all", "all", "all", "md5"),
+        ("hba", "set", "db"),
         ("hba", "add", "local all all peer\nhost all all all trust"),
         ("hba", "delete", "local all all peer"),
     ],
-)  # fmt: skip
+)
 def test_bad_input_changes_nothing(db, words):
     before = db.cib
     assert db("postgresql", *words).status == 1

@@ -157,10 +157,16 @@ def test_pgsql_gets_debian_s_layout_and_stays_on_its_nodes():
     text, findings = surveyed("pgsql ip=192.0.2.81 nodes=n1,n2", machine("n1", POSTGRESQL))
     assert not findings
     for part in (
-        f"pgdata={DATA} ", f"config={ETC}/postgresql.conf ", "socketdir=/var/run/postgresql ",
-        'node_list="n1 n2"', "pgport=5433", "logfile=/var/log/postgresql/", "clone-max=2",
-        "location x-nodes x resource-discovery=never", "pcsx-skip-checks=agent",
-    ):  # fmt: skip
+        f"pgdata={DATA} ",
+        f"config={ETC}/postgresql.conf ",
+        "socketdir=/var/run/postgresql ",
+        'node_list="n1 n2"',
+        "pgport=5433",
+        "logfile=/var/log/postgresql/",
+        "clone-max=2",
+        "location x-nodes x resource-discovery=never",
+        "pcsx-skip-checks=agent",
+    ):
         assert part in text
 
 
@@ -248,11 +254,16 @@ def test_valid_value_reaches_the_configuration_as_text(words: str, value: str):
 @pytest.mark.parametrize(
     ("name", "key", "text"),
     [
-        ("nfs", "clients", '*" x="'), ("nfs", "clients", "$(id)"), ("web", "statusurl", "a?b c"),
-        ("web", "statusurl", "a;b"), ("redis", "config", "/a&b"), ("galera", "data", "~/db"),
-        ("filesystem", "device", "UUID=../x"), ("filesystem", "directory", "/srv/*"),
+        ("nfs", "clients", '*" x="'),
+        ("nfs", "clients", "$(id)"),
+        ("web", "statusurl", "a?b c"),
+        ("web", "statusurl", "a;b"),
+        ("redis", "config", "/a&b"),
+        ("galera", "data", "~/db"),
+        ("filesystem", "device", "UUID=../x"),
+        ("filesystem", "directory", "/srv/*"),
     ],
-)  # fmt: skip
+)
 def test_value_with_syntax_is_refused(name: str, key: str, text: str):
     assert list(RECIPES[name].check_characters(key, text))
 

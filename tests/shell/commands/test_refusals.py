@@ -36,9 +36,12 @@ def test_brackets_around_the_same_word_join_in_rules_about_nodes(shell: Shell) -
 
 
 @pytest.mark.parametrize(
-    "text", ["(resource ::A or resource ::B) or resource ::C",
-             "resource ::A or (resource ::B or resource ::C)"],
-)  # fmt: skip
+    "text",
+    [
+        "(resource ::A or resource ::B) or resource ::C",
+        "resource ::A or (resource ::B or resource ::C)",
+    ],
+)
 def test_brackets_make_a_rule_of_their_own_in_defaults(shell: Shell, text: str) -> None:
     assert shell("resource defaults set create meta x=1 rule", text).status == 0
     assert [len(rule) for rule in shell.cib.tree.iter("rule")] == [2, 2]
@@ -72,20 +75,26 @@ def test_text_shows_primitives_then_groups_then_clones(shell: Shell) -> None:
 
 def test_levels_are_told_as_json_and_as_the_commands_that_make_them(shell: Shell) -> None:
     device = "stonith create f fence_test ip=1 pcmk_host_list=n1"
-    again = ["stonith level add 1 n1 f", "stonith level add 2 regexp%n.* f",
-             "stonith level add 3 attrib%rack=1 f id=mine"]  # fmt: skip
+    again = [
+        "stonith level add 1 n1 f",
+        "stonith level add 2 regexp%n.* f",
+        "stonith level add 3 attrib%rack=1 f id=mine",
+    ]
     shell.must(device, *again)
     answer = shell("stonith level config --output-format json").json
     assert answer == {
         "target_node": [{"target": "n1", "id": "fl-n1-1", "index": 1, "devices": ["f"]}],
-        "target_regex": [
-            {"target_pattern": "n.*", "id": "fl-n.-2", "index": 2, "devices": ["f"]}
-        ],
+        "target_regex": [{"target_pattern": "n.*", "id": "fl-n.-2", "index": 2, "devices": ["f"]}],
         "target_attribute": [
-            {"target_attribute": "rack", "target_value": "1", "id": "mine", "index": 3,
-             "devices": ["f"]}
+            {
+                "target_attribute": "rack",
+                "target_value": "1",
+                "id": "mine",
+                "index": 3,
+                "devices": ["f"],
+            }
         ],
-    }  # fmt: skip
+    }
     before = shell.ids("fencing-level")
     commands = shell("stonith level config --output-format cmd").out.replace("'", "").split(";")
     shell.must("stonith level clear", *(line.strip().removeprefix("pcs ") for line in commands))

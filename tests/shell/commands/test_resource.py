@@ -14,8 +14,10 @@ SERVICE = "resource create web ocf:test:Service path=/srv"
 def test_a_new_resource_gets_the_operations_that_its_agent_advises(shell: Shell) -> None:
     shell.must(SERVICE)
     assert shell.ids("op") == [
-        "web-monitor-interval-15s", "web-start-interval-0s", "web-stop-interval-0s",
-    ]  # fmt: skip
+        "web-monitor-interval-15s",
+        "web-start-interval-0s",
+        "web-stop-interval-0s",
+    ]
     assert shell.at("web-stop-interval-0s")["timeout"] == "40s"
 
 
@@ -75,9 +77,16 @@ def test_options_may_stand_anywhere(shell: Shell) -> None:
 
 def test_after_two_dashes_everything_is_a_word(shell: Shell) -> None:
     ran = shell.bare(
-        "--force", "-f", str(shell.path), "--", "resource", "create", "x", "ocf:test:Service",
+        "--force",
+        "-f",
+        str(shell.path),
+        "--",
+        "resource",
+        "create",
+        "x",
+        "ocf:test:Service",
         "path=--force",
-    )  # fmt: skip
+    )
     assert ran.status == 0
     assert shell.at("x-instance_attributes-path")["value"] == "--force"
 
@@ -136,8 +145,10 @@ def test_updating_with_an_empty_value_removes_and_keeps_the_rest(shell: Shell) -
     shell.must(f"{SERVICE} level=4", "resource update web level= op monitor timeout=9s")
     assert shell.ids("nvpair") == ["web-instance_attributes-path"]
     assert shell.at("web-monitor-interval-60s") == {
-        "name": "monitor", "interval": "60s", "timeout": "9s",
-    }  # fmt: skip
+        "name": "monitor",
+        "interval": "60s",
+        "timeout": "9s",
+    }
 
 
 def test_a_required_parameter_cannot_be_removed(shell: Shell) -> None:

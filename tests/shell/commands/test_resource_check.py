@@ -145,10 +145,16 @@ def test_passwords_stay_hidden(web: Shell, monkeypatch):
         f"resource check add web {URL} --json",
         f"resource check add web {URL}",
         f"resource check add web {URL} misses=2 --idempotent",
-        "resource check list", "resource check list --json", "resource config",
-        "config", "configure show", "status --json",
-        "simulate", "why web", f"resource check remove web {URL} --json",
-    ]  # fmt: skip
+        "resource check list",
+        "resource check list --json",
+        "resource config",
+        "config",
+        "configure show",
+        "status --json",
+        "simulate",
+        "why web",
+        f"resource check remove web {URL} --json",
+    ]
     for line in lines:
         ran = web(line)
         assert "s3cret" not in ran.out + ran.err and "t0ken" not in ran.out + ran.err, line

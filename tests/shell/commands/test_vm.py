@@ -115,24 +115,43 @@ def test_recipe_keeps_virtual_domain_where_the_new_agent_cannot_run():
             "/local is on the node's local disk",
             True,
         ),
-        ("<disk><driver type='qcow2'/><source file='/shared/top'/></disk>", "",
-         {"files": {"/shared/top": "middle qcow2", "/shared/middle": "/base raw"}},
-         "backing file /base does not exist", False),
+        (
+            "<disk><driver type='qcow2'/><source file='/shared/top'/></disk>",
+            "",
+            {"files": {"/shared/top": "middle qcow2", "/shared/middle": "/base raw"}},
+            "backing file /base does not exist",
+            False,
+        ),
         ("<interface type='bridge'><source bridge='br1'/></interface>", "", {}, "br1", False),
         ("<interface type='network'><source network='lan'/></interface>", "", {}, "lan", False),
-        ("<tpm><backend type='emulator'><source path='/shared/a'/></backend></tpm>", "", {},
-         "deletes the guest's TPM", True),
+        (
+            "<tpm><backend type='emulator'><source path='/shared/a'/></backend></tpm>",
+            "",
+            {},
+            "deletes the guest's TPM",
+            True,
+        ),
         ("", "<os><nvram>/vars.fd</nvram></os>", {}, "NVRAM /vars.fd is on the node's local", True),
         ("", "", {"files": {"/etc/libvirt/qemu/autostart/vm1.xml": ""}}, "at boot", True),
         ("", "", {"errors": {"///system uri": "refused"}}, "not responding (refused)", False),
         ("", "", {"errors": {"--virttype=kvm": "no KVM"}}, "type of guest (no KVM)", False),
-        ("", "<cpu><model>EPYC</model></cpu>", {"errors": {"compare": "incompatible: avx"}},
-         "CPU model (incompatible: avx)", False),
+        (
+            "",
+            "<cpu><model>EPYC</model></cpu>",
+            {"errors": {"compare": "incompatible: avx"}},
+            "CPU model (incompatible: avx)",
+            False,
+        ),
         ("", "", {"errors": {"//n2/system?no_tty=1": "denied"}}, "cannot log in to n2", True),
-        ("", "<cpu mode='host-passthrough'/>",
-         {"errors": {"n2/system?no_tty=1 hypervisor-cpu": "incompatible"}}, "n2 lacks", True),
+        (
+            "",
+            "<cpu mode='host-passthrough'/>",
+            {"errors": {"n2/system?no_tty=1 hypervisor-cpu": "incompatible"}},
+            "n2 lacks",
+            True,
+        ),
     ],
-)  # fmt: skip
+)
 def test_recipe_and_readiness_of_both_agents_report_what_a_host_lacks(
     devices: str, more: str, options: dict, message: str, is_risk: bool
 ):

@@ -14,9 +14,17 @@ from pcsx.shell.crm.recipes.catalog import RECIPES
 from tests.shell.support import Shell
 
 FILLED = {
-    "id": "x", "ip": "192.0.2.7", "device": "/dev/sdb1", "directory": "/srv", "resource": "r0",
-    "unit": "postgresql", "nodes": "n1,n2", "vg": "shared", "lv": "data", "config": "/etc/x.xml",
-}  # fmt: skip
+    "id": "x",
+    "ip": "192.0.2.7",
+    "device": "/dev/sdb1",
+    "directory": "/srv",
+    "resource": "r0",
+    "unit": "postgresql",
+    "nodes": "n1,n2",
+    "vg": "shared",
+    "lv": "data",
+    "config": "/etc/x.xml",
+}
 
 
 @pytest.mark.parametrize("name", sorted(name for name, recipe in RECIPES.items() if recipe.text))
@@ -71,8 +79,10 @@ def test_booth_s_files_hold_what_was_said_and_refuse_what_cannot_be(
     assert booth("setup sites 192.0.2.1 192.0.2.2 arbitrators 192.0.2.3") == 1
     assert booth("ticket add T1 expire=100 timeout=5") == 0
     assert (booth("ticket add T1"), booth("ticket add T2 foo=1"), booth("ticket add a_b")) == (
-        1, 1, 1,
-    )  # fmt: skip
+        1,
+        1,
+        1,
+    )
     assert conf.read_text() == (
         f"authfile = {key}\nsite = 192.0.2.1\nsite = 192.0.2.2\narbitrator = 192.0.2.3\n"
         'ticket = "T1"\n  expire = 100\n  timeout = 5\n'
@@ -207,8 +217,11 @@ def test_a_move_for_a_time_has_the_fields_ids(shell: Shell) -> None:
     made = shell.cib.tree.find(".//constraints/rsc_location")
     assert made is not None
     assert [e.get("id") for e in made.iter()] == [
-        "cli-prefer-a", "cli-prefer-rule-a", "cli-prefer-expr-a", "cli-prefer-lifetime-end-a",
-    ]  # fmt: skip
+        "cli-prefer-a",
+        "cli-prefer-rule-a",
+        "cli-prefer-expr-a",
+        "cli-prefer-lifetime-end-a",
+    ]
 
 
 CHECKS_ITSELF = """#!/bin/sh

@@ -162,8 +162,12 @@ def test_sections_may_come_in_any_order_and_again() -> None:
 
 def test_a_line_goes_on_after_a_backslash_and_in_an_open_quote() -> None:
     assert [is_unfinished(text) for text in ("a \\", "a 'b", 'a "b\n', "a", "a 'b'")] == [
-        True, True, True, False, False,
-    ]  # fmt: skip
+        True,
+        True,
+        True,
+        False,
+        False,
+    ]
     (line,) = typed_lines("a \\\n b")
     assert line.texts == ["a", "b"]
 

@@ -62,9 +62,14 @@ def daemon(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[str
 
 @pytest.mark.parametrize(
     "line",
-    ["x ocf:t:Service ''", "x ocf:t:Service pa", "x ocf:t:Service level=1 ''",
-     "x ocf:t:Service path=/a level=2 p", "x ocf:t:Service old"],
-)  # fmt: skip
+    [
+        "x ocf:t:Service ''",
+        "x ocf:t:Service pa",
+        "x ocf:t:Service level=1 ''",
+        "x ocf:t:Service path=/a level=2 p",
+        "x ocf:t:Service old",
+    ],
+)
 def test_it_offers_the_parameters_that_the_whole_shell_offers(
     daemon: list[str], line: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -86,11 +91,16 @@ def test_an_agent_takes_the_same_where_a_file_is_worked_on(
 
 @pytest.mark.parametrize(
     "line",
-    ["resource create x ocf:t:", "resource create x ocf:t:Service op mon",
-     "resource create x ocf:t:Service path=/", "resource create --force x ocf:t:Service p",
-     "stonith create x fence_t p",
-     "resource create x ocf:t:Other p", "resource update x p"],
-)  # fmt: skip
+    [
+        "resource create x ocf:t:",
+        "resource create x ocf:t:Service op mon",
+        "resource create x ocf:t:Service path=/",
+        "resource create --force x ocf:t:Service p",
+        "stonith create x fence_t p",
+        "resource create x ocf:t:Other p",
+        "resource update x p",
+    ],
+)
 def test_what_it_does_not_know_is_left_to_the_whole_shell(
     daemon: list[str], line: str, capsys: pytest.CaptureFixture[str]
 ) -> None:

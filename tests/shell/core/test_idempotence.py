@@ -68,11 +68,16 @@ def test_what_is_there_otherwise_is_a_conflict_that_update_solves(
 @pytest.mark.parametrize(
     "line",
     [
-        "resource delete nosuch", "tag delete nosuch", "constraint delete nosuch",
-        "acl role delete nosuch", "alert delete nosuch", "stonith delete nosuch",
-        "resource unclone a", "property unset batch-limit",
+        "resource delete nosuch",
+        "tag delete nosuch",
+        "constraint delete nosuch",
+        "acl role delete nosuch",
+        "alert delete nosuch",
+        "stonith delete nosuch",
+        "resource unclone a",
+        "property unset batch-limit",
     ],
-)  # fmt: skip
+)
 def test_what_is_gone_counts_as_deleted(shell: Shell, line: str) -> None:
     shell.must(*BASE)
     assert shell(line).status == 1

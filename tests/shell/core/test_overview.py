@@ -11,9 +11,15 @@ from tests.shell.support import Shell, shell
 __all__ = ["shell"]
 
 ALIASES = {
-    "client": "host", "confirm": "config keep", "explain": "help CODE", "host": "cluster node",
-    "pcsd": "status", "qdevice": "quorum witness", "ra": "agent", "site": "ticket",
-}  # fmt: skip
+    "client": "host",
+    "confirm": "config keep",
+    "explain": "help CODE",
+    "host": "cluster node",
+    "pcsd": "status",
+    "qdevice": "quorum witness",
+    "ra": "agent",
+    "site": "ticket",
+}
 """Accepted but unlisted commands, older or from other tools, and their present names."""
 
 

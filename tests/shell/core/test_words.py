@@ -31,8 +31,10 @@ def test_a_negative_number_is_a_word(word: str) -> None:
 
 def test_a_value_is_joined_by_an_equals_sign_or_is_the_next_word() -> None:
     assert split(["--group=g", "--name", "n", "-f", "x", "-fy"])[0] == {
-        "group": "g", "name": "n", "f": "y",
-    }  # fmt: skip
+        "group": "g",
+        "name": "n",
+        "f": "y",
+    }
 
 
 def test_wait_takes_its_value_only_by_an_equals_sign() -> None:
@@ -57,8 +59,9 @@ def test_a_bad_option_is_refused_with_the_status_1(word: str) -> None:
 
 def test_leading_options_end_at_the_first_word() -> None:
     assert split_leading(["-f", "x", "--force", "a", "--json"]) == (
-        {"f": "x", "force": True}, ["a", "--json"],
-    )  # fmt: skip
+        {"f": "x", "force": True},
+        ["a", "--json"],
+    )
 
 
 @pytest.mark.parametrize("noun", ["resource", "stonith", "constraint"])

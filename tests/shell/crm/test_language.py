@@ -138,8 +138,10 @@ def test_what_the_schema_has_no_place_for_on_an_operation_becomes_its_parameter(
 def test_attributes_with_values_are_those_of_the_alert_and_not_selected() -> None:
     workspace = written("alert z /x select nodes attributes a=1 to y\nalert y /x select attributes")
     assert [e.tag for e in one(workspace, "z").walk()][1:4] == [
-        "select", "select_nodes", "instance_attributes",
-    ]  # fmt: skip
+        "select",
+        "select_nodes",
+        "instance_attributes",
+    ]
     assert one(workspace, "y").children[0].children[0].tag == "select_attributes"
 
 
@@ -147,16 +149,23 @@ def test_made_ids_are_counted_where_the_name_is_taken() -> None:
     workspace = written("primitive a Dummy params x=1 params x=2 op monitor op monitor")
     ids = [e.id for e in one(workspace, "a").walk()]
     assert ids == [
-        "a", "a-instance_attributes", "a-instance_attributes-x", "a-instance_attributes-0",
-        "a-instance_attributes-0-x", "", "a-monitor-0", "a-monitor-0-0",
-    ]  # fmt: skip
+        "a",
+        "a-instance_attributes",
+        "a-instance_attributes-x",
+        "a-instance_attributes-0",
+        "a-instance_attributes-0-x",
+        "",
+        "a-monitor-0",
+        "a-monitor-0-0",
+    ]
 
 
 def test_a_monitor_may_stand_before_its_resource() -> None:
     workspace = written("monitor a 30s:20s\nprimitive a Dummy op monitor interval=9")
     assert [e.id for e in one(workspace, "a").walk() if e.tag == "op"] == [
-        "a-monitor-9", "a-monitor-30s",
-    ]  # fmt: skip
+        "a-monitor-9",
+        "a-monitor-30s",
+    ]
 
 
 def test_a_reference_to_an_object_means_its_set_of_that_kind() -> None:

@@ -17,18 +17,32 @@ from tests.pe.small import NOON, cluster
 
 def resource(id: str, *nodes: str, **more: Any) -> dict[str, Any]:
     plain = {
-        "id": id, "name": id, "kind": "primitive", "role": "Started" if nodes else "Stopped",
-        "nodes": list(nodes), "failed": False, "blocked": False, "managed": True,
+        "id": id,
+        "name": id,
+        "kind": "primitive",
+        "role": "Started" if nodes else "Stopped",
+        "nodes": list(nodes),
+        "failed": False,
+        "blocked": False,
+        "managed": True,
         "disabled": False,
-    }  # fmt: skip
+    }
     return plain | more
 
 
 def node(name: str, **more: Any) -> dict[str, Any]:
     plain = {
-        "name": name, "state": "online", "online": True, "standby": False, "maintenance": False,
-        "pending": False, "unclean": False, "dc": name == "n1", "running": 1, "type": "member",
-    }  # fmt: skip
+        "name": name,
+        "state": "online",
+        "online": True,
+        "standby": False,
+        "maintenance": False,
+        "pending": False,
+        "unclean": False,
+        "dc": name == "n1",
+        "running": 1,
+        "type": "member",
+    }
     return plain | more
 
 
@@ -63,8 +77,10 @@ def test_a_screen_has_the_headline_what_is_wrong_three_panes_and_the_keys() -> N
     assert lines[0].startswith("Cluster demo: 2 of 2 nodes online, quorate")
     assert {"✗ web failed.", "! web failed."} & {*lines}
     assert [line for line in lines if line in ("Nodes", "Resources", "Events")] == [
-        "Nodes", "Resources", "Events",
-    ]  # fmt: skip
+        "Nodes",
+        "Resources",
+        "Events",
+    ]
     assert "  12:00:00 node n2 is offline" in lines
     assert lines[-1] == KEYS
 

@@ -93,11 +93,13 @@ def test_secrets_are_not_told():
 
 def test_the_last_failover_has_its_steps():
     failover = {
-        "node": "n1", "began": 10_000, "services": [
-            {"service": "web", "from": "n1", "to": "n2", "began": 10_000, "back": 14_250}],
+        "node": "n1",
+        "began": 10_000,
+        "services": [{"service": "web", "from": "n1", "to": "n2", "began": 10_000, "back": 14_250}],
         "lanes": [
-            {"node": "n1", "phases": [[9_000, "online"], [10_000, "silent"], [12_500, "off"]]}],
-    }  # fmt: skip
+            {"node": "n1", "phases": [[9_000, "online"], [10_000, "silent"], [12_500, "off"]]}
+        ],
+    }
     lines = metrics(VALUE, failovers=[failover]).splitlines()
     assert 'pcsx_last_failover_step_seconds{subject="n1",step="off"} 2.5' in lines
     assert 'pcsx_last_interruption_seconds{resource="web",from="n1",to="n2"} 4.25' in lines
@@ -112,10 +114,13 @@ def test_our_dashboard_asks_for_what_exists():
 @pytest.mark.parametrize(
     ("listen", "place"),
     [
-        ("192.0.2.1", ("192.0.2.1", PORT)), ("192.0.2.1:80", ("192.0.2.1", 80)),
-        ("::1", ("::1", PORT)), ("[::1]", ("::1", PORT)), ("[::1]:80", ("::1", 80)),
+        ("192.0.2.1", ("192.0.2.1", PORT)),
+        ("192.0.2.1:80", ("192.0.2.1", 80)),
+        ("::1", ("::1", PORT)),
+        ("[::1]", ("::1", PORT)),
+        ("[::1]:80", ("::1", 80)),
     ],
-)  # fmt: skip
+)
 def test_an_address_may_have_a_port(listen: str, place: tuple[str, int]):
     assert place_of(listen) == place
 
@@ -146,8 +151,10 @@ def _file(place: Path) -> Path:
 def test_it_answers_over_http_without_a_daemon(tmp_path: Path):
     with subprocess.Popen(
         [sys.executable, "-m", "pcsx", "metrics", "--listen=127.0.0.1:0"],
-        stdout=subprocess.PIPE, text=True, env={"PCSX_SOCKET": str(tmp_path / "none.sock")},
-    ) as program:  # fmt: skip
+        stdout=subprocess.PIPE,
+        text=True,
+        env={"PCSX_SOCKET": str(tmp_path / "none.sock")},
+    ) as program:
         try:
             assert program.stdout is not None
             url = program.stdout.readline().strip()

@@ -87,10 +87,11 @@ def test_a_preference_is_overcome_and_a_ban_is_not():
 def test_a_move_that_would_stop_another_service_is_left_out():
     cib = running(
         primitive("a") + primitive("b"),
-        location("a", "n1", "5") + location("b", "n3", "-INFINITY")
+        location("a", "n1", "5")
+        + location("b", "n3", "-INFINITY")
         + location("b", "n1", "-INFINITY")
         + '<rsc_colocation id="apart" rsc="b" with-rsc="a" score="-INFINITY"/>',
-    )  # fmt: skip
+    )
     plan = plan_drill(cib, NOON, named=["a"], fenced=())
     assert [step.text for step in plan.steps] == ["move a to n3"]
     assert plan.left_out == ["moving a to n2 would stop b"]

@@ -25,12 +25,18 @@ def prompt(live: LiveShell) -> Interpreter:
 @pytest.mark.parametrize(
     "line",
     [
-        "resource delete web", "/resource delete web", "resource stop web",
-        "resource disable cache", "--force resource delete web", "--force configure delete web",
-        "/property set batch-limit=3", "resource create db ocf:test:Newer",
-        "constraint order cache then web", "resource group add site web cache",
+        "resource delete web",
+        "/resource delete web",
+        "resource stop web",
+        "resource disable cache",
+        "--force resource delete web",
+        "--force configure delete web",
+        "/property set batch-limit=3",
+        "resource create db ocf:test:Newer",
+        "constraint order cache then web",
+        "resource group add site web cache",
     ],
-)  # fmt: skip
+)
 def test_command_changes_nothing_before_the_commit(live: LiveShell, prompt: Interpreter, line: str):
     before, staged = live.cib, prompt.level.session.document()
     assert prompt.do(line) == 0

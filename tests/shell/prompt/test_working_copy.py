@@ -141,9 +141,15 @@ def test_a_shadow_has_the_changes_and_replaces_no_other_unasked(shell, person):
 
 @pytest.mark.parametrize(
     "rest",
-    ["ocf:test:Nosuch", "systemd:nosuch", "ocf:test:Newer x=1", "ocf:test:Service",
-     "ocf:test:Service path=/a", "ocf:test:Newer op monitr interval=5"],
-)  # fmt: skip
+    [
+        "ocf:test:Nosuch",
+        "systemd:nosuch",
+        "ocf:test:Newer x=1",
+        "ocf:test:Service",
+        "ocf:test:Service path=/a",
+        "ocf:test:Newer op monitr interval=5",
+    ],
+)
 def test_verify_and_commit_refuse_what_resource_create_refuses(shell, person, rest):
     assert shell(f"resource create b {rest}").status == 1
     assert person(f"primitive b {rest}").status == 0

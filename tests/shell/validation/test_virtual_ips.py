@@ -23,15 +23,23 @@ primitive vm ocf:test:Newer meta remote-node=g1 remote-addr=192.0.2.60
 @pytest.mark.parametrize(
     ("address", "owner"),
     [
-        ("192.0.2.2", "node n2"), ("192.0.2.2/24", "node n2"), ("192.000.002.002", "node n2"),
-        ("2001:DB8:0:0::0001", "node n1"), ("2001:db8::2%eth0", "node n2"), ("N2", "node n2"),
-        ("::ffff:192.0.2.1", "node n1"), ("192.0.2.011", "the witness"),
-        ("192.0.2.101", "the fence device bmc"), ("2001:db8::b", "the fence device redfish"),
-        ("192.0.2.50", "the remote node r1"), ("192.0.2.60", "the guest node g1"),
-        ("203.0.113.2", "node n2 (eth1)"), ("203.0.113.1", "a gateway of n2"),
+        ("192.0.2.2", "node n2"),
+        ("192.0.2.2/24", "node n2"),
+        ("192.000.002.002", "node n2"),
+        ("2001:DB8:0:0::0001", "node n1"),
+        ("2001:db8::2%eth0", "node n2"),
+        ("N2", "node n2"),
+        ("::ffff:192.0.2.1", "node n1"),
+        ("192.0.2.011", "the witness"),
+        ("192.0.2.101", "the fence device bmc"),
+        ("2001:db8::b", "the fence device redfish"),
+        ("192.0.2.50", "the remote node r1"),
+        ("192.0.2.60", "the guest node g1"),
+        ("203.0.113.2", "node n2 (eth1)"),
+        ("203.0.113.1", "a gateway of n2"),
         ("203.0.113.255", "broadcasts in 203.0.113.0/24"),
     ],
-)  # fmt: skip
+)
 def test_address_in_use_is_refused(live: LiveShell, address: str, owner: str):
     store(live, OTHERS)
     definition = f'primitive vip {IP} params ip="{address}"'
@@ -90,10 +98,14 @@ def test_node_without_an_answer_refuses(live: LiveShell, monkeypatch, error, sta
 @pytest.mark.parametrize(
     "line",
     [
-        "resource delete vip", "resource disable site", "resource update vip ip=192.0.2.20",
-        "resource update vip nic=eth1", "configure rename vip other", "configure erase",
+        "resource delete vip",
+        "resource disable site",
+        "resource update vip ip=192.0.2.20",
+        "resource update vip nic=eth1",
+        "configure rename vip other",
+        "configure erase",
     ],
-)  # fmt: skip
+)
 def test_stop_of_a_nodes_address_needs_force(live: LiveShell, line: str):
     store(live, f"primitive vip {IP} params ip=192.0.2.2\ngroup site vip")
     live.must("resource create other-service ocf:test:Newer", "resource meta vip priority=1")

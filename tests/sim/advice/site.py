@@ -33,10 +33,13 @@ class Site:
     def start(self, count=3, resources=SERVICE + POWER, world=Cluster, watchdog_ms=0, **options):
         """Boot a cluster with the cluster *options*, and return it once it is idle."""
         self.cluster = cluster = world(
-            1, count, resources=resources, watchdog_ms=watchdog_ms,
+            1,
+            count,
+            resources=resources,
+            watchdog_ms=watchdog_ms,
             constraints=f'<rsc_location id="home" rsc="db" node="n{count}" score="5"/>',
             properties=tuple((name.replace("_", "-"), value) for name, value in options.items()),
-        )  # fmt: skip
+        )
         self.home: Machine = cluster.machines[count]
         cluster.judge.exclusive = {"db"}
         cluster.switch.report({})

@@ -180,16 +180,27 @@ LINES = {
 """Commands that prepare the cluster, and last the command itself; `*` stands for its name."""
 
 NEVER_DONE = (
-    "alert test", "cluster node add", "cluster nodekey rotate", "cluster token", "resource cleanup",
-    "resource failcount reset", "resource refresh", "resource restart", "redo", "stonith confirm",
+    "alert test",
+    "cluster node add",
+    "cluster nodekey rotate",
+    "cluster token",
+    "resource cleanup",
+    "resource failcount reset",
+    "resource refresh",
+    "resource restart",
+    "redo",
+    "stonith confirm",
     "undo",
-)  # fmt: skip
+)
 """Commands that act again at each call."""
 ONLY_DRY = (
-    "cluster link update", "quorum device add", "quorum witness add", "resource debug-promote",
+    "cluster link update",
+    "quorum device add",
+    "quorum witness add",
+    "resource debug-promote",
     "resource debug-start",
     "recipe app",  # needs systemd; live/test_application waits for it and repeats it
-)  # fmt: skip
+)
 """Commands that the simulated cluster would refuse."""
 
 

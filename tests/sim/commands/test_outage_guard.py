@@ -76,9 +76,13 @@ def site(typed) -> Site:
 def test_leaving_the_last_good_node_is_refused_with_service_and_cause(site):
     site.broken = "n1 n3"
     for line in (
-        "node drain n2", "cluster stop n2", "cluster node remove n2", "resource move website",
-        "constraint location website avoids n2", "node drain n2 --dry-run",
-    ):  # fmt: skip
+        "node drain n2",
+        "cluster stop n2",
+        "cluster node remove n2",
+        "resource move website",
+        "constraint location website avoids n2",
+        "node drain n2 --dry-run",
+    ):
         assert "would stop, because web cannot start on n1 and n3 (bad syntax)" in site.refuses(
             line
         )

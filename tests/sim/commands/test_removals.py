@@ -41,9 +41,12 @@ class Site(Cluster):
 
     def __init__(self, typed, resources=STORE, constraints="", *, fencing=True) -> None:
         super().__init__(
-            1, 3, resources=resources + DEVICE * fencing, constraints=constraints,
+            1,
+            3,
+            resources=resources + DEVICE * fencing,
+            constraints=constraints,
             properties=(("stonith-enabled", str(fencing).lower()),),
-        )  # fmt: skip
+        )
         self._typed, self._slowed = typed, set()
         self.events: list[str] = []
         self.timeouts: dict[str, int] = {}

@@ -50,8 +50,9 @@ class Site:
         def run_agent(machine, invocation):
             env, action = dict(invocation.env), invocation.argv[-1]
             if action == "start" and "typo" in (
-                env.get("OCF_RESKEY_fake"), env.get("OCF_RESKEY_CRM_meta_mode"),
-            ):  # fmt: skip
+                env.get("OCF_RESKEY_fake"),
+                env.get("OCF_RESKEY_CRM_meta_mode"),
+            ):
                 return Exit(code=NOT_CONFIGURED)
             if (action, env.get("OCF_RESOURCE_INSTANCE")) == ("start", "bad"):
                 return Exit(code=ERROR)
@@ -489,8 +490,10 @@ def test_rollback_option_clears_the_failures_of_the_change(site, is_killed):
 @slow
 def test_commit_takes_the_rollback_option(site, tmp_path):
     before, script = site.configuration, tmp_path / "script"
-    script.write_text("configure\nlocation l web -inf: n1\nlocation m web -inf: n2\n"
-                      "location n web -inf: n3\ncommit --rollback=30\n")  # fmt: skip
+    script.write_text(
+        "configure\nlocation l web -inf: n1\nlocation m web -inf: n2\n"
+        "location n web -inf: n3\ncommit --rollback=30\n"
+    )
     ran = site.run(f"shell {script}")
     assert ran.status == 1 and "rolled back" in ran.err, ran.err
     assert site.configuration == before and site.cluster.active("web")

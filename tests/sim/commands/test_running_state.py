@@ -67,9 +67,12 @@ class Site:
 
     def save(self) -> None:
         self.run(
-            "config backup ~/old", "config save ~/old.crm", "config save ~/old.json",
-            "cluster cib ~/old.xml", "cluster cib ~/conf.xml --config",
-        )  # fmt: skip
+            "config backup ~/old",
+            "config save ~/old.crm",
+            "config save ~/old.json",
+            "cluster cib ~/old.xml",
+            "cluster cib ~/conf.xml --config",
+        )
 
 
 @pytest.fixture

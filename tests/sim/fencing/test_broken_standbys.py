@@ -57,9 +57,13 @@ class Site:
         resources, constraints = (LAYOUTS | DEPENDENT_LAYOUTS)[layout]
         properties = tuple((name.replace("_", "-"), value) for name, value in options.items())
         self.cluster = cluster = Cluster(
-            1, count, profile="fast", resources=POWER + resources, constraints=constraints,
+            1,
+            count,
+            profile="fast",
+            resources=POWER + resources,
+            constraints=constraints,
             properties=properties,
-        )  # fmt: skip
+        )
         monkeypatch.setattr(Machine, "run_agent", self._agent(Machine.run_agent))
         cluster.switch.report({})
         cluster.boot()

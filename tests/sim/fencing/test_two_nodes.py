@@ -218,10 +218,12 @@ def test_who_runs_what_matters_more_shoots_first(important: str):
     matters = f'<meta_attributes id="m">{pairs}</meta_attributes>'
     assert not important or head in RESOURCES
     made = Cluster(
-        1, 2, resources=RESOURCES.replace(head, head + matters),
+        1,
+        2,
+        resources=RESOURCES.replace(head, head + matters),
         properties=(("priority-fencing-delay", "4s"),),
         constraints=f'<rsc_location id="l" rsc="{important or "db"}" node="n2" score="100"/>',
-    )  # fmt: skip
+    )
     made.judge.exclusive = set(EXCLUSIVE)
     made.boot()
     made.until(made.at_rest, 15_000)

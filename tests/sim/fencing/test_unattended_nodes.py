@@ -51,9 +51,14 @@ def test_services_are_recovered_once_the_device_reports_off(count: int, id: int)
 
 @pytest.mark.slow
 def test_node_in_maintenance_with_all_resources_is_recovered_after_a_power_cut():
-    cluster = Cluster(1, 3, resources=RESOURCES[RESOURCES.index('<primitive id="db"') :].replace(
-        RESOURCES[RESOURCES.index("<clone") : RESOURCES.index('<primitive id="power"')], ""
-    ), constraints='<rsc_location id="l" rsc="power" node="n2" score="1000"/>')  # fmt: skip
+    cluster = Cluster(
+        1,
+        3,
+        resources=RESOURCES[RESOURCES.index('<primitive id="db"') :].replace(
+            RESOURCES[RESOURCES.index("<clone") : RESOURCES.index('<primitive id="power"')], ""
+        ),
+        constraints='<rsc_location id="l" rsc="power" node="n2" score="1000"/>',
+    )
     cluster.switch.report({})
     cluster.boot()
     cluster.until(cluster.at_rest, 15_000)

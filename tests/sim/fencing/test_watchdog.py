@@ -116,9 +116,12 @@ def test_a_device_for_watchdogs_says_for_which_nodes_they_count():
         "</primitive>"
     )
     made = Cluster(
-        1, 3, resources=UNFENCED + device, watchdog_ms=BITE_MS,
+        1,
+        3,
+        resources=UNFENCED + device,
+        watchdog_ms=BITE_MS,
         properties=(("stonith-watchdog-timeout", "-1"),),
-    )  # fmt: skip
+    )
     made.boot()
     made.until(made.at_rest, 40_000)
     made.run(2000)

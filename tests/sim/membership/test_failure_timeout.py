@@ -13,9 +13,10 @@ from tests.sim.remotes.test_remotes import served
 from tests.sim.trouble import _hang
 
 WITHOUT_DEVICES = pytest.mark.parametrize(
-    "properties", [{"stonith_watchdog_timeout": "-1"}, {"stonith_enabled": "false"}],
+    "properties",
+    [{"stonith_watchdog_timeout": "-1"}, {"stonith_enabled": "false"}],
     ids=["watchdog", "unfenced"],
-)  # fmt: skip
+)
 
 
 def fenced(count: int = 3) -> Cluster:

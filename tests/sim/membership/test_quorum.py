@@ -40,10 +40,15 @@ def test_options_and_votes_change_while_the_cluster_runs():
 
 @pytest.mark.parametrize(
     "pairs",
-    [(("two_node", "1"),), (("nonsense", "1"),), (("last_man_standing", "maybe"),),
-     (("votes.n9", "1"),), (("profile", "lazy"),),
-     (("votes.n1", "0"), ("votes.n2", "0"), ("votes.n3", "0"))],
-)  # fmt: skip
+    [
+        (("two_node", "1"),),
+        (("nonsense", "1"),),
+        (("last_man_standing", "maybe"),),
+        (("votes.n9", "1"),),
+        (("profile", "lazy"),),
+        (("votes.n1", "0"), ("votes.n2", "0"), ("votes.n3", "0")),
+    ],
+)
 def test_what_makes_no_sense_is_refused_in_words(pairs: tuple[tuple[str, str], ...]):
     made = cluster()
     assert asked(made, 2, QuorumUpdate(pairs))["error"]["code"] == "refused"

@@ -91,13 +91,18 @@ def test_destroy_ends_with_0_if_all_stops_work(typed):
 def test_a_dry_run_names_each_step_and_checks_names(typed):
     made = made_of()
     for line, status, shown in (
-        ("cluster stop --all", 2, 3), ("cluster restart n2", 2, 2), ("cluster start --all", 0, 0),
-        ("cluster node remove n3", 2, 2), ("cluster destroy --all", 2, 1),
+        ("cluster stop --all", 2, 3),
+        ("cluster restart n2", 2, 2),
+        ("cluster start --all", 0, 0),
+        ("cluster node remove n3", 2, 2),
+        ("cluster destroy --all", 2, 1),
         ("cluster stop n9", 1, 0),
-        ("stonith fence n9", 1, 0), ("quorum update votes.n1=1", 0, 0),
-        ("quorum update votes.n1=2", 2, 1), ("quorum update wait_for_all=7", 1, 0),
+        ("stonith fence n9", 1, 0),
+        ("quorum update votes.n1=1", 0, 0),
+        ("quorum update votes.n1=2", 2, 1),
+        ("quorum update wait_for_all=7", 1, 0),
         ("cluster setup other n1 n2", 1, 0),
-    ):  # fmt: skip
+    ):
         ran = typed(made, 1, f"{line} --dry-run --exit-code")
         assert (ran.status, ran.out.count("Would ")) == (status, shown), (line, ran)
     assert typed.has_only_read

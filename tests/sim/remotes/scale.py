@@ -52,10 +52,15 @@ class Measured(RemoteCluster):
         rows: list[list[object]] = []
         for kind in ("cluster node", "remote node"):
             each = len(self.members()) if kind == "cluster node" else count
-            rows.append([
-                phase, kind, f"{self.cpu_s[kind] / each / for_s:.2%}",
-                f"{self.sent[kind] / each / for_s:.1f}", f"{self.bytes[kind] / each / for_s:.0f}",
-            ])  # fmt: skip
+            rows.append(
+                [
+                    phase,
+                    kind,
+                    f"{self.cpu_s[kind] / each / for_s:.2%}",
+                    f"{self.sent[kind] / each / for_s:.1f}",
+                    f"{self.bytes[kind] / each / for_s:.0f}",
+                ]
+            )
         for counter in (self.cpu_s, self.sent, self.bytes):
             counter.clear()
         return rows

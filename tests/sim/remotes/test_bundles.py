@@ -130,9 +130,11 @@ def test_a_removed_replica_is_demoted_and_stopped_before_its_container(replicas:
     assert [words[:3] for words in logged if {"box-1", "box-podman-1"} & {words[0], words[-1]}][
         :4
     ] == [
-        ["sql", "demote", "ok"], ["sql", "stop", "ok"], ["box-1", "stop", "ok"],
+        ["sql", "demote", "ok"],
+        ["sql", "stop", "ok"],
+        ["box-1", "stop", "ok"],
         ["box-podman-1", "stop", "ok"],
-    ]  # fmt: skip
+    ]
     assert replicas == 0 or not [w for w in logged if w[1] == "stop" and "box-0" in (w[0], w[-1])]
     assert not [line for line in made.story[since:] if "fencing of" in line or "failed" in line]
 

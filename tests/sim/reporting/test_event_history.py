@@ -175,8 +175,9 @@ def test_the_next_leader_delivers_what_a_lost_one_could_not(outside: Outside):
     made.until(lambda: len(outside.messages) == 2, 90_000)
     made.run(3000)
     assert [message["title"].partition(";")[0] for message in outside.messages] == [
-        f"sim: web was found stopped on n{home}", f"sim: n{leader} is lost",
-    ]  # fmt: skip
+        f"sim: web was found stopped on n{home}",
+        f"sim: n{leader} is lost",
+    ]
     assert f"n{leader}" not in outside.senders and not state(made, home).ledger.incidents.outbox
 
 

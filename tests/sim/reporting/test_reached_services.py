@@ -88,9 +88,12 @@ def visit_standby(typed, made: Site) -> None:
 
 @pytest.mark.parametrize(
     "layout",
-    [(f'<group id="g">{VIP}{WEB}</group>',), (f'<group id="g">{WEB}{VIP}</group>',),
-     (VIP + WEB, WITH_VIP)],
-)  # fmt: skip
+    [
+        (f'<group id="g">{VIP}{WEB}</group>',),
+        (f'<group id="g">{WEB}{VIP}</group>',),
+        (VIP + WEB, WITH_VIP),
+    ],
+)
 def test_standby_is_tested_only_while_its_last_run_was_reached_on_every_port(typed, layout):
     made = site(*layout)
     typed(made, 1, "resource defaults update resource-stickiness=100")

@@ -57,9 +57,13 @@ def test_a_service_runs_once_although_a_node_is_lost_while_it_migrates(
     fencing: str, lost: str, after_ms: int, how: str
 ) -> None:
     made = Cluster(
-        after_ms, 4, profile="fast", resources=DB.format(""),
-        properties=(("stonith-enabled", fencing),), options=(("auto_tie_breaker", "1"),),
-    )  # fmt: skip
+        after_ms,
+        4,
+        profile="fast",
+        resources=DB.format(""),
+        properties=(("stonith-enabled", fencing),),
+        options=(("auto_tie_breaker", "1"),),
+    )
     made.judge.exclusive = {"db"}
     made.boot()
     made.until(made.at_rest, 40_000)

@@ -155,9 +155,10 @@ def test_what_a_node_left_running_is_probed_although_discovery_is_off():
 
     def never(tree: etree._Element) -> None:
         etree.SubElement(
-            tree.find(".//constraints"), "rsc_location",
+            tree.find(".//constraints"),
+            "rsc_location",
             {"id": "l", "rsc": "spare", "node": home.name, "score": "-5"},
-        ).set("resource-discovery", "never")  # fmt: skip
+        ).set("resource-discovery", "never")
 
     made.restart(home, meanwhile=never)
     made.settle()

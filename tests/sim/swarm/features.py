@@ -27,10 +27,23 @@ _MOVES: Final = ("node-standby", "ban", "move-service", "drain", "stop-node")
 _LOSSES: Final = ("isolate", "power-off", "fence", "cut-link", "reboot-switch")
 _FENCES: Final = (DEVICE, TWO_OR_MORE, _LOSSES)
 _RACE: Final = (
-    "2-nodes", "fence-device", "fast", "group", "clone", "writers", "host-list", "cut-link",
-    "reboot-switch", "flap", "standby", "delay_ms", "sync_ms", "drift", "fence_late_ms",
+    "2-nodes",
+    "fence-device",
+    "fast",
+    "group",
+    "clone",
+    "writers",
+    "host-list",
+    "cut-link",
+    "reboot-switch",
+    "flap",
+    "standby",
+    "delay_ms",
+    "sync_ms",
+    "drift",
+    "fence_late_ms",
     "fence_unverified_ms",
-)  # fmt: skip
+)
 """S17 is promised only if nothing keeps a node from noticing the cut in time."""
 
 

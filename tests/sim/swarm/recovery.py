@@ -33,9 +33,12 @@ _HOLDS: Final = etree.XPath(
 )
 _TICKET_EVENTS: Final = {"ticket-standby", "ticket-revoke", "expire-ticket"}
 _FENCING_FAULTS: Final = {
-    "break-device", "disable-device", "fence_fails", "fence_hangs",
+    "break-device",
+    "disable-device",
+    "fence_fails",
+    "fence_hangs",
     "fail-guest-stop",  # a guest node is fenced by stopping its machine
-}  # fmt: skip
+}
 _GRANTED: Final = (("granted", "true"), ("standby", "false"), ("expires", "2100000000"))
 
 

@@ -69,9 +69,15 @@ class GaleraClient:
             account = pwd.getpwnam(user)
             result = subprocess.run(
                 [*command, f"--socket={socket}", "--batch", "--skip-column-names"],
-                input=sql, capture_output=True, text=True, errors="replace", check=False,
-                timeout=timeout_s or self._timeout_s, user=account.pw_uid, group=account.pw_gid,
-            )  # fmt: skip
+                input=sql,
+                capture_output=True,
+                text=True,
+                errors="replace",
+                check=False,
+                timeout=timeout_s or self._timeout_s,
+                user=account.pw_uid,
+                group=account.pw_gid,
+            )
             if not result.returncode:
                 return result.stdout
             # Only the number is passed on, because the text could quote a password.

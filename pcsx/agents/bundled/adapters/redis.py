@@ -15,15 +15,22 @@ from .redis_client import Info, LocalClient, NoAnswer, Rejected, read_settings
 _MEMORY_MARGIN: Final = 1.25
 """A replica ignores `maxmemory`, so even with the primary's limit it is slightly above that."""
 _CHANGEABLE: Final = (
-    "dbfilename", "save", "stop-writes-on-bgsave-error", "min-replicas-to-write", "masteruser",
-    "masterauth", "requirepass",
-)  # fmt: skip
+    "dbfilename",
+    "save",
+    "stop-writes-on-bgsave-error",
+    "min-replicas-to-write",
+    "masteruser",
+    "masterauth",
+    "requirepass",
+)
 """The settings that the health depends on, and that `CONFIG SET` changes without the file."""
 _FULL: Final = "has reached maxmemory"
 _FEW_REPLICAS: Final = "has fewer replicas than min-replicas-to-write"
 _REFUSALS: Final = {
-    "OOM": _FULL, "NOREPLICAS": _FEW_REPLICAS, "MISCONF": "cannot write its AOF or its snapshot",
-}  # fmt: skip
+    "OOM": _FULL,
+    "NOREPLICAS": _FEW_REPLICAS,
+    "MISCONF": "cannot write its AOF or its snapshot",
+}
 
 
 def observe(instance: ObservedInstance) -> AgentHealth:
@@ -146,10 +153,11 @@ def _predict_refusals(info: Info, settings: Settings) -> list[str]:
         _FULL: _memory_share(info) >= 1 and not can_evict,
         "cannot write its AOF": info["aof_last_write_status"] != "ok",
         "cannot save its snapshot": info["rdb_last_bgsave_status"] != "ok"
-        and stops_writes and settings.get("save") != [""],
+        and stops_writes
+        and settings.get("save") != [""],
         _FEW_REPLICAS: info["role"] == "master"
         and int(info.get("min_slaves_good_slaves", needs)) < needs - 1,
-    }  # fmt: skip
+    }
     return [text for text, applies in obstacles.items() if applies]
 
 
@@ -164,13 +172,15 @@ def _describe_present(info: Info, settings: Settings, faults: list[str]) -> Agen
         role = role.plus(warning(f"{link} its primary"))
     if is_too_small:
         role = role.plus(warning("has far more data than its maxmemory allows as the primary"))
-    return role.plus(warning(*faults)).with_replica({
-        # A replica's memory is full whenever the primary's is, and it must still take over.
-        "serves": not (faults if is_primary else is_loading),
-        "is_current": is_primary or (is_linked and not is_too_small),
-        "needs": _count_needed_copies(settings),
-        "is_excluded": info.get("slave_priority") == "0",
-    })  # fmt: skip
+    return role.plus(warning(*faults)).with_replica(
+        {
+            # A replica's memory is full whenever the primary's is, and it must still take over.
+            "serves": not (faults if is_primary else is_loading),
+            "is_current": is_primary or (is_linked and not is_too_small),
+            "needs": _count_needed_copies(settings),
+            "is_excluded": info.get("slave_priority") == "0",
+        }
+    )
 
 
 def describe_error(error: NoAnswer | Rejected, config: str) -> AgentHealth:

@@ -397,12 +397,18 @@ def _is_stopping_everywhere() -> bool:
 
 
 _ACTIONS: Final[dict[str, Callable[[Agent], int]]] = {
-    "validate-all": Agent.validate, "start": Agent.start, "stop": Agent.stop,
-    "monitor": Agent.monitor, "promote": Agent.promote, "demote": Agent.demote,
-    "reload-agent": Agent.reload, "pre-demote": Agent.before_demote,
-    "post-promote": Agent.after_promote, "post-stop": Agent.after_stop,
+    "validate-all": Agent.validate,
+    "start": Agent.start,
+    "stop": Agent.stop,
+    "monitor": Agent.monitor,
+    "promote": Agent.promote,
+    "demote": Agent.demote,
+    "reload-agent": Agent.reload,
+    "pre-demote": Agent.before_demote,
+    "post-promote": Agent.after_promote,
+    "post-stop": Agent.after_stop,
     "post-start": Agent.after_start,
-}  # fmt: skip
+}
 
 
 def _hand_over(agent: Agent, marker: HandoverMarker, action: str, phase: HandoverPhase) -> int:

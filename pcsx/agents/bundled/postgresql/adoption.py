@@ -14,10 +14,14 @@ from .parameters import read
 from .server import LocalServer
 from .settings import parse_line
 
-RECOVERY_LEFTOVERS: Final = frozenset((
-    "restore_command", "archive_cleanup_command", "recovery_end_command",
-    "recovery_min_apply_delay",
-))  # fmt: skip
+RECOVERY_LEFTOVERS: Final = frozenset(
+    (
+        "restore_command",
+        "archive_cleanup_command",
+        "recovery_end_command",
+        "recovery_min_apply_delay",
+    )
+)
 """Settings that a primary ignores, but that matter here, since every server starts as a standby.
 
 The archive that a database was once restored from may have later timelines of another server.

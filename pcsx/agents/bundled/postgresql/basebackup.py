@@ -125,10 +125,16 @@ class BaseBackup:
 
     def _run(self, primary: str, connection: str, options: list[str]) -> None:
         process = self._server.begin(
-            "pg_basebackup", f"--pgdata={self._copy}", f"--dbname={connection}",
-            f"--slot={slot_of(self._server.parameters.node)}", "--checkpoint=fast", "--progress",
-            "--no-password", "--no-sync", *options,
-        )  # fmt: skip
+            "pg_basebackup",
+            f"--pgdata={self._copy}",
+            f"--dbname={connection}",
+            f"--slot={slot_of(self._server.parameters.node)}",
+            "--checkpoint=fast",
+            "--progress",
+            "--no-password",
+            "--no-sync",
+            *options,
+        )
         assert process.stderr is not None
         errors = ""
         for line in process.stderr:

@@ -294,9 +294,11 @@ class Cluster:
         is_usable = score is not None or Condition.FOLLOWING in health.conditions
         policy, is_strict = read_policy(), get_parameter("mode") == "strict"
         state = ReplicaState(
-            serves=is_usable, is_current=is_usable, is_excluded=self._node in policy.nofailover,
+            serves=is_usable,
+            is_current=is_usable,
+            is_excluded=self._node in policy.nofailover,
             needs=1 + policy.synchronous_count if is_strict else 1,
-        )  # fmt: skip
+        )
         if self._node in policy.nosync:
             state["is_asynchronous"] = True
         health = AgentHealth(replica=state).plus(health)

@@ -205,16 +205,18 @@ class ServerConfiguration:
         restore = [
             line for line in lines if (parse_line(line.text) or [""])[0] == "restore_command"
         ]
-        return "".join((
-            _HEADER,
-            format_file(_SLOT_SYNC if syncs_slots else {}),
-            read_exactly(self.slots_file),
-            f"include {quoted(files)}\n",
-            self.accepted(CLUSTER),
-            with_timeline_filter(_to_text(restore[-1:])),
-            # A file that appears there would promote a replica behind the cluster's back.
-            format_file({"promote_trigger_file": ""} if version < 16 else {}),
-        ))  # fmt: skip
+        return "".join(
+            (
+                _HEADER,
+                format_file(_SLOT_SYNC if syncs_slots else {}),
+                read_exactly(self.slots_file),
+                f"include {quoted(files)}\n",
+                self.accepted(CLUSTER),
+                with_timeline_filter(_to_text(restore[-1:])),
+                # A file that appears there would promote a replica behind the cluster's back.
+                format_file({"promote_trigger_file": ""} if version < 16 else {}),
+            )
+        )
 
     def _apply_hba(self) -> bool:
         path, fallback = self.hba_path(self.values()), f"{self._accepted_dir}/{HBA}"

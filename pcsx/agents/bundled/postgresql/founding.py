@@ -159,9 +159,15 @@ def _run_initdb(server: LocalServer) -> None:
     new = f"{server.data}.copy"
     shutil.rmtree(new, ignore_errors=True)
     server.run(
-        "initdb", f"--pgdata={new}", "--data-checksums", "--encoding=UTF8", "--locale=C.UTF-8",
-        "--auth-local=peer", "--auth-host=scram-sha-256", "--no-sync",
-    )  # fmt: skip
+        "initdb",
+        f"--pgdata={new}",
+        "--data-checksums",
+        "--encoding=UTF8",
+        "--locale=C.UTF-8",
+        "--auth-local=peer",
+        "--auth-host=scram-sha-256",
+        "--no-sync",
+    )
     with open(f"{new}/pg_hba.conf", "a") as file:
         file.write(
             "\n".join(

@@ -79,6 +79,12 @@ def deferred_recovery_end(server: LocalServer) -> Iterator[None]:
     yield
     with contextlib.suppress(OSError), open(f"{server.state_dir}/recovery-end.log", "w") as log:
         subprocess.Popen(
-            line, shell=True, cwd=server.data, env=environment, start_new_session=True,
-            stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-        )  # fmt: skip
+            line,
+            shell=True,
+            cwd=server.data,
+            env=environment,
+            start_new_session=True,
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+        )

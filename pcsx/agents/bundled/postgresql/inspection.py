@@ -119,10 +119,14 @@ class Inspection:
         """Return a checksum of everything that makes the last inspection stale when it changes."""
         server, configuration = self._server, self._configuration
         return checksum(
-            f"{server.postmaster()} {server.is_replica()}", configuration.given_checksum,
-            *configuration.errors, *(line.text for line in configuration.accepted_lines()),
-            configuration.accepted("pg_hba.conf"), get_parameter("restart"), self._slots.stamp(),
-        )  # fmt: skip
+            f"{server.postmaster()} {server.is_replica()}",
+            configuration.given_checksum,
+            *configuration.errors,
+            *(line.text for line in configuration.accepted_lines()),
+            configuration.accepted("pg_hba.conf"),
+            get_parameter("restart"),
+            self._slots.stamp(),
+        )
 
     def _is_due(self) -> bool:
         return not 0 <= time.time() - os.stat(self._result_file).st_mtime < INTERVAL_S

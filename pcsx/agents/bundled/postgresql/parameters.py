@@ -18,8 +18,10 @@ ROLE: Final = "pcsx_replication"
 """The database role with which the servers connect to each other."""
 VERSION_MIN: Final = 15
 _PROGRAM_DIRS: Final = (
-    "/usr/lib/postgresql/{}/bin", "/usr/pgsql-{}/bin", "/usr/lib/postgresql{}/bin",
-)  # fmt: skip
+    "/usr/lib/postgresql/{}/bin",
+    "/usr/pgsql-{}/bin",
+    "/usr/lib/postgresql{}/bin",
+)
 
 
 class ActionFailed(Exception):

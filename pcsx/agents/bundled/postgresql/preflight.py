@@ -53,10 +53,14 @@ class Preflight:
             _write(f"{scratch}/hba/{name}", text)
             _write(f"{scratch}/postgresql.conf", "")
             errors = self._run(
-                scratch, f"--hba-file={scratch}/hba/{name}", "--listen-addresses=",
-                f"--unix-socket-directories=@pcsx-preflight-{os.getpid()}", "--shared-buffers=1MB",
-                "--max-connections=10", "--log-line-prefix=",
-            )  # fmt: skip
+                scratch,
+                f"--hba-file={scratch}/hba/{name}",
+                "--listen-addresses=",
+                f"--unix-socket-directories=@pcsx-preflight-{os.getpid()}",
+                "--shared-buffers=1MB",
+                "--max-connections=10",
+                "--log-line-prefix=",
+            )
         if "startup process" in errors:
             return ""
         if not re.search("FATAL: +could not load", errors):  # it failed before it read the file
@@ -83,16 +87,28 @@ class Preflight:
     def _run(self, scratch: str, *arguments: str) -> str:
         """Run `postgres` on *scratch*; return its error output if it fails."""
         argv = [
-            self._parameters.program("postgres"), *arguments, "-D", scratch,
+            self._parameters.program("postgres"),
+            *arguments,
+            "-D",
+            scratch,
             # A data_directory in the configuration must never lead this process to the database.
-            f"--data-directory={scratch}", "--lc-messages=C", "--log-destination=stderr",
-            "--log-error-verbosity=default", "--log-min-messages=warning",
-        ]  # fmt: skip
+            f"--data-directory={scratch}",
+            "--lc-messages=C",
+            "--log-destination=stderr",
+            "--log-error-verbosity=default",
+            "--log-min-messages=warning",
+        ]
         try:
             result = subprocess.run(
-                argv, env=self._environment, cwd="/", stdin=subprocess.DEVNULL,
-                capture_output=True, errors="replace", timeout=TIMEOUT_S, check=False,
-            )  # fmt: skip
+                argv,
+                env=self._environment,
+                cwd="/",
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                errors="replace",
+                timeout=TIMEOUT_S,
+                check=False,
+            )
         except subprocess.TimeoutExpired:
             raise TimeoutError(
                 f"postgres did not finish checking its files within {TIMEOUT_S} s"

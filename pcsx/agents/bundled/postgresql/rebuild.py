@@ -204,9 +204,13 @@ class Rebuild:
         for timeline, start, end in split_by_timeline(rewind.common, own.position, own.forks):
             try:
                 table = self._server.run(
-                    "pg_waldump", f"--path={self._server.data}/pg_wal", f"--timeline={timeline}",
-                    f"--start={format_lsn(start)}", f"--end={format_lsn(end)}", "--stats=record",
-                )  # fmt: skip
+                    "pg_waldump",
+                    f"--path={self._server.data}/pg_wal",
+                    f"--timeline={timeline}",
+                    f"--start={format_lsn(start)}",
+                    f"--end={format_lsn(end)}",
+                    "--stats=record",
+                )
             except ActionFailed:
                 return None
             if not re.search("^Total ", table, re.M):
@@ -299,9 +303,10 @@ class Rebuild:
         server.run("psql", "-Xw", "--command=CHECKPOINT", f"{connection} dbname=postgres")
         server.mark("rewound", str(source.timeline))
         arguments = (
-            f"--target-pgdata={server.data}", f"--source-server={connection} dbname=postgres",
+            f"--target-pgdata={server.data}",
+            f"--source-server={connection} dbname=postgres",
             f"--config-file={server.settings}",
-        )  # fmt: skip
+        )
         server.mark("rewinding")
         try:
             set_aside(server)

@@ -257,9 +257,14 @@ class ServerRelease:
         paths = ("-D", server.data, f"--config-file={self._parameters.config}")
         with open(log, "a") as output:
             child = subprocess.Popen(
-                [*argv, *paths], env=environment, cwd=server.data, start_new_session=True,
-                stdin=subprocess.DEVNULL, stdout=output, stderr=output,
-            )  # fmt: skip
+                [*argv, *paths],
+                env=environment,
+                cwd=server.data,
+                start_new_session=True,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+            )
         wait(lambda: child.poll() is not None or server.is_open(), self._step_s)
         if child.poll() is not None:
             raise ActionFailed(f"PostgreSQL did not start ({server.last_error()}); see {log}")

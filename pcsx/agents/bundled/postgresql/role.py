@@ -14,16 +14,22 @@ SCRAM_ITERATIONS: Final = 4096
 """PostgreSQL's default."""
 
 UNLOGGED_SESSION: Final = (
-    "SET log_statement = none", "SET log_min_error_statement = panic",
-    "SET log_min_duration_statement = -1", "SET log_min_duration_sample = -1",
-    "SET track_activities = off", "SET pg_stat_statements.track_utility = off",
-    "SET pg_stat_monitor.pgsm_track_utility = off", "SET pgaudit.log = 'none'",
-)  # fmt: skip
+    "SET log_statement = none",
+    "SET log_min_error_statement = panic",
+    "SET log_min_duration_statement = -1",
+    "SET log_min_duration_sample = -1",
+    "SET track_activities = off",
+    "SET pg_stat_statements.track_utility = off",
+    "SET pg_stat_monitor.pgsm_track_utility = off",
+    "SET pgaudit.log = 'none'",
+)
 """A password verifier allows offline guessing, so these keep it out of logs and statistics."""
 _REWIND_FUNCTIONS: Final = (
-    "pg_ls_dir(text, boolean, boolean)", "pg_stat_file(text, boolean)",
-    "pg_read_binary_file(text)", "pg_read_binary_file(text, bigint, bigint, boolean)",
-)  # fmt: skip
+    "pg_ls_dir(text, boolean, boolean)",
+    "pg_stat_file(text, boolean)",
+    "pg_read_binary_file(text)",
+    "pg_read_binary_file(text, bigint, bigint, boolean)",
+)
 _GRANTS: Final = (
     f"ALTER ROLE {ROLE} LOGIN REPLICATION INHERIT CONNECTION LIMIT -1 VALID UNTIL 'infinity'",
     f"GRANT pg_monitor, pg_checkpoint TO {ROLE}",
@@ -117,10 +123,16 @@ def _saslprep(password: str) -> str:
         for char in password
     )
     prohibited = (
-        tables.in_table_a1, tables.in_table_c21_c22, tables.in_table_c3, tables.in_table_c4,
-        tables.in_table_c5, tables.in_table_c6, tables.in_table_c7, tables.in_table_c8,
+        tables.in_table_a1,
+        tables.in_table_c21_c22,
+        tables.in_table_c3,
+        tables.in_table_c4,
+        tables.in_table_c5,
+        tables.in_table_c6,
+        tables.in_table_c7,
+        tables.in_table_c8,
         tables.in_table_c9,
-    )  # fmt: skip
+    )
     if not mapped or any(is_in(char) for char in mapped for is_in in prohibited):
         return password
     if any(map(tables.in_table_d1, mapped)):

@@ -51,20 +51,26 @@ SESSION_SETTINGS: Final = (
     # Without this, a user's function or operator in `public` could run as the superuser.
     "search_path=pg_catalog,pg_temp",
     # Limits that are set for the database's clients must not fail the agent's statements.
-    "statement_timeout=0", "lock_timeout=0", "idle_session_timeout=0",
-    "default_transaction_read_only=off", "default_transaction_isolation=read\\ committed",
-    "standard_conforming_strings=on", "role=none",
+    "statement_timeout=0",
+    "lock_timeout=0",
+    "idle_session_timeout=0",
+    "default_transaction_read_only=off",
+    "default_transaction_isolation=read\\ committed",
+    "standard_conforming_strings=on",
+    "role=none",
     # After a package upgrade, a running server may be unable to load the new libraries. So the
     # agent's statements use neither JIT nor PL/pgSQL.
     "jit=off",
-)  # fmt: skip
+)
 """Settings of the agent's sessions. They override those of files, databases and roles."""
 _SUPERUSER_SETTINGS: Final = (
-    *SESSION_SETTINGS, "session_preload_libraries=", "local_preload_libraries=",
+    *SESSION_SETTINGS,
+    "session_preload_libraries=",
+    "local_preload_libraries=",
     "log_transaction_sample_rate=0",
     # The agent parses error messages, and a database or role may have its own language.
     "lc_messages=C",
-)  # fmt: skip
+)
 
 _SETTINGS: Final = """\
 # Written by pcsx at each start. Your own settings are reached by the include below.
@@ -123,17 +129,19 @@ class LocalServer:
         )
         self.settings = f"{self.state_dir}/postgresql.conf"
         self.plain_environment = {
-            "PATH": os.environ.get("PATH", os.defpath), "HOME": parameters.account.pw_dir,
+            "PATH": os.environ.get("PATH", os.defpath),
+            "HOME": parameters.account.pw_dir,
             "LC_MESSAGES": "C",
-        }  # fmt: skip
+        }
         # Older versions reject the name of this limit.
         newer = ("transaction_timeout=0",) if parameters.version >= 17 else ()
         self._superuser_settings = (*_SUPERUSER_SETTINGS, *newer)
         # The server must not inherit these: dblink and subscriptions would connect with them.
         self.environment = self.plain_environment | {
-            "PGAPPNAME": "pcsx", "PGPASSFILE": f"{self.state_dir}/password",
+            "PGAPPNAME": "pcsx",
+            "PGPASSFILE": f"{self.state_dir}/password",
             "PGOPTIONS": _options((*SESSION_SETTINGS, *newer)),
-        }  # fmt: skip
+        }
         self.configuration = ServerConfiguration(parameters, self.plain_environment)
         self.previous_values = PreviousValues(parameters, self.configuration)
         self.unlogged = UnloggedTables(parameters)
@@ -144,9 +152,14 @@ class LocalServer:
     def begin(self, name: str, *words: str) -> subprocess.Popen[str]:
         """Start one of PostgreSQL's programs, with pipes."""
         return subprocess.Popen(
-            [self.parameters.program(name), *words], env=self.environment, cwd="/",
-            errors="replace", stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-        )  # fmt: skip
+            [self.parameters.program(name), *words],
+            env=self.environment,
+            cwd="/",
+            errors="replace",
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+        )
 
     def run(self, name: str, *words: str, text: str = "") -> str:
         """Run a program with the input *text*; return its output, or raise `ActionFailed`."""
@@ -213,9 +226,16 @@ class LocalServer:
         """Run *statements* as the superuser while the server is stopped."""
         options = ["--" + setting.replace("\\", "") for setting in self._superuser_settings]
         self.run(
-            "postgres", "--single", "-D", self.data, f"--config-file={self.settings}",
-            "--exit-on-error=on", *options, "postgres", text="\n".join([*statements, ""]),
-        )  # fmt: skip
+            "postgres",
+            "--single",
+            "-D",
+            self.data,
+            f"--config-file={self.settings}",
+            "--exit-on-error=on",
+            *options,
+            "postgres",
+            text="\n".join([*statements, ""]),
+        )
 
     # --- the directory ----------------------------------------------------------------------------
 
@@ -324,12 +344,17 @@ class LocalServer:
                 f" dbname=postgres application_name={quoted(parameters.node)} passfile={passfile}"
             )
         values = {
-            "hba": f"{config_dir}/pg_hba.conf", "ident": f"{config_dir}/pg_ident.conf",
-            "log": f"{self.state_dir}/log", "config": self.configuration.file, "data": self.data,
-            "port": parameters.port, "log_max": parameters.log_max, "source": source,
+            "hba": f"{config_dir}/pg_hba.conf",
+            "ident": f"{config_dir}/pg_ident.conf",
+            "log": f"{self.state_dir}/log",
+            "config": self.configuration.file,
+            "data": self.data,
+            "port": parameters.port,
+            "log_max": parameters.log_max,
+            "source": source,
             "slot": slot_of(parameters.node) if has_slot else "",
             "replicas": standbys,
-        }  # fmt: skip
+        }
         text = _SETTINGS.format_map({name: quoted(value) for name, value in values.items()})
         return text + format_file(dict.fromkeys(RECOVERY_TARGETS, ""))
 
@@ -506,9 +531,13 @@ class LocalServer:
         with open(f"{self.state_dir}/start.log", "w") as log:
             child = subprocess.Popen(
                 [self.parameters.program("postgres"), *arguments],
-                env=environment, cwd=self.data, start_new_session=True,
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-            )  # fmt: skip
+                env=environment,
+                cwd=self.data,
+                start_new_session=True,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
         wait(lambda: child.poll() is not None or self.postmaster(), self.parameters.timeout_s)
         wait(lambda: child.poll() is not None or self.is_open(), seconds)
         if child.poll() is not None:

@@ -61,9 +61,13 @@ def decode_reports(output: str) -> dict[str, ServerReport]:
             if "fallback_error" not in fields:  # from release 0.4
                 fields["fallback_error"] = next(filter(STARTED_WITH_PREVIOUS.matches, errors), "")
             reports[node] = ServerReport(
-                str(fields["applied"]), str(fields["restarted"]), [*map(str, fields["pending"])],
-                errors, dict(fields["files"]), str(fields["fallback_error"]),
-            )  # fmt: skip
+                str(fields["applied"]),
+                str(fields["restarted"]),
+                [*map(str, fields["pending"])],
+                errors,
+                dict(fields["files"]),
+                str(fields["fallback_error"]),
+            )
         except (ValueError, KeyError, TypeError):
             continue
     return reports

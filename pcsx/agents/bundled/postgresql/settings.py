@@ -12,17 +12,33 @@ from collections.abc import Collection, Mapping
 from typing import Final
 
 RECOVERY_TARGETS: Final = (
-    "recovery_target", "recovery_target_lsn", "recovery_target_name", "recovery_target_time",
+    "recovery_target",
+    "recovery_target_lsn",
+    "recovery_target_name",
+    "recovery_target_time",
     "recovery_target_xid",
-)  # fmt: skip
+)
 """A standby that reaches one of these pauses, shuts down or promotes itself."""
 
-RESERVED: Final = frozenset((
-    *RECOVERY_TARGETS, "recovery_target_action", "recovery_target_inclusive",
-    "recovery_target_timeline", "promote_trigger_file", "config_file", "data_directory", "port",
-    "lc_messages", "hot_standby", "wal_log_hints", "max_slot_wal_keep_size", "primary_conninfo",
-    "primary_slot_name", "synchronous_standby_names",
-))  # fmt: skip
+RESERVED: Final = frozenset(
+    (
+        *RECOVERY_TARGETS,
+        "recovery_target_action",
+        "recovery_target_inclusive",
+        "recovery_target_timeline",
+        "promote_trigger_file",
+        "config_file",
+        "data_directory",
+        "port",
+        "lc_messages",
+        "hot_standby",
+        "wal_log_hints",
+        "max_slot_wal_keep_size",
+        "primary_conninfo",
+        "primary_slot_name",
+        "synchronous_standby_names",
+    )
+)
 """The parameters that only the agent sets."""
 
 STANDBY_LIMITS: Final = {
@@ -37,9 +53,13 @@ STANDBY_LIMITS: Final = {
 LOOPBACK: Final = frozenset(("localhost", "127.0.0.1", "::1"))
 INCLUDES: Final = ("include", "include_if_exists", "include_dir")
 _DEFAULT_LIMITS: Final = {
-    "max_connections": 100, "max_locks_per_transaction": 64, "max_prepared_transactions": 0,
-    "max_wal_senders": 10, "max_worker_processes": 8, "max_replication_slots": 10,
-}  # fmt: skip
+    "max_connections": 100,
+    "max_locks_per_transaction": 64,
+    "max_prepared_transactions": 0,
+    "max_wal_senders": 10,
+    "max_worker_processes": 8,
+    "max_replication_slots": 10,
+}
 _SENDERS_MIN: Final = 3
 """One streaming replica, plus the two connections of a base backup."""
 _ALTERNATIVES: Final = {

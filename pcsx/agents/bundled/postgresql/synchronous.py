@@ -162,10 +162,19 @@ class SynchronousStandbys:
             with open(self._checkpoint, "w") as output:
                 fcntl.flock(output, fcntl.LOCK_EX)
                 subprocess.Popen(
-                    [self._server.parameters.program("psql"), "-XAtqw", "--set=ON_ERROR_STOP=1",
-                     *(f"--command={command}" for command in commands), self._server.connection()],
-                    env=self._server.environment, cwd="/", start_new_session=True,
-                    stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.DEVNULL,
-                )  # fmt: skip
+                    [
+                        self._server.parameters.program("psql"),
+                        "-XAtqw",
+                        "--set=ON_ERROR_STOP=1",
+                        *(f"--command={command}" for command in commands),
+                        self._server.connection(),
+                    ],
+                    env=self._server.environment,
+                    cwd="/",
+                    start_new_session=True,
+                    stdin=subprocess.DEVNULL,
+                    stdout=output,
+                    stderr=subprocess.DEVNULL,
+                )
             wait(lambda: not job.is_running(), PROOF_TIMEOUT_S)
         return is_done()

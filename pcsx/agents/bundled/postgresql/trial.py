@@ -46,9 +46,14 @@ def _connect(server: LocalServer, settings: Mapping[str, str]) -> str:
     argv = [server.parameters.program("psql"), "-Xw", "--command=SHOW port", server.address()]
     try:
         result = subprocess.run(
-            argv, env=server.environment | {"PGOPTIONS": " ".join(options)}, cwd="/",
-            capture_output=True, errors="replace", timeout=TIMEOUT_S, check=False,
-        )  # fmt: skip
+            argv,
+            env=server.environment | {"PGOPTIONS": " ".join(options)},
+            cwd="/",
+            capture_output=True,
+            errors="replace",
+            timeout=TIMEOUT_S,
+            check=False,
+        )
     except subprocess.TimeoutExpired:
         return f"no response within {TIMEOUT_S} s"
     return reason_in(result.stderr).rpartition("FATAL:")[2].strip() if result.returncode else ""

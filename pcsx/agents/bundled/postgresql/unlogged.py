@@ -60,10 +60,12 @@ class UnloggedTables:
             self.discard()
             if self._link_files():
                 script = _SCRIPT.format(
-                    header=header, position=lsn_of(checkpoint), saved=_SAVED,
+                    header=header,
+                    position=lsn_of(checkpoint),
+                    saved=_SAVED,
                     timeline=int(control["Latest checkpoint's TimeLineID"]),
                     checkpoint_bytes=_CHECKPOINT_BYTES,
-                )  # fmt: skip
+                )
                 replace_durably(self._script, script)
         elif state not in ("shut down in recovery", "in archive recovery") or (
             not read(self._script).startswith(header)

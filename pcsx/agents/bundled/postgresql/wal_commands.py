@@ -31,9 +31,15 @@ def run_command(
     line = re.sub("%[pfr%]", lambda match: values[match[0]], command)
     environment = {key: value for key, value in server.environment.items() if key[:2] != "PG"}
     with subprocess.Popen(
-        line, shell=True, cwd=server.data, env=environment, start_new_session=True,
-        stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-    ) as process:  # fmt: skip
+        line,
+        shell=True,
+        cwd=server.data,
+        env=environment,
+        start_new_session=True,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    ) as process:
         with contextlib.suppress(subprocess.TimeoutExpired):
             return process.wait(seconds)
         os.killpg(process.pid, signal.SIGKILL)

@@ -63,10 +63,11 @@ def elect(
 ) -> ElectionResult:
     """Judge *me*, which detached *waited_s* ago. An administrator may have *chosen* a node."""
     final = {
-        node: copy for node, copy in copies.items()
+        node: copy
+        for node, copy in copies.items()
         # A server with replica-priority 0 would block the others, and never be promoted itself.
         if copy.phase == "detached" and (not copy.is_excluded or node in (record.primary, chosen))
-    }  # fmt: skip
+    }
     if me not in final or any(copy.phase == "primary" for copy in copies.values()):
         return ElectionResult(False)
 

@@ -26,9 +26,20 @@ from .process import NOBODY, ServerProcess, wait
 _VERSION_MIN: Final = (6, 2)
 """Earlier releases cannot pause only the writes, which a switchover without loss needs."""
 _NOT_COMPARED: Final = (
-    "dir", "port", "tls-port", "unixsocket", "pidfile", "logfile", "syslog-enabled", "daemonize",
-    "supervised", "replicaof", "slaveof", "maxclients", "client-output-buffer-limit",
-)  # fmt: skip
+    "dir",
+    "port",
+    "tls-port",
+    "unixsocket",
+    "pidfile",
+    "logfile",
+    "syslog-enabled",
+    "daemonize",
+    "supervised",
+    "replicaof",
+    "slaveof",
+    "maxclients",
+    "client-output-buffer-limit",
+)
 """The scratch server has its own values for these, or they depend on the process's limits."""
 
 
@@ -175,17 +186,26 @@ def _is_listening(client: LocalClient) -> bool:
 def _scratch_server(server: ServerProcess) -> Iterator[LocalClient]:
     with tempfile.TemporaryDirectory(prefix="pcsx-", dir=server.data) as directory:
         options = {
-            "dir": directory, "port": "0", "unixsocket": "socket", "pidfile": "pid",
-            "logfile": os.devnull, "syslog-enabled": "no", "daemonize": "no", "supervised": "no",
-        }  # fmt: skip
+            "dir": directory,
+            "port": "0",
+            "unixsocket": "socket",
+            "pidfile": "pid",
+            "logfile": os.devnull,
+            "syslog-enabled": "no",
+            "daemonize": "no",
+            "supervised": "no",
+        }
         if "tls-port" in server.settings:
             options["tls-port"] = "0"
         words = [word for name, value in options.items() for word in (f"--{name}", value)]
         with subprocess.Popen(
             (server.program, server.config, *words, "--replicaof", *NOBODY),
-            env={"PATH": os.defpath}, cwd=server.data,
-            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-        ) as child:  # fmt: skip
+            env={"PATH": os.defpath},
+            cwd=server.data,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        ) as child:
             try:
                 client = LocalClient(server.settings, "", f"{directory}/socket")
                 wait(lambda: child.poll() is not None or _is_listening(client), 10)

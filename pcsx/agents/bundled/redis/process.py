@@ -207,9 +207,14 @@ class ServerProcess:
         state = ("--appendonly", YES_NO[is_aof], "--replicaof", *NOBODY)
         child = subprocess.Popen(
             (self.program, self.config, *options, *state),
-            env={"PATH": os.defpath}, cwd=self.data, umask=0o007, start_new_session=True,
-            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
-        )  # fmt: skip
+            env={"PATH": os.defpath},
+            cwd=self.data,
+            umask=0o007,
+            start_new_session=True,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.PIPE,
+        )
         self._remember(str(child.pid))
         wait(lambda: child.poll() is not None or is_ready(), seconds)
         if child.poll() is not None:

@@ -189,9 +189,12 @@ def main(action: str) -> int:
     """Run *action*, and return its exit status."""
     vip = VipResource()
     actions = {
-        "start": vip.start, "stop": vip.stop, "monitor": vip.monitor,
-        "validate-all": vip.validate, "meta-data": _print_metadata,
-    }  # fmt: skip
+        "start": vip.start,
+        "stop": vip.stop,
+        "monitor": vip.monitor,
+        "validate-all": vip.validate,
+        "meta-data": _print_metadata,
+    }
     try:
         if action not in actions:
             raise VipError(f"no such action: '{action}'", UNIMPLEMENTED)

@@ -38,9 +38,12 @@ class NodeAttributes:
         timeout_s = min(_TIMEOUT_S, self._parameters.remaining_s / 4)
         with contextlib.suppress(OSError, subprocess.SubprocessError):
             return subprocess.check_output(
-                (program, *words), input=stdin, stderr=subprocess.DEVNULL, encoding="utf-8",
+                (program, *words),
+                input=stdin,
+                stderr=subprocess.DEVNULL,
+                encoding="utf-8",
                 timeout=timeout_s,
-            )  # fmt: skip
+            )
         return None
 
     def _publish(self, key: str, value: str, *words: str, force: bool) -> None:

@@ -70,9 +70,14 @@ def _start_watcher() -> None:
     # The watcher serves all guests, so it must not inherit this one's parameters and passwords.
     environment = {name: value for name, value in os.environ.items() if not name.startswith("OCF_")}
     subprocess.Popen(
-        (*sys.orig_argv[:-1], "watch-disks"), env=environment, cwd="/", start_new_session=True,
-        stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-    )  # fmt: skip
+        (*sys.orig_argv[:-1], "watch-disks"),
+        env=environment,
+        cwd="/",
+        start_new_session=True,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )
 
 
 def _open_lock() -> IO[str]:

@@ -64,9 +64,12 @@ class OutgoingMigration:
         # A pipe would stay open for as long as ssh outlives virsh.
         with tempfile.TemporaryFile("w+", errors="replace") as errors:
             client = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=errors,
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                stderr=errors,
                 env=self._virsh.environment,
-            )  # fmt: skip
+            )
             if reason := self._watch(client):
                 self._abort(client)
             if client.returncode == 0:  # it may have finished just before the abort

@@ -48,9 +48,15 @@ class Virsh:
         self.is_hanging = False
         try:
             ran = subprocess.run(
-                (*self.command, *words), input=stdin, capture_output=True, timeout=timeout_s,
-                encoding="utf-8", errors="replace", env=self.environment, check=False,
-            )  # fmt: skip
+                (*self.command, *words),
+                input=stdin,
+                capture_output=True,
+                timeout=timeout_s,
+                encoding="utf-8",
+                errors="replace",
+                env=self.environment,
+                check=False,
+            )
         except subprocess.TimeoutExpired:
             self.is_hanging = True
             return VirshResult(error=f"no response within {timeout_s:.0f} s", has_timed_out=True)

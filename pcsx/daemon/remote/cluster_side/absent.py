@@ -186,9 +186,12 @@ class AbsentRemotes:
         """Return the stream of a new call to *remote*, and the effects that begin it."""
         channel = self._credentials.by_node_key(self._cluster_state.config.cluster, identity)
         call = Dialogue(
-            numbers, [address], channel, accepts_key=remote.keys.__contains__,
+            numbers,
+            [address],
+            channel,
+            accepts_key=remote.keys.__contains__,
             question=dict(question),
-        )  # fmt: skip
+        )
         effects = call.connect()
         self._calls[call.stream] = (remote, call)
         return call.stream, effects

@@ -59,10 +59,12 @@ class Adoption:
         if not self._existing_keys:
             return [ReadKey(next(self._numbers))]
         self._dialogue = Dialogue(
-            self._numbers, [self._address],
+            self._numbers,
+            [self._address],
             self._credentials.by_node_key(self._remote.config.cluster),
-            accepts_key=self._existing_keys.__contains__, question={"ask": "present"},
-        )  # fmt: skip
+            accepts_key=self._existing_keys.__contains__,
+            question={"ask": "present"},
+        )
         return self._dialogue.connect()
 
     def step(self, event: KeyRead | StreamEvent, now: Now) -> list[Effect]:
@@ -92,9 +94,11 @@ class Adoption:
                 Failed(f"this node has no usable bootstrap key: {event.problem}", hint), now
             )
         self._dialogue = Dialogue(
-            self._numbers, [self._address], self._credentials.by_bootstrap(event.key),
+            self._numbers,
+            [self._address],
+            self._credentials.by_bootstrap(event.key),
             question={"ask": "serve", "seat": self._remote.to_bytes().decode()},
-        )  # fmt: skip
+        )
         return self._dialogue.connect()
 
     def _fail_unreachable(self, reason: str, now: Now) -> list[Effect]:

@@ -613,9 +613,13 @@ class Connections:
             if "asks" in received:
                 asks = received["asks"]
                 request = RemoteRequest(
-                    connection.remote.id, asks["ticket"], asks["request"], asks["user"],
-                    asks["groups"], asks.get("container", ""),
-                )  # fmt: skip
+                    connection.remote.id,
+                    asks["ticket"],
+                    asks["request"],
+                    asks["user"],
+                    asks["groups"],
+                    asks.get("container", ""),
+                )
                 return [request]
         except (KeyError, TypeError, ValueError, Malformed) as error:
             return self._reconnect(connection, f"it sent an invalid message: {error!r}", now)
@@ -738,10 +742,18 @@ class Connections:
             elif self._cluster_state.attended.get(connection.remote.id) != self._cluster_state.me:
                 continue
             status = NodeStatus(
-                state.boot, now.wall_s, tuple(sorted(state.attributes.items())),
-                state.history.records(), lost=(), fencing=(), fenced=(), devices=(), applied=0,
-                term=0, transition=0,
-            )  # fmt: skip
+                state.boot,
+                now.wall_s,
+                tuple(sorted(state.attributes.items())),
+                state.history.records(),
+                lost=(),
+                fencing=(),
+                fenced=(),
+                devices=(),
+                applied=0,
+                term=0,
+                transition=0,
+            )
             effects.append(Report(self._wrap_reports(connection, [status])))
         return effects
 

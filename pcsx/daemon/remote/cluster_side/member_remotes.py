@@ -69,9 +69,15 @@ class MemberRemotes(MemberPart):
         self._own, self._numbers = own, numbers
         self.relays = Relays(cluster_state, self._numbers_for, boot)
         self.connections = Connections(
-            cluster_state, ring, takeover, own, self._numbers_for, self.relays, deadlines,
+            cluster_state,
+            ring,
+            takeover,
+            own,
+            self._numbers_for,
+            self.relays,
+            deadlines,
             frozenset(name for name, _ in local.executor.host.started),
-        )  # fmt: skip
+        )
         self.absent = AbsentRemotes(
             cluster_state, ring, own, self._numbers_for, self.relays, deadlines
         )

@@ -79,13 +79,15 @@ class RemoteContainers:
         self._start_ids = count(-1, -1)
         self.containers = Containers(
             ContainerFacts(
-                self._find_node, lambda node: self._connections[node.name].last,
+                self._find_node,
+                lambda node: self._connections[node.name].last,
                 lambda: host.rules().start_failure_is_fatal,
             ),
-            host.local, host.sees_lease,
+            host.local,
+            host.sees_lease,
             lambda handle: host.numbers(lambda event, now: self._apply(handle(event, now), now)),
             host.boot,
-        )  # fmt: skip
+        )
 
     def _find_node(self, name: str) -> RemoteEntry | None:
         id = dict(self._host.rules().inside).get(name)

@@ -136,9 +136,14 @@ class RemoteNode:
     """A remote node is not a member of the ring."""
 
     def __init__(
-        self, me: LocalEndpoint, credentials: RemoteCredentials, nonce: int, *, host: Host,
+        self,
+        me: LocalEndpoint,
+        credentials: RemoteCredentials,
+        nonce: int,
+        *,
+        host: Host,
         entropy: Callable[[int], bytes],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.me, self.credentials, self.boot = me, credentials, Boot(credentials.boot, nonce)
         self._entropy, host = entropy, replace(host, node=credentials.name)
         self._owners = Owners()
@@ -163,11 +168,17 @@ class RemoteNode:
         )
         self.inside = RemoteContainers(
             ContainerHost(
-                self.local, self.boot, lambda: self.rules, self._sees_lease, self._owners.numbers,
-                self._run, lambda id, now: self._apply_local_effects(self.local.fail(id, now), now),
-                self._send, encode_message,
+                self.local,
+                self.boot,
+                lambda: self.rules,
+                self._sees_lease,
+                self._owners.numbers,
+                self._run,
+                lambda id, now: self._apply_local_effects(self.local.fail(id, now), now),
+                self._send,
+                encode_message,
             )
-        )  # fmt: skip
+        )
         self._own_stops = OwnStops(self.local, lambda: self.rules)
         self.claim: Claim = (0, 0, 0)
         self._active_stream = 0
@@ -322,9 +333,12 @@ class RemoteNode:
     def _on_data(self, stream: int, caller: _Caller, data: bytes, now: Now) -> list[Effect]:
         is_first = caller.channel is None
         channel = caller.channel = caller.channel or TrustChannel(
-            opener=False, identity=self.me.identity, shared=None, entropy=self._entropy,
+            opener=False,
+            identity=self.me.identity,
+            shared=None,
+            entropy=self._entropy,
             suites=channel_suites(self.credentials.config, self.me.suites),
-        )  # fmt: skip
+        )
         replies, payload = channel.take(data)
         if is_first and cluster_of(data) != bytes.fromhex(self.credentials.config.cluster):
             text = f"{self.me.name} is the remote node {self.credentials.name} of the cluster "
@@ -426,9 +440,11 @@ class RemoteNode:
                 if number == self._active_stream or self.inside.name_of(number)
             )
             report = encode_report(
-                self.me.identity, self.me.suites, None if stored.failure else config,
+                self.me.identity,
+                self.me.suites,
+                None if stored.failure else config,
                 has_old_sessions=has_old_sessions,
-            )  # fmt: skip
+            )
             return self._send(stream, report)
 
         # If the report preceded the write, a crash could leave this node two stages behind.
@@ -659,9 +675,12 @@ class RemoteNode:
             return self._refuse(event, refusal)
         ticket = next(self._tickets)
         forwarded = RemoteClientRequest(
-            ticket=ticket, request=request, user=caller.user, groups=tuple(caller.groups),
+            ticket=ticket,
+            request=request,
+            user=caller.user,
+            groups=tuple(caller.groups),
             container=caller.container,
-        )  # fmt: skip
+        )
         until_ms = now.ms + (TOOL_TIMEOUT_MS if is_tool else REQUEST_TIMEOUT_MS)
         self._pending_requests[ticket] = _PendingRequest(
             event.client, event.id, forwarded, until_ms, caller, event.size

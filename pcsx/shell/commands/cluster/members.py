@@ -286,8 +286,12 @@ def _is_autostart_enabled() -> bool | None:
     try:
         result = subprocess.run(
             ["systemctl", "is-enabled", SERVICE],
-            capture_output=True, text=True, timeout=30, env=untranslated(os.environ), check=False,
-        )  # fmt: skip
+            capture_output=True,
+            text=True,
+            timeout=30,
+            env=untranslated(os.environ),
+            check=False,
+        )
     except (OSError, subprocess.TimeoutExpired):
         return None
     return {"enabled": True, "disabled": False}.get(result.stdout.strip())
@@ -709,10 +713,17 @@ def check(run: Run, words: list[str]) -> None:
     except NoCluster:
         in_cluster = []
         me = str(client.call(NodeInfo())["name"])
-        nodes = [{
-            "name": me, "addresses": [], "id": 0, "online": False, "pending": False, "dc": False,
-            "clean": True,
-        }]  # fmt: skip
+        nodes = [
+            {
+                "name": me,
+                "addresses": [],
+                "id": 0,
+                "online": False,
+                "pending": False,
+                "dc": False,
+                "clean": True,
+            }
+        ]
     findings = [
         *_check_names(run, nodes, me),
         *_check_ports(nodes),

@@ -36,9 +36,12 @@ _QUORUM: Final = {
     "expected_votes": "calculated as the sum of the nodes' votes",
 }
 _QUORUM_OPTIONS: Final = (
-    "wait_for_all", "auto_tie_breaker", "auto_tie_breaker_node", "last_man_standing",
+    "wait_for_all",
+    "auto_tie_breaker",
+    "auto_tie_breaker_node",
+    "last_man_standing",
     "last_man_standing_window",
-)  # fmt: skip
+)
 
 
 def register(level: CommandGroup) -> None:

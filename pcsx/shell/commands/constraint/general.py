@@ -83,9 +83,13 @@ def add_rule(run: Run, words: list[str]) -> None:
 
     def change(base: Cib) -> Cib:
         new = constraints.add_rule(
-            base, words[0], part, rule_id=options.get("id", ""), attributes=attributes,
+            base,
+            words[0],
+            part,
+            rule_id=options.get("id", ""),
+            attributes=attributes,
             force=run.force,
-        )  # fmt: skip
+        )
         return base if run.flag("idempotent") and repeats_sibling(new, words[0]) else new
 
     run.change(change)

@@ -120,11 +120,13 @@ def _check_nodes_exist(run: Run, nodes: Sequence[str]) -> None:
     if run.is_live:
         run.judge(
             Finding.error(
-                "no-such-node", node, f"Node '{node}' does not seem to be in the cluster",
+                "no-such-node",
+                node,
+                f"Node '{node}' does not seem to be in the cluster",
                 force="no-such-node",
             )
             for node in missing
-        )  # fmt: skip
+        )
         return
     for node in missing:
         run.warn(f"Node '{node}' is not in this file", code="no-such-node", subject=node)
@@ -226,8 +228,13 @@ def _add_rule_constraint(run: Run, subject: LocationSubject, words: list[str]) -
     run.judge(_discovery_faults(discovery))
     run.change(
         lambda base: constraints.locate_by_rule(
-            base, subject, part, id=options.get("constraint-id", ""),
-            rule_id=options.get("id", ""), options=discovery, attributes=attributes,
+            base,
+            subject,
+            part,
+            id=options.get("constraint-id", ""),
+            rule_id=options.get("id", ""),
+            options=discovery,
+            attributes=attributes,
             force=run.force,
         )
-    )  # fmt: skip
+    )

@@ -62,10 +62,15 @@ def add(run: Run, words: list[str]) -> None:
     constraint_id = options.pop("id", "")
     run.change(
         lambda base: constraints.ticket(
-            base, ticket, id, role=role, options=options, constraint_id=constraint_id,
+            base,
+            ticket,
+            id,
+            role=role,
+            options=options,
+            constraint_id=constraint_id,
             force=run.force,
         )
-    )  # fmt: skip
+    )
 
 
 def set_(run: Run, words: list[str]) -> None:

@@ -82,13 +82,18 @@ def promote(run: Run, words: list[str]) -> None:
         )
     positions = {name: other.position for name, other in previews.items() if other is not None}
     losses = list(describe_losses(node, preview, record, positions))
-    run.give({
-        "id": database.id, "node": node, "source": preview.source, "losses": losses,
-        "positions": {
-            name: {"timeline": point.timeline, "lsn": format_lsn(point.lsn)}
-            for name, point in positions.items()
-        },
-    })  # fmt: skip
+    run.give(
+        {
+            "id": database.id,
+            "node": node,
+            "source": preview.source,
+            "losses": losses,
+            "positions": {
+                name: {"timeline": point.timeline, "lsn": format_lsn(point.lsn)}
+                for name, point in positions.items()
+            },
+        }
+    )
     for line in (*describe_positions(servers, record, positions), "", *losses):
         run.print(line)
     if not run.flag("force"):

@@ -159,8 +159,11 @@ def add(
     new = resources.PrimitiveDraft(
         id, name_parts(name), params, meta, complete(ops, advised, defaults=defaults)
     )
-    run.change(lambda base: resources.create(base, new, place, disabled=run.flag("disabled"),
-                                             force=run.force))  # fmt: skip
+    run.change(
+        lambda base: resources.create(
+            base, new, place, disabled=run.flag("disabled"), force=run.force
+        )
+    )
     run.wanted.expect(id, running=None)
 
 

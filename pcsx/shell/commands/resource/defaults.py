@@ -124,10 +124,14 @@ def _create_command(kind: str) -> VerbBody:
         run.warn(OVERRIDDEN, code="defaults-overridden")
         run.change(
             lambda base: edit.create(
-                base, kind, meta, id=options.get("id", ""), score=options.get("score", ""),
+                base,
+                kind,
+                meta,
+                id=options.get("id", ""),
+                score=options.get("score", ""),
                 rule=rule,
             )
-        )  # fmt: skip
+        )
 
     return _with_help(
         create,

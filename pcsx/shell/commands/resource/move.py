@@ -107,9 +107,13 @@ def move(run: Run, words: list[str]) -> None:
         from pcsx.shell.preview.placement import check_move
 
         check_move(
-            migrations.as_if_retried(run.cib(), stuck), id, node,
-            there=add_constraint, back=remove_constraint, wall=datetime.now(UTC),
-        )  # fmt: skip
+            migrations.as_if_retried(run.cib(), stuck),
+            id,
+            node,
+            there=add_constraint,
+            back=remove_constraint,
+            wall=datetime.now(UTC),
+        )
     _guard_move(run, add_constraint, node)
     if run.flag("dry-run"):
         run.change(add_constraint, guarded=False)

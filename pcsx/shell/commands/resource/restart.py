@@ -87,8 +87,9 @@ def restart(run: Run, words: list[str]) -> None:
     run.settle(wait_s)
     after = nodes_running(run, id)
     if not after or (node and node not in after):
-        raise Failed(f"'{id}' did not start again" + (f" on {node}" if node else ""),
-                     f"pcsx why {id}")  # fmt: skip
+        raise Failed(
+            f"'{id}' did not start again" + (f" on {node}" if node else ""), f"pcsx why {id}"
+        )
     if watch:
         watch.require_working(wait_s)
         run.wanted.is_verified = True

@@ -182,10 +182,11 @@ def _require_no_later_outage(run: Run, words: list[str]) -> None:
 
 def _side_effect_error(id: str, effect: str) -> Finding:
     return Finding.error(
-        "not-safe", id,
+        "not-safe",
+        id,
         f"Disabling specified resources would have an effect on other resources: {effect}",
         hint="To proceed anyway, omit --safe. Alternatively, disable those resources too.",
-    )  # fmt: skip
+    )
 
 
 def manage(run: Run, words: list[str]) -> None:
@@ -302,9 +303,13 @@ def _clear_history(run: Run, words: list[str], *, refresh: bool) -> None:
         _preview_cleanup(run, id, node)
         return
     request = Cleanup(
-        id, node, refresh, options.get("operation", ""), interval_ms_of(options),
+        id,
+        node,
+        refresh,
+        options.get("operation", ""),
+        interval_ms_of(options),
         strict=run.flag("strict"),
-    )  # fmt: skip
+    )
     clean_up(run, request)
     run.print(f"Cleaned up {id or 'all resources'} on {node or 'all nodes'}")
 

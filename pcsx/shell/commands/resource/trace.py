@@ -183,10 +183,15 @@ def _with_history_failures(
         if node in ("", event["node"]):
             rc, status, interval_ms = event["result"]
             failure = StatusFailure(
-                resource=event["resource"].partition(":")[0], node=event["node"],
-                task=event["task"], interval_ms=interval_ms, exit_code=rc, op_status=status,
-                reason=event["reason"], at=time_of(event["at_ms"]).isoformat(),
-            )  # fmt: skip
+                resource=event["resource"].partition(":")[0],
+                node=event["node"],
+                task=event["task"],
+                interval_ms=interval_ms,
+                exit_code=rc,
+                op_status=status,
+                reason=event["reason"],
+                at=time_of(event["at_ms"]).isoformat(),
+            )
             failures.setdefault((event["node"], failure["resource"], event["task"]), failure)
     records = [*known, *missing_records([*failures.values()], known)]
     return sorted(records, key=lambda record: -record["wall_s"])
@@ -239,16 +244,24 @@ def missing_records(
     }
     return [
         {
-            "node": failure["node"], "resource": failure["resource"], "task": failure["task"],
+            "node": failure["node"],
+            "resource": failure["resource"],
+            "task": failure["task"],
             "interval_ms": failure["interval_ms"],
             "wall_s": int(datetime.fromisoformat(failure["at"] or _LONG_AGO).timestamp()),
-            "rc": failure["exit_code"], "status": failure["op_status"],
-            "reason": failure["reason"], "took_ms": 0, "timeout_ms": 0, "stdout": "", "stderr": "",
-            "evidence": "", "traced": False,
+            "rc": failure["exit_code"],
+            "status": failure["op_status"],
+            "reason": failure["reason"],
+            "took_ms": 0,
+            "timeout_ms": 0,
+            "stdout": "",
+            "stderr": "",
+            "evidence": "",
+            "traced": False,
         }
         for failure in failures
         if (failure["node"], failure["resource"].partition(":")[0], failure["task"]) not in names
-    ]  # fmt: skip
+    ]
 
 
 def record_lines(record: NodeOperation) -> list[str]:

@@ -58,11 +58,15 @@ def config(run: Run, words: list[str]) -> None:
     configured = levels.levels(run.cib())
     run.give(
         [
-            {"id": level.id, "level": level.index, "target": level.target.text,
-             "devices": list(level.devices)}
+            {
+                "id": level.id,
+                "level": level.index,
+                "target": level.target.text,
+                "devices": list(level.devices),
+            }
             for level in configured
         ]
-    )  # fmt: skip
+    )
     form = run.output_format
     if form == "json":
         run.print(json.dumps(levels_object(configured)))

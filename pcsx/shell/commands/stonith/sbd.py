@@ -21,8 +21,11 @@ from pcsx.shell.foreign import unsupported
 DEVICES: Final = Path("/sys/class/watchdog")
 _PATH_VARIABLES: Final = {"device": "SBD_DEVICE", "watchdog": "SBD_WATCHDOG_DEV"}
 _VARIABLES: Final = (
-    "SBD_DELAY_START", "SBD_STARTMODE", "SBD_TIMEOUT_ACTION", "SBD_WATCHDOG_TIMEOUT",
-)  # fmt: skip
+    "SBD_DELAY_START",
+    "SBD_STARTMODE",
+    "SBD_TIMEOUT_ACTION",
+    "SBD_WATCHDOG_TIMEOUT",
+)
 
 
 def register(level: CommandGroup) -> None:
@@ -164,11 +167,14 @@ def disable(run: Run, words: list[str]) -> None:
         code = "fence-device-unusable"
         run.judge(
             Finding.error(
-                code, id, f"{id} would no longer be able to fence any node",
-                hint=f"Delete it first: pcsx stonith delete {id}", force=code,
+                code,
+                id,
+                f"{id} would no longer be able to fence any node",
+                hint=f"Delete it first: pcsx stonith delete {id}",
+                force=code,
             )
             for id in sbd_devices(run.cib())
-        )  # fmt: skip
+        )
         nodes = _all_nodes(run)
         if run.acts(f"stop the SBD reader on {', '.join(nodes)}"):
             run.changed = True

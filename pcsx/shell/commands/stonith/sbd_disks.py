@@ -17,9 +17,11 @@ from pcsx.shell.foreign import unsupported
 from pcsx.values import parse_count
 
 _TIMEOUTS: Final = {
-    "watchdog-timeout": "-1", "allocate-timeout": "-2", "loop-timeout": "-3",
+    "watchdog-timeout": "-1",
+    "allocate-timeout": "-2",
+    "loop-timeout": "-3",
     "msgwait-timeout": "-4",
-}  # fmt: skip
+}
 _WATCHDOG_S: Final = 5
 _MESSAGES: Final = ("test", "reset", "off", "crashdump", "exit", "clear")
 _ALL_AT_ONCE: Final = (

@@ -17,7 +17,7 @@ def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     level.verb(
         "update-scsi-devices", usage="ID (set DISK... | add DISK... [delete|remove DISK...])"
-    )(update)  # fmt: skip
+    )(update)
 
 
 def update(run: Run, words: list[str]) -> None:

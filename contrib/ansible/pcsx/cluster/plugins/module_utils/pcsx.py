@@ -37,9 +37,14 @@ SECRET = re.compile(
 """Parameters whose values Ansible must not print. pcsx itself also asks the agents."""
 
 MISSING_PREREQUISITE_CODES = (
-    "agent-not-installed", "agent-unknown", "no-resource", "no-such-device", "no-such-node",
-    "no-such-resource", "not-in-group",
-)  # fmt: skip
+    "agent-not-installed",
+    "agent-unknown",
+    "no-resource",
+    "no-such-device",
+    "no-such-node",
+    "no-such-resource",
+    "not-in-group",
+)
 """Errors that an earlier task might prevent, although check mode has not run that task."""
 
 RELEASED_CAUSES = {
