@@ -81,7 +81,8 @@ class RootCommand(click.Group):
             from pcsx.shell.core.guesses import expand_synonym
 
             ctx.args = expand_synonym(ctx.args)
-        word, rest = ctx.args[0], ctx.args[1:]
+        word = ctx.args[0]
+        rest = ctx.args[1:]
         command = self.get_command(ctx, word)
         if command is None:
             raise unknown_word(word, list(SUMMARY), rest)
@@ -91,7 +92,8 @@ class RootCommand(click.Group):
         # A `WordsCommand` parses its own arguments, including the global options.
         if not isinstance(command, WordsCommand):
             run.native()
-            run.path, run.intent = (word,), getattr(_module_of(word), "INTENT", Intent.NONE)
+            run.intent = getattr(_module_of(word), "INTENT", Intent.NONE)
+            run.path = (word,)
             if not isinstance(command, click.Group) and not command.context_settings.get(
                 "allow_extra_args"
             ):

@@ -185,7 +185,8 @@ class Client:
     def _encode_request(self, request: Request) -> bytes:
         if self._only_asks and not request.only_reads:
             raise NotSent(request)
-        id, self._next_id = self._next_id, self._next_id + 1
+        id = self._next_id
+        self._next_id = self._next_id + 1
         if isinstance(request, GroupSend):
             return pack_send(id, request)
         message = request.to_json()
@@ -264,7 +265,10 @@ class Client:
                 return []
             chunk = bytes(self._buffer)
             self._buffer.clear()
-        bodies, offset, size, header_size = [], 0, len(chunk), HEADER.size
+        bodies = []
+        offset = 0
+        size = len(chunk)
+        header_size = HEADER.size
         while offset < size:
             length = HEADER.unpack_from(chunk, offset)[0] if size - offset >= header_size else 0
             assert length <= MAX_MESSAGE, length

@@ -138,7 +138,8 @@ class Finding:
 
 def added_findings(before: Iterable[Finding], after: Iterable[Finding]) -> Iterator[Finding]:
     """Yield the findings of *after* that are new; a renamed element keeps its old findings."""
-    known, present = dict.fromkeys(before), dict.fromkeys(after)
+    known = dict.fromkeys(before)
+    present = dict.fromkeys(after)
     vanished = Counter(_without_subject(finding) for finding in known if finding not in present)
     for finding in present:
         if finding in known:

@@ -90,7 +90,8 @@ class Request(Generic[ReplyT]):
 
     def __init_subclass__(cls, *, do: str, only_reads: bool = False, is_json: bool = True) -> None:
         """Define the kind, and register it."""
-        cls.do, cls.only_reads = do, only_reads
+        cls.do = do
+        cls.only_reads = only_reads
         dataclass(frozen=True)(cls)
         if is_json:
             REQUESTS[do] = cls

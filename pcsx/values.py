@@ -225,9 +225,11 @@ def parse_count(text: str) -> int | None:
 def split_address(text: str, port: int) -> tuple[str, int] | None:
     """Return (host, port) of `HOST`, `HOST:PORT`, `[V6]:PORT` or a bare IPv6, or None."""
     if match := re.fullmatch(r"\[([0-9A-Fa-f:.%a-z]+)\](?::(\d{1,5}))?", text):
-        host, number = match[1], match[2]
+        host = match[1]
+        number = match[2]
     elif text.count(":") > 1:
-        host, number = text, None
+        host = text
+        number = None
     else:
         host, _, rest = text.partition(":")
         number = rest or None

@@ -25,7 +25,8 @@ def figure() -> Figure:
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """Move the figures to the test's report, because another process may print them."""
     report = yield
-    report.figures, _NOTED[:] = _NOTED[:], []
+    report.figures = _NOTED[:]
+    _NOTED[:] = []
     return report
 
 

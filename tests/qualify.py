@@ -77,7 +77,8 @@ class Step:
 
     def run(self, command: list[str], environment: dict[str, str]) -> None:
         """Run *command*, and print the progress until it ends."""
-        began, status = time.monotonic(), None
+        began = time.monotonic()
+        status = None
         self.notes.write_text("")
         own = {"PCSX_TEST_RECORD": str(self.record), "PCSX_TEST_SUMMARY": str(self.notes)}
         print(f"{self.name}: started; its log is {self.log}", flush=True)
@@ -125,7 +126,8 @@ def summary(commit: str, steps: list[Step]) -> str:
     """Return the state of each step, and the tests that need attention."""
     lines = [f"Results for commit {commit}:", ""]
     lists: dict[str, list[str]] = {"Failed": [], "Repeated": [], "Skipped": []}
-    file_seconds, totals = Counter[str](), Counter[str]()
+    file_seconds = Counter[str]()
+    totals = Counter[str]()
     for step in steps:
         lines += [f"  {step.name:12} {step.state:11} {step.minutes:5.1f} min  {step.counts()}"]
         attempts = results.read(step.record)
@@ -201,7 +203,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="make qualify")
     parser.add_argument("steps", nargs="*", help="by default, all")
     parser.add_argument("--results", type=Path, default=Path("/var/tmp/pcsx-qualify"))
-    given, source = parser.parse_args(), Path.cwd()
+    given = parser.parse_args()
+    source = Path.cwd()
     known = _output(source / ".ci/run", "--list").split()
     if unknown := set(given.steps) - set(known):
         parser.error(f"unknown step {min(unknown)}; steps: {' '.join(known)}")

@@ -48,7 +48,8 @@ def judge_change(replica, name):
 def test_nodes_with_and_without_blake2_accept_each_others_changes(leader_has_blake2):
     with python(has_blake2=leader_has_blake2):
         leader = Replica(Cib.from_bytes(DOCUMENT))
-        snapshot, changes = leader.snapshot(), []
+        snapshot = leader.snapshot()
+        changes = []
         for name in ("a", "b"):
             changes.append(judge_change(leader, name))
             leader.apply(changes[-1])

@@ -158,7 +158,8 @@ class Zsh:
         os.write(self._terminal, text.encode())
 
     def _until(self, mark: str, limit_s: float = 20) -> str:
-        printed, end = "", time.monotonic() + limit_s
+        printed = ""
+        end = time.monotonic() + limit_s
         while mark not in printed:
             left = end - time.monotonic()
             assert left > 0 and select.select([self._terminal], [], [], left)[0], printed

@@ -53,7 +53,8 @@ def test_a_lean_class_takes_shows_and_compares_what_pythons_own_does():
         (("a", (1, 2)), {"unit": "s"}),
         ((), {"name": "a", "notes": ["x"]}),
     ):
-        mine, its = Frozen(*given[0], **given[1]), Theirs(*given[0], **given[1])
+        mine = Frozen(*given[0], **given[1])
+        its = Theirs(*given[0], **given[1])
         assert repr(mine) == repr(its).replace("Theirs", "Frozen")
         assert dataclasses.asdict(mine) == dataclasses.asdict(its)
         assert mine == Frozen(*given[0], **given[1]) and mine != its
@@ -106,7 +107,9 @@ class Count:
 
 
 def test_a_lean_class_orders_its_values_by_their_fields_and_beside_no_other_class():
-    low, same, high = Place(1, "b", "x"), Place(1, "b", "y"), Place(2, "a")
+    low = Place(1, "b", "x")
+    same = Place(1, "b", "y")
+    high = Place(2, "a")
     assert low < high and low <= same <= high and high > low and high >= same >= low
     assert not low < same and not same > low
     assert sorted([high, Place(1, "c"), low]) == [low, Place(1, "c"), high]

@@ -52,7 +52,8 @@ def test_the_summary_names_each_failed_repeated_and_skipped_test(tmp_path: Path)
 @pytest.mark.live
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 def test_a_run_goes_on_after_a_failure_and_resumes_after_an_interruption(tmp_path: Path):
-    project, calls = tmp_path / "project", tmp_path / "calls"
+    project = tmp_path / "project"
+    calls = tmp_path / "calls"
     (project / ".ci").mkdir(parents=True)
     (project / ".ci/run").write_text(RUN)
     (project / ".ci/run").chmod(0o755)

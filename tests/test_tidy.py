@@ -339,7 +339,8 @@ def test_folders_of_the_daemon_import_only_lower_floors():
     """So they form no cycle, and no part can know another part, `Member` or `Brain`."""
     for module, name in every_import():
         if module.startswith("pcsx.daemon.") and name.startswith("pcsx.daemon."):
-            here, there = place_of(module), place_of(name)
+            here = place_of(module)
+            there = place_of(name)
             assert there == here or there[0] < here[0], f"{module} imports {name}"
 
 

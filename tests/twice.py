@@ -52,7 +52,8 @@ class Recorder:
     """Adds each test to the record when it has ended, and its failure to a file beside that."""
 
     def __init__(self, record: Path, variant: str) -> None:
-        self._record, self._variant = record, variant
+        self._record = record
+        self._variant = variant
         self._phases: dict[str, list[pytest.TestReport]] = {}
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:

@@ -275,7 +275,9 @@ def pack(launcher: Path, runtime: Path) -> bytes:
 def build(checkout: Path, work: Path, target: Path) -> None:
     """Build *checkout* in the empty directory *work*, and write the binary to *target*."""
     # The name is long, so that `replace_prefix` has room for its paths.
-    conda, runtime, launcher = work / "conda-environment", work / "runtime", work / "launcher"
+    conda = work / "conda-environment"
+    runtime = work / "runtime"
+    launcher = work / "launcher"
     create_environment(conda)
     compile_launcher(conda, launcher)
     copy_python(conda, runtime)

@@ -170,7 +170,8 @@ def link_duplicates(directory: Path) -> None:
 def build_package(name: str, libraries: Path, release: str, output: Path) -> Path:
     """Build the package for the system *name*, and return its file in *output*."""
     with tempfile.TemporaryDirectory() as directory:
-        tree, tags = Path(directory, "tree"), Path(directory, "dependencies")
+        tree = Path(directory, "tree")
+        tags = Path(directory, "dependencies")
         stage_environment(tree, libraries, SYSTEMS[name]["python"])
         stage_data(tree)
         stage_licenses(tree, libraries)

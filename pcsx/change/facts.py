@@ -111,7 +111,8 @@ class PendingChange(NamedTuple):
     @property
     def alters_resources(self) -> bool:
         """Return whether any resource is added, changed or deleted."""
-        before, after = self.base.sections, self.new.sections
+        before = self.base.sections
+        after = self.new.sections
         return not before or before.get("resources") != after.get("resources")
 
     def read_state(self) -> WorkingSet:

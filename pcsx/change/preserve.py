@@ -27,7 +27,8 @@ _META_PAIRS: Final = "configuration/resources//meta_attributes/nvpair"
 
 def preserve(change: PendingChange) -> tuple[Cib, list[Finding]]:
     """Return the configuration to commit for *change*, and the notes on what was put back."""
-    is_live, notes = change.facts.is_live, list[Finding]()
+    is_live = change.facts.is_live
+    notes = list[Finding]()
     for keep, applies in (
         (keep_running_state, is_live and change.origin is Origin.XML),
         (_keep_members, is_live),
@@ -65,7 +66,8 @@ def keep_running_state(change: PendingChange, notes: list[Finding]) -> Cib:
             notes.append(Finding.warning("not-checked", "", text))
             return ()
 
-    current, new = change.base, change.new
+    current = change.base
+    new = change.new
     # In a handwritten file, a property such as `cluster-name` is meant, and needs `--force`.
     for finding in list(check_changed_properties(current, new, is_live=True)):
         if finding.code == "property-internal" and not change.is_import:
@@ -111,14 +113,17 @@ def _keep_maintenance(change: PendingChange, notes: list[Finding]) -> Cib:
     def note(text: str) -> None:
         notes.append(Finding.info("still-in-maintenance", "", text))
 
-    base, new, overrides = change.base, change.new, change.is_import
+    base = change.base
+    new = change.new
+    overrides = change.is_import
     is_ended = cluster_options(base).maintenance_mode and not cluster_options(new).maintenance_mode
     if is_ended and (overrides or property_of(new, "maintenance-mode") is None):
         new = with_property(new, "maintenance-mode", "true")
         note("The cluster is still in maintenance mode. To turn it off, run: pcsx maintenance off")
     after = nodes.attributes(new)
     for name, before in nodes.attributes(base).items():
-        old, stated = before.get("maintenance", ""), after.get(name, before).get("maintenance")
+        old = before.get("maintenance", "")
+        stated = after.get(name, before).get("maintenance")
         if parse_bool(old) and (stated is None or (overrides and not parse_bool(stated))):
             new = nodes.set_attributes(new, name, {"maintenance": old})
             command = f"pcsx node unmaintenance {name}"
@@ -150,7 +155,8 @@ def with_meta_kept(
         resources = {element.get("id"): element for element in root.iter(*RESOURCES)}
         for pair in pairs:
             block, owner, *_ = pair.iterancestors()
-            id, name = owner.get("id", ""), pair.get("name", "")
+            id = owner.get("id", "")
+            name = pair.get("name", "")
             if (resource := resources.get(id)) is None or block.find("rule") is not None:
                 continue
             stated = resource.find(f"meta_attributes/nvpair[@name='{name}']")
@@ -177,10 +183,13 @@ def _inherit_holds(change: PendingChange, notes: list[Finding]) -> Cib:
     """
     from pcsx.cib.edit.resources import set_meta
 
-    new, is_edit = change.new, Intent.REPLACES not in change.intent
+    new = change.new
+    is_edit = Intent.REPLACES not in change.intent
     after = {item.get("id", ""): item for item in new.tree.iterfind(".//resources//primitive")}
     for pair in change.base.tree.iterfind(_META_PAIRS):
-        name, value, parent = pair.get("name", ""), pair.get("value", ""), pair.find("../..")
+        name = pair.get("name", "")
+        value = pair.get("value", "")
+        parent = pair.find("../..")
         is_disabled = is_edit and (name, value.lower()) == ("target-role", "stopped")
         if parent is None or not (is_disabled or _is_unmanaged(name, value)):
             continue

@@ -146,7 +146,8 @@ def verify_configuration(change: PendingChange) -> list[Finding]:
     from pcsx.cib.change_check import check_cib
 
     review = review_change(change)
-    new, reported = review.change.new, {(f.code, f.subject) for f in review.findings}
+    new = review.change.new
+    reported = {(f.code, f.subject) for f in review.findings}
     faults = (
         *check_cib(new),
         *check_agents(new, change.facts.agents),

@@ -14,9 +14,13 @@ from pcsx.errors import Refused
 def try_once(text: str) -> int:
     """Run the check *text* once. Print the OCF exit reason, and return the OCF exit code."""
     try:
-        reason, status = attempt_of(parse(text))(), 1  # OCF_ERR_GENERIC
+        # OCF_ERR_GENERIC
+        reason = attempt_of(parse(text))()
+        status = 1
     except Refused as error:
-        reason, status = error.findings[0].text, 6  # OCF_ERR_CONFIGURED
+        # OCF_ERR_CONFIGURED
+        reason = error.findings[0].text
+        status = 6
     if not reason:
         return 0
     print(f"ocf-exit-reason:{reason}", file=sys.stderr)

@@ -127,7 +127,8 @@ def _http(check: Check) -> _Attempt:
     name, port = server_of(check)
     host = _Host(name, port)
     server_name = check.option("sni") or urlsplit(f"//{check.option('host')}").hostname or name
-    request, text = _request(check), check.option("contains")
+    request = _request(check)
+    text = check.option("contains")
     accepted = {b"%d" % status for status in range(200, 600) if check.accepts_status(status)}
 
     def get(address: Address, deadline: float) -> str:
@@ -165,7 +166,8 @@ def _tls_context(check: Check) -> ssl.SSLContext:
     if parse_bool(check.option("verify")):
         return ssl.create_default_context()
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
     return context
 
 
@@ -260,7 +262,8 @@ def _command(check: Check) -> _Attempt:
 
 def _read_output(child: subprocess.Popen[bytes], pipe: int, deadline: float) -> bytes:
     """Return the tail of the output. A process that *child* left behind may keep *pipe* open."""
-    output, poll = b"", select.poll()
+    output = b""
+    poll = select.poll()
     poll.register(pipe, select.POLLIN)
     while time.monotonic() < deadline:
         has_exited = child.poll() is not None

@@ -15,7 +15,8 @@ class Resolver:
     """Caches the addresses of *name*. At most one lookup is in progress."""
 
     def __init__(self, name: str, port: int) -> None:
-        self._name, self._port = name, port
+        self._name = name
+        self._port = port
         self._addresses: list[Address] = []
         self._error = ""
         self._lookup: threading.Thread | None = None

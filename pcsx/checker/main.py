@@ -77,7 +77,8 @@ class CheckThread(threading.Thread):
 
     def __init__(self, check: Check, changed: Callable[[], None], reboot_ms: int = 0) -> None:
         super().__init__(daemon=True)
-        self._check, self._changed = check, changed
+        self._check = check
+        self._changed = changed
         delay_ms = max(0, GRACE_MIN_MS - check.start_ms) if check.can_restart else 0
         self.verdict = CheckVerdict(check, int(time.monotonic() * 1000) + delay_ms, reboot_ms)
         self.is_wanted = True
@@ -86,9 +87,11 @@ class CheckThread(threading.Thread):
 
     def run(self) -> None:
         """Repeat the check until `is_wanted` is cleared."""
-        attempt, interval_s = attempt_of(self._check), self._check.interval_ms / 1000
+        attempt = attempt_of(self._check)
+        interval_s = self._check.interval_ms / 1000
         while self.is_wanted:
-            started, previous_result = time.monotonic(), self.verdict.result
+            started = time.monotonic()
+            previous_result = self.verdict.result
             has_lock = _attempt_lock.acquire(timeout=LOCK_WAIT_S)
             reason = attempt()
             if has_lock:
@@ -105,11 +108,14 @@ class Checker:
     """Runs the checks of *node*. *client* is connected to its daemon, which uses *run_dir*."""
 
     def __init__(self, client: Client, node: str, run_dir: Path) -> None:
-        self._client, self._node, self._run_dir = client, node, run_dir
+        self._client = client
+        self._node = node
+        self._run_dir = run_dir
         self._threads: dict[CheckTask, CheckThread] = {}
         self._attributes: dict[str, str] = {}
         """The results as they are currently stored in the cluster."""
-        self._woken, self._urgent = threading.Event(), threading.Event()
+        self._woken = threading.Event()
+        self._urgent = threading.Event()
 
     def run(self, alive: Callable[[], None]) -> None:
         """Run the checks until the process exits, and call *alive* at least every `ALIVE_S`."""
@@ -191,7 +197,9 @@ class Checker:
         """Report the failure of a service, once for all of its checks, if recovery can help."""
         from pcsx.pe.check_recovery import can_recovery_help, exhausted_nodes
 
-        service, thread, node = task.service, self._threads.get(task), work.node_of(self._node)
+        service = task.service
+        thread = self._threads.get(task)
+        node = work.node_of(self._node)
         if service is None or thread is None or node is None:
             return
         if not thread.is_wanted or task.check.is_warning_only:

@@ -40,7 +40,8 @@ class StopWatcher:
 
     def __init__(self, record: Path) -> None:
         self._record = record
-        self._initial_mtime_ns, self._stop_mtime_ns = self._read()[0], 0
+        self._initial_mtime_ns = self._read()[0]
+        self._stop_mtime_ns = 0
         self.has_begun = False
         self.is_over = not self._initial_mtime_ns
 
@@ -48,7 +49,8 @@ class StopWatcher:
         """Update `has_begun` and `is_over`."""
         modified_ns, is_busy = self._read()
         if modified_ns != self._initial_mtime_ns:
-            self.has_begun, self._stop_mtime_ns = True, self._stop_mtime_ns or modified_ns
+            self.has_begun = True
+            self._stop_mtime_ns = self._stop_mtime_ns or modified_ns
             self.is_over = self.is_over or not is_busy or modified_ns != self._stop_mtime_ns
 
     def _read(self) -> tuple[int, bool]:
@@ -66,7 +68,8 @@ class Workers:
     """
 
     def __init__(self, host: str, port: int, record: Path) -> None:
-        self._resolver, self._stop = Resolver(host, port), StopWatcher(record)
+        self._resolver = Resolver(host, port)
+        self._stop = StopWatcher(record)
         self._sockets = _listening_at(port)
         pids = [int(name) for name in os.listdir("/proc") if name.isdigit() and self._sockets]
         holders = {pid for pid in pids if _holds_any(pid, self._sockets)}
@@ -74,7 +77,8 @@ class Workers:
 
     def end_when_orphaned(self) -> None:
         """Wait until the stop kills their parent, then kill those that still hold the socket."""
-        deadline, is_last_poll = time.monotonic() + STOP_S, self._stop.is_over
+        deadline = time.monotonic() + STOP_S
+        is_last_poll = self._stop.is_over
         while self._parents and not is_last_poll and time.monotonic() < deadline:
             # A parent that exits before the stop, or survives it, does not belong to the resource.
             is_last_poll = self._stop.is_over
@@ -128,7 +132,9 @@ def _listening_at(port: int) -> dict[str, _Address]:
     for name in ("tcp", "tcp6"):
         with contextlib.suppress(OSError), open(f"/proc/net/{name}") as table:
             for row in map(str.split, table):
-                local, state, inode = row[1], row[3], row[9]
+                local = row[1]
+                state = row[3]
+                inode = row[9]
                 if state == _LISTENING and local.endswith(f":{port:04X}"):
                     sockets[f"socket:[{inode}]"] = _decode_address(local.partition(":")[0])
     return sockets

@@ -17,7 +17,8 @@ class CheckVerdict:
     """
 
     def __init__(self, check: Check, began_ms: int, reboot_ms: int = 0) -> None:
-        self._reboot_ms, self._first_miss_ms = reboot_ms, began_ms
+        self._reboot_ms = reboot_ms
+        self._first_miss_ms = began_ms
         self._misses_max = check.misses
         self._starts_until_ms = began_ms + check.start_ms
         self._misses = 0
@@ -33,7 +34,8 @@ class CheckVerdict:
     def take(self, reason: str, now_ms: int) -> None:
         """Record an attempt that failed for *reason*, or passed if *reason* is empty."""
         if not reason:
-            self._has_passed, self._misses = True, 0
+            self._has_passed = True
+            self._misses = 0
             self._passes_needed = max(0, self._passes_needed - 1)
             self.result = UNSURE if self._passes_needed else HOLDS
             self.has_been_healthy = self.has_been_healthy or self.result == HOLDS
@@ -49,6 +51,7 @@ class CheckVerdict:
         is_starting = not self._has_passed and now_ms < self._starts_until_ms
         is_excused = is_starting or now_ms < self._first_miss_ms + self._reboot_ms
         if self._passes_needed or (self._misses >= self._misses_max and not is_excused):
-            self.result, self._passes_needed = FAILS, self._misses_max
+            self.result = FAILS
+            self._passes_needed = self._misses_max
         else:
             self.result = UNSURE

@@ -42,7 +42,9 @@ class AgentRights:
     """The rights in *cib* that *node* needs in order to run its agents."""
 
     def __init__(self, cib: Cib, node: AskingNode) -> None:
-        self._tree, self._node, self._controls = cib.tree, node, Controls(cib.tree)
+        self._tree = cib.tree
+        self._node = node
+        self._controls = Controls(cib.tree)
 
     def may_read(self, element: etree._Element) -> bool:
         """Return whether agents may see *element*."""
@@ -72,7 +74,8 @@ class AgentRights:
         name = element.get("name")
         if element.tag != "nvpair" or not name or len(path) < 5 or self._is_shared(element):
             return False
-        owner, set_tag = path[-3], path[-2].tag
+        owner = path[-3]
+        set_tag = path[-2].tag
         match section:
             case "crm_config":
                 return self._may_set_property(path[-2].get("id", ""), name)

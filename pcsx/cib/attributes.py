@@ -230,7 +230,8 @@ def resource_text(cib: Cib, id: str, *, expanded: bool) -> str:
         return ""
     template = _find_owner(cib.tree, element.get("template", ""), "resource") if expanded else None
     if template is not None:
-        own, element = element, etree.Element("primitive")
+        own = element
+        element = etree.Element("primitive")
         element.attrib.update({**dict(template.items()), **dict(own.items())})
         del element.attrib["template"]
         element.extend(deepcopy(child) for child in (*template, *own))
@@ -347,9 +348,11 @@ def _only_elements(xpath_result: object) -> Iterator[etree._Element]:
 
 def _find_owner(tree: etree._Element, owner: str, of: str) -> etree._Element | None:
     if of == "node":
-        path, key = "configuration/nodes/node", "uname"
+        path = "configuration/nodes/node"
+        key = "uname"
     else:
-        path, key = "configuration/resources//*", "id"
+        path = "configuration/resources//*"
+        key = "id"
     return next((element for element in tree.iterfind(path) if element.get(key) == owner), None)
 
 
@@ -400,7 +403,8 @@ def _unique_id(parent: etree._Element, wanted: str) -> str:
     safe = "".join(char if char.isalnum() or char in "-_." else "." for char in wanted)
     safe = safe if safe[:1].isalpha() or safe[:1] == "_" else f"_{safe}"
     taken = {str(element.get("id")) for element in parent.getroottree().getroot().iter()}
-    number, candidate = 0, safe
+    number = 0
+    candidate = safe
     while candidate in taken:
         number += 1
         candidate = f"{safe}-{number}"

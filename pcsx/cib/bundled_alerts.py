@@ -41,7 +41,8 @@ def _find_errors(alert: etree._Element) -> Iterator[tuple[str, str]]:
         return
     known = OPTIONS[path]
     for pair in alert.iterfind(".//instance_attributes/nvpair"):
-        name, value = pair.get("name", ""), pair.get("value", "")
+        name = pair.get("name", "")
+        value = pair.get("value", "")
         if name and name not in known:
             hint = _URL_HINT if name == "url" else f"Options: {', '.join(known)}."
             yield f"{path} has no option {name}", hint

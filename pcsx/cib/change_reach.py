@@ -39,7 +39,8 @@ def may_affect_services(base: Cib, new: Cib) -> bool:
         cib.tree.xpath(_HAS_INDIRECT_EFFECTS) for cib in (base, new)
     ):
         return True
-    before, after = _definitions(base), _definitions(new)
+    before = _definitions(base)
+    after = _definitions(new)
     definitions = before | after
     touched = {id for text in before.keys() ^ after.keys() for id in definitions[text]}
     # Follow the groups, clones and constraints that name a touched resource.

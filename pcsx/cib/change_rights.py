@@ -54,7 +54,8 @@ def forbidden_places(old: Cib, new: Cib, subject: Subject) -> Iterator[str]:
     root = diff(old, new).root if is_limited(old, subject) else None
     if root is None:
         return
-    before, after = Rights(old, subject), Rights(new, subject, lists=old)
+    before = Rights(old, subject)
+    after = Rights(new, subject, lists=old)
     is_only_version = not (root.gone or root.come or root.inside)
     # Bumping the version alone, or raising admin_epoch, needs write access to the root.
     if is_only_version or new.version.admin_epoch > old.version.admin_epoch:

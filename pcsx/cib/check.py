@@ -242,7 +242,8 @@ class _SectionCache:
             section = fresh.get(piece) or self._last.get(piece) or self._before.get(piece)
             fresh[piece] = section = section or _Section(piece)
             sections.append(section)
-        self._last, self._before = fresh, self._last
+        self._before = self._last
+        self._last = fresh
         return sections
 
 
@@ -259,7 +260,8 @@ def new_findings(
     """
     if touched is not None and all(_is_harmless_change(child) for child in touched):
         return []
-    before, after = _run_checks(old), _run_checks(new)
+    before = _run_checks(old)
+    after = _run_checks(new)
     known = set(before.findings)
     # no new deadlock; an old one may just be reported with different members
     if after.deadlocked_orders <= before.deadlocked_orders:
@@ -365,7 +367,8 @@ def _check_references(index: _Index) -> Iterator[Finding]:
                 yield _unknown_reference(
                     element, name, f"{name} is a {target.tag}, not a {element.tag}"
                 )
-        template, element_id = element.get("template"), element.get("id", "")
+        template = element.get("template")
+        element_id = element.get("id", "")
         if element.tag == "primitive" and template and template not in index.templates:
             yield _unknown_reference(element, template, f"template {template} does not exist")
         if element.tag == "obj_ref" and element_id not in index.by_id:
@@ -723,7 +726,8 @@ def _check_location(index: _Index, constraint: etree._Element, name: str) -> Ite
 
 
 def _check_order(constraint: etree._Element, name: str) -> Iterator[Finding]:
-    first, then = constraint.get("first"), constraint.get("then")
+    first = constraint.get("first")
+    then = constraint.get("then")
     for attribute in ("first-action", "then-action"):
         action = constraint.get(attribute)
         if action is not None and action not in _ACTIONS:
@@ -799,7 +803,9 @@ def _orders_against_groups(index: _Index) -> dict[str, str]:
     groups = [ordered_group for section in index.sections for ordered_group in section.ordered]
     messages = {}
     for order in index.iterfind("constraints/rsc_order") if groups else ():
-        id, first, then = _subject(order), order.get("first", ""), order.get("then", "")
+        id = _subject(order)
+        first = order.get("first", "")
+        then = order.get("then", "")
         for group, members in groups:
             if {first, then} <= {*members} and members.index(first) > members.index(then):
                 messages[id] = (

@@ -278,7 +278,8 @@ def _expected_value(name: str, value: str) -> str:
     """Describe the valid values of the option *name* if *value* is invalid; otherwise return ""."""
     match name:
         case "interval" | "timeout" | "start":
-            minimum, ms = 0 if name == "start" else _SHORTEST_MS, parse_duration_ms(value)
+            minimum = 0 if name == "start" else _SHORTEST_MS
+            ms = parse_duration_ms(value)
             is_valid = ms is not None and minimum <= ms <= _LONGEST_MS
             return "" if is_valid else f"a duration from {minimum}ms to 24h, such as 2s"
         case "misses":

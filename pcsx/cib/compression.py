@@ -98,9 +98,11 @@ def _compress(text: bytes) -> _Piece:
 
 
 def _concatenate(pieces: list[_Piece]) -> bytes:
-    low, high = 1, 0
+    low = 1
+    high = 0
     for piece in pieces:
-        piece_low, piece_high = piece.adler & 0xFFFF, piece.adler >> 16
+        piece_low = piece.adler & 0xFFFF
+        piece_high = piece.adler >> 16
         high = (high + piece_high + piece.length * (low - 1)) % _PRIME
         low = (low + piece_low - 1) % _PRIME
     adler = (high << 16 | low).to_bytes(4, "big")

@@ -142,7 +142,9 @@ class Cib:
         anything, also with this CIB. But no other thread may read it in the meantime, because
         writing canonical text changes the tree temporarily.
         """
-        base, root, parts = self._base, self._root, b""
+        base = self._base
+        root = self._root
+        parts = b""
         replacements = {
             self._find_in_base(place): child.element for place, child in self._overrides.items()
         }
@@ -160,11 +162,13 @@ class Cib:
             tree = _copy(self._base)
             tree.attrib.clear()
             tree.attrib.update(self._root.attrib)
-            overrides, self._overrides = self._overrides, {}
+            overrides = self._overrides
+            self._overrides = {}
             self._base = self._root = tree
             self._places = {}
             for place, child in overrides.items():
-                section, old = tree.find(_SECTION % place[0]), self._find_in_base(place)
+                section = tree.find(_SECTION % place[0])
+                old = self._find_in_base(place)
                 assert section is not None and old is not None, place
                 section.replace(old, _copy(child.element))
             self._places = {}
@@ -253,7 +257,8 @@ class Cib:
 
     def _canonical_pieces(self) -> Iterator[bytes]:
         """Yield the canonical text of the CIB. Known texts are reused."""
-        tree, sections = self._base, self.sections
+        tree = self._base
+        sections = self.sections
         if not sections or tree.nsmap:
             yield canonical(self.tree)
             return
@@ -304,9 +309,11 @@ class Cib:
         """
         if not self.sections or self._base.nsmap:
             return None
-        sections, overrides = dict(self.sections), dict(self._overrides)
+        sections = dict(self.sections)
+        overrides = dict(self._overrides)
         for place, change in changes.items():
-            old, text = self.child(place), sections.get(place[0])
+            old = self.child(place)
+            text = sections.get(place[0])
             if old is None or text is None:
                 return None
             copy = _copy(old.element)
@@ -326,7 +333,9 @@ class Cib:
         """Return a CIB that shares this tree, but has the attributes of *root*, and *overrides*."""
         cib = Cib(self._base)
         cib._root = _without_children(root) if root is self._base else root
-        cib._overrides, cib._sections, cib._places = overrides, sections, self._places
+        cib._overrides = overrides
+        cib._sections = sections
+        cib._places = self._places
         return cib
 
     def with_version(self, version: Version) -> Cib:

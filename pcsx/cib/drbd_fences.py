@@ -42,7 +42,8 @@ def with_fences_of(cib: Cib, current: Cib) -> Cib:
 
     A resource that is new to the cluster keeps its saved ones, which are all that is known of it.
     """
-    saved, live = fences_of(cib.tree), fences_of(current.tree)
+    saved = fences_of(cib.tree)
+    live = fences_of(current.tree)
     if not (saved or live):
         return cib
 
@@ -65,7 +66,8 @@ def _counterpart(fence: Element, source: Cib, target: Cib) -> str:
     A clone with another id is still the same if its primitive is, because DRBD keeps running then.
     """
     banned = fence.get("rsc", "")
-    ids, candidates = _primitives_by_top(source).get(banned, set()), _primitives_by_top(target)
+    ids = _primitives_by_top(source).get(banned, set())
+    candidates = _primitives_by_top(target)
     same = (top for top, inner in candidates.items() if inner & ids)
     return banned if banned in candidates else next(same, "")
 
@@ -79,7 +81,8 @@ def _primitives_by_top(cib: Cib) -> dict[str, set[str]]:
 
 def _copy_for(fence: Element, clone: str) -> Element:
     """Return *fence* for *clone*, with the ids by which the handler will find and remove it."""
-    copy, suffix = deepcopy(fence), f"-{fence.get('rsc')}"
+    copy = deepcopy(fence)
+    suffix = f"-{fence.get('rsc')}"
     copy.set("rsc", clone)
     for element in copy.iter(etree.Element):
         if (id := element.get("id", "")).endswith(suffix):

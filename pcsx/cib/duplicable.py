@@ -60,7 +60,9 @@ def read_declarations(cib: Cib) -> Declarations:
         return Declarations()
     defaults = cib.tree.findall("configuration/rsc_defaults")
     services = {bundle.get("id", "") for bundle in cib.tree.iter("bundle")}
-    requested, declared, stateful = set[str](), set[str](), set[str]()
+    requested = set[str]()
+    declared = set[str]()
+    stateful = set[str]()
     for id, agent, owners in _list_services(cib):
         services.add(id)
         if "nothing" not in _requirements([*owners, *defaults]):
@@ -86,7 +88,8 @@ def _list_services(cib: Cib) -> Iterator[tuple[str, str, list[etree._Element]]]:
     """Yield each primitive's id, its agent's type, and the elements with its meta attributes."""
     templates = {item.get("id"): item for item in cib.tree.iter("template")}
     for primitive in cib.tree.iter("primitive"):
-        id, template = primitive.get("id", ""), templates.get(primitive.get("template"), primitive)
+        id = primitive.get("id", "")
+        template = templates.get(primitive.get("template"), primitive)
         if template.get("class") != "stonith" and id != CHECKER:
             parents = primitive.iterancestors("group", "clone", "master", "bundle")
             yield id, template.get("type", ""), [primitive, template, *parents]

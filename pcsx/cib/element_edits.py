@@ -141,7 +141,8 @@ def _find_matching(root: Element, wanted: Element) -> Element | None:
 
 
 def _create(root: Element, options: Mapping[str, str]) -> None:
-    new, section = _parse_input(options), _section(root, options, make=True)
+    new = _parse_input(options)
+    section = _section(root, options, make=True)
     if section is None:
         section = _find_matching(root, new) if new.get("id") is None else None
     if section is None:
@@ -155,7 +156,8 @@ def _create(root: Element, options: Mapping[str, str]) -> None:
 
 
 def _modify(root: Element, options: Mapping[str, str]) -> None:
-    new, section = _parse_input(options), _section(root, options, make="allow-create" in options)
+    new = _parse_input(options)
+    section = _section(root, options, make="allow-create" in options)
     old = _find_matching(section if section is not None else root, new)
     if old is None and "allow-create" in options and section is not None:
         section.append(new)
@@ -185,7 +187,8 @@ def _apply_increment(old: Element, name: str, value: str) -> str:
 
 
 def _replace(root: Element, options: Mapping[str, str]) -> None:
-    replacement, section = _parse_input(options), _section(root, options)
+    replacement = _parse_input(options)
+    section = _section(root, options)
     old: Element | None
     new: Element | None = replacement
     if replacement.tag == "cib":
@@ -251,7 +254,8 @@ def emptied(cib: Cib) -> Cib:
 
 def _patch(root: Element, options: Mapping[str, str]) -> None:
     diff = _parse_input(options)
-    source, version = diff.find("version/source"), _version(root)
+    source = diff.find("version/source")
+    version = _version(root)
     if source is not None and _version(source) != version:
         raise ElementEditError(EditFailure.OLD, "Update was older than existing configuration")
     apply_difference(root, diff)

@@ -98,10 +98,12 @@ def is_like(present: Cib, desired: Cib, id: str, name: str = "") -> bool:
     If it has a parent resource in *desired*, it must have the same parent in *present*. Otherwise
     its position does not matter.
     """
-    current, target = by_id(present.tree, id), by_id(desired.tree, name or id)
+    current = by_id(present.tree, id)
+    target = by_id(desired.tree, name or id)
     if current is None or target is None:
         return False
-    current_parent, target_parent = parent_resource(current), parent_resource(target)
+    current_parent = parent_resource(current)
+    target_parent = parent_resource(target)
     if target_parent is not None:
         if (
             current_parent is None
@@ -110,7 +112,8 @@ def is_like(present: Cib, desired: Cib, id: str, name: str = "") -> bool:
         ):
             return False
         if target_parent.tag in _WRAPPERS:
-            current, target = current_parent, target_parent
+            current = current_parent
+            target = target_parent
     return _normalized_xml(current) == _normalized_xml(target)
 
 
@@ -122,11 +125,13 @@ def completed(present: Cib, desired: Cib, id: str, name: str = "") -> Cib:
     """
 
     def change(tree: etree._Element) -> None:
-        current, target = by_id(present.tree, id), by_id(tree, name or id)
+        current = by_id(present.tree, id)
+        target = by_id(tree, name or id)
         if current is None or target is None or current.tag not in _MERGEABLE_TAGS:
             return
         _merge_missing(target, current)
-        current_parent, target_parent = parent_resource(current), parent_resource(target)
+        current_parent = parent_resource(current)
+        target_parent = parent_resource(target)
         if (
             current_parent is not None
             and target_parent is not None

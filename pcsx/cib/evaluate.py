@@ -345,14 +345,17 @@ def _compare_values(left: str | None, right: str | None, kind: str) -> int:
     if kind == "version":
         return compare_versions(left, right)
     if kind == "integer":
-        a, b = integer_of(left), integer_of(right)
+        a = integer_of(left)
+        b = integer_of(right)
         if a is not None and b is not None:
             return (a > b) - (a < b)
     if kind == "number":
-        x, y = number_of(left), number_of(right)
+        x = number_of(left)
+        y = number_of(right)
         if x is not None and y is not None:
             return (x > y) - (x < y)
-    left_lower, right_lower = left.lower(), right.lower()
+    left_lower = left.lower()
+    right_lower = right.lower()
     return (left_lower > right_lower) - (left_lower < right_lower)
 
 

@@ -55,11 +55,13 @@ def host_map(device: Device) -> dict[str, str]:
         if char == "\\":
             word += next(text, "")
         elif char in ":=" and name is None:
-            name, word = word, ""
+            name = word
+            word = ""
         elif char in "; \t\n":
             if name and word:
                 plugs[name] = word
-            name, word = None, ""
+            name = None
+            word = ""
         else:
             word += char
     return plugs

@@ -73,7 +73,8 @@ def with_probes(cib: Cib, probes: Mapping[str, Iterable[ProbeResult]]) -> Cib:
 
 
 def _history_element(probe: ProbeResult) -> etree._Element:
-    id, rc = probe.resource, probe.rc
+    id = probe.resource
+    rc = probe.rc
     agent = zip(("class", "provider", "type"), probe.agent, strict=True)
     history = etree.Element("lrm_resource", {key: part for key, part in agent if part}, id=id)
     operation = {

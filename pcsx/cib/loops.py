@@ -47,7 +47,8 @@ def cyclic_components(graph: Mapping[_N, Iterable[_N]]) -> list[list[_N]]:
 
 def shortest_loop(graph: Mapping[_N, Iterable[_N]], component: list[_N]) -> list[_N]:
     """Return a shortest cycle through the first node of *component*, starting there."""
-    start, members = component[0], set(component)
+    start = component[0]
+    members = set(component)
     came_from: dict[_N, _N] = {}
     queue = [start]
     for node in queue:

@@ -42,7 +42,8 @@ def members_of(cib: Cib) -> list[tuple[str, str]]:
 
 def same_members(old: Cib, new: Cib) -> bool:
     """Return whether both CIBs have the same members. This is fast if the section is unchanged."""
-    before, after = old.sections.get("nodes"), new.sections.get("nodes")
+    before = old.sections.get("nodes")
+    after = new.sections.get("nodes")
     return (before is not None and before == after) or members_of(old) == members_of(new)
 
 

@@ -80,7 +80,8 @@ def describe_fencing_doubt(cib: Cib) -> str:
         return ""
     from pcsx.cib.cluster_options import cluster_options
 
-    new, old = cluster_options(cib), cluster_options(without_unknown_options(cib))
+    new = cluster_options(cib)
+    old = cluster_options(without_unknown_options(cib))
     if new.fencing_enabled != old.fencing_enabled:
         option = "enabled"
     elif new.fencing_enabled and new.watchdog_timeout_ms != old.watchdog_timeout_ms:

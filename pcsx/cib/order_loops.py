@@ -154,7 +154,8 @@ class _EdgeBuilder:
     """Turns the orders and the resources of one configuration into edges."""
 
     def __init__(self, by_id: Mapping[str, etree._Element], promotable: Collection[str]) -> None:
-        self.by_id, self._promotable = by_id, promotable
+        self.by_id = by_id
+        self._promotable = promotable
         self._tops: dict[str, str] = {}
 
     def top(self, name: str) -> str:
@@ -182,7 +183,8 @@ class _EdgeBuilder:
 
     def waits(self, order: etree._Element) -> Iterator[_Wait]:
         """Yield the waits of *order* and of its inverse."""
-        id, previous = order.get("id", ""), None
+        id = order.get("id", "")
+        previous = None
         for source, current in self._sets(order):
             if current.action not in _INVERSE:
                 return

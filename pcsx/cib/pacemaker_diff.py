@@ -115,14 +115,16 @@ def _apply_changes(cib: Element, changes: list[Element]) -> None:
         elif change.get("operation") == "modify":
             target = _find_target(cib, change)
             for item in change.iterfind("change-list/change-attr"):
-                name, value = item.get("name", ""), item.get("value")
+                name = item.get("name", "")
+                value = item.get("value")
                 if item.get("operation") == "set" and value is not None:
                     target.set(name, value)
                 else:
                     target.attrib.pop(name, "")
     placed = [item for item in changes if item.get("operation") in ("create", "move")]
     for change in sorted(placed, key=lambda item: int(item.get("position", "0"))):
-        target, position = _find_target(cib, change), int(change.get("position", "0"))
+        target = _find_target(cib, change)
+        position = int(change.get("position", "0"))
         if change.get("operation") == "create":
             target.insert(position, _copy(change[0]))
         elif (parent := target.getparent()) is not None:

@@ -263,8 +263,10 @@ def _diff_attributes(old: Attributes, new: Attributes) -> Iterator[AttributeChan
 def _diff_children(
     old: etree._Element, new: etree._Element
 ) -> tuple[tuple[PlacedElement, ...], tuple[PlacedElement, ...], tuple[Edit, ...]]:
-    old_children, new_children = list(old), list(new)
-    old_keys, new_keys = keys_of(old_children), keys_of(new_children)
+    old_children = list(old)
+    new_children = list(new)
+    old_keys = keys_of(old_children)
+    new_keys = keys_of(new_children)
     old_index = {key: n for n, key in enumerate(old_keys)}
     new_index = {key: n for n, key in enumerate(new_keys)}
     inside = tuple(
@@ -316,7 +318,8 @@ def _moved_keys(common: Sequence[Key], old_index: dict[Key, int]) -> frozenset[K
             tails.append(old_index[key])
             tail_keys.append(n)
         else:
-            tails[length], tail_keys[length] = old_index[key], n
+            tails[length] = old_index[key]
+            tail_keys[length] = n
     stay = set()
     n = tail_keys[-1] if tail_keys else -1
     while n >= 0:

@@ -157,7 +157,8 @@ class CibMirror:
     def _update_node(self, part: NodeChanged) -> None:
         """Change a node's state. Its element and its list of histories remain the same objects."""
         id = part.state.id
-        state, histories = self._states[id], self._histories[id]
+        state = self._states[id]
+        histories = self._histories[id]
         entries = state.find("lrm/lrm_resources")
         fresh = node_element(part.state)
         for name, value in fresh.attrib.items():

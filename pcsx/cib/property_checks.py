@@ -14,7 +14,8 @@ def check_settings(settings: list[Setting]) -> Iterator[Finding]:
     effective = prevailing(candidate for candidate in settings if candidate.rule is None)
     yield from _check_ignored_quorum(options_from(effective))
     for setting in settings:
-        option, id = setting.option, str(setting.block.get("id"))
+        option = setting.option
+        id = str(setting.block.get("id"))
         if option is None:
             continue
         # `clockless` options are read by the daemon, which does not evaluate rules. Those that

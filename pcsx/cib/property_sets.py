@@ -82,7 +82,8 @@ def _settings_of(block: etree._Element, find: Find) -> Iterator[Setting]:
     rule = block.find("rule")
     for pair in block.iterfind("nvpair"):
         if (source := _resolve_reference(pair, find)) is not None:
-            name, value = pair.get("name") or source.get("name"), source.get("value")
+            name = pair.get("name") or source.get("name")
+            value = source.get("value")
             if name is not None and value is not None:
                 yield Setting(name, value, pair, block, rule)
 
@@ -151,5 +152,6 @@ def _true_rules(
     from pcsx.cib.evaluate import RuleContext, passes  # few clusters have such rules
     from pcsx.cib.objects import Document, Rule
 
-    context, document = RuleContext(wall, turns=turns), Document(cib)
+    context = RuleContext(wall, turns=turns)
+    document = Document(cib)
     return {rule for rule in rules if passes(Rule.from_xml(rule), context, document)}

@@ -78,7 +78,8 @@ def _describe_constraint(constraint: etree._Element, kind: str, id: str) -> str:
         return f"{kind} of sets{tail}: " + " | ".join(sets)
     match kind:
         case "order":
-            first, then = get("first-action", "start"), get("then-action")
+            first = get("first-action", "start")
+            then = get("then-action")
             then = then or first
             return f"{first} {get('first')} then {then} {get('then')} ({get('kind', 'Mandatory')})"
         case "colocation":

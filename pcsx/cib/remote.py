@@ -266,7 +266,8 @@ def _remove_implied_node(resource: etree._Element) -> None:
 
 def _limit_replicas(bundle: etree._Element, remotes: Collection[str]) -> None:
     """Reduce *bundle* to the first replicas whose nodes are known, or remove it."""
-    names, engine = _replicas_of(bundle), _engine_of(bundle)
+    names = _replicas_of(bundle)
+    engine = _engine_of(bundle)
     known = next((n for n, name in enumerate(names) if name not in remotes), len(names))
     if engine is None or not known:
         _remove(bundle)

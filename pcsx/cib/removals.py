@@ -105,7 +105,8 @@ class Removal:
 
 def removal_of(before: Cib, after: Cib) -> Removal:
     """Return what the change from *before* to *after* removes and adds."""
-    old, new = _services(before), _services(after)
+    old = _services(before)
+    new = _services(after)
     gone = {id: element for id, element in old.items() if id not in new}
     parts = {id: _history_names(element) for id, element in gone.items()}
     orders = {
@@ -187,7 +188,8 @@ class _DefinitionWriter:
 
     def definition_of(self, original: etree._Element) -> bytes:
         """Return *original* with what it inherits from its template, parents and defaults."""
-        id, template = original.get("id", ""), self._by_id.get(original.get("template", ""))
+        id = original.get("id", "")
+        template = self._by_id.get(original.get("template", ""))
         sources = [original] if template is None else [original, template]
         parents = list(original.iterancestors("group", "clone", "master"))
         primitive = etree.Element("primitive", id=id)

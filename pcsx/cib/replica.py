@@ -137,7 +137,8 @@ class ReplicaSnapshot:
     def __init__(
         self, cib: Cib, sessions: tuple[tuple[str, tuple[int, ChangeCommitted]], ...]
     ) -> None:
-        self._cib, self._sessions = cib, sessions
+        self._cib = cib
+        self._sessions = sessions
         self._text: list[bytes] = []
         self._digest = ""
 
@@ -200,7 +201,8 @@ class Replica:
         # twice.
         if (known := self._previous_result(proposal)) is not None:
             return known
-        tip, subject = self.tip, Subject(proposal.user, proposal.groups, node)
+        tip = self.tip
+        subject = Subject(proposal.user, proposal.groups, node)
         new, edit = _apply_proposal(tip, proposal, subject)
         # `surely_changes` is only a shortcut that avoids comparing the two documents.
         if not (edit is not None and surely_changes(edit)) and new == tip:
@@ -230,7 +232,8 @@ class Replica:
     def copy(self, *checks: Check) -> Replica:
         """Return a replica in the same state that also calls *checks*, to `judge` elsewhere."""
         copy = Replica(self._committed, checks=(*self._checks, *checks))
-        copy._sessions, copy._pending = dict(self._sessions), list(self._pending)
+        copy._sessions = dict(self._sessions)
+        copy._pending = list(self._pending)
         return copy
 
     def accept(self, change: Change) -> None:
@@ -290,7 +293,8 @@ class Replica:
                 raise ValueError("its digest does not match")
         except (ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
             raise _unreadable("snapshot", str(error)) from error
-        self._committed, self._sessions = cib, sessions
+        self._committed = cib
+        self._sessions = sessions
         self._pending.clear()
 
     def _previous_result(self, proposal: Proposal) -> ChangeCommitted | None:
@@ -365,11 +369,13 @@ def _apply_proposal(tip: Cib, proposal: Proposal, subject: Subject) -> tuple[Cib
     """Return the requested CIB, and the edit to it if that is already known."""
     patch = Patch.from_bytes(proposal.patch)
     require_places(tip, patch, subject)
-    base, current = proposal.base, tip.version
+    base = proposal.base
+    current = tip.version
     if proposal.exact and (base.admin_epoch, base.epoch) != (current.admin_epoch, current.epoch):
         raise Conflict(str(base), str(current))
     if proposal.base_digest == tip.digest:
-        new, edit = apply(tip, patch), patch.root
+        new = apply(tip, patch)
+        edit = patch.root
     else:
         new, edit = rebased(tip, patch)
     bare = _without_status(new)
@@ -393,7 +399,8 @@ def _stamp_version(tip: Cib, new: Cib, proposal: Proposal, author: str) -> Cib:
     A proposal can increase `admin_epoch`, but not decrease it. The leader sets the rest of the
     version.
     """
-    current, requested = tip.version, new.version
+    current = tip.version
+    requested = new.version
     version = Version(max(current.admin_epoch, requested.admin_epoch), current.epoch + 1, 0)
     bookkeeping = {
         "cib-last-written": proposal.wall,

@@ -37,7 +37,8 @@ def without_ticket(cib: Cib, ticket: str, *, is_standby: bool) -> RequiredStops:
 
 def bound_to_ticket(cib: Cib, ticket: str, *, is_standby: bool) -> set[_Step]:
     """Return the resources in the constraints of *ticket*, each with `stop` or `demote`."""
-    members, steps = members_by_name(cib), set[_Step]()
+    members = members_by_name(cib)
+    steps = set[_Step]()
     for constraint in cib.tree.iterfind("configuration/constraints/rsc_ticket"):
         policy = constraint.get("loss-policy", "").lower()
         if constraint.get("ticket") != ticket or (policy == "freeze" and not is_standby):

@@ -198,7 +198,8 @@ def with_records_of(cib: Cib, current: Cib, agent_names: AgentNames = tuple) -> 
 
     An old record would make its agent trust a server that has since fallen behind.
     """
-    saved, live = _values(cib), _values(current)
+    saved = _values(cib)
+    live = _values(current)
     records = _find_records(cib, current, cache(agent_names))
     known = {"", *RecordOwners(current.tree).resources, *(records.get(key) for key in live)}
     # For a resource that is new to this cluster, the saved records are all that is known of its
@@ -215,7 +216,8 @@ def with_records_of(cib: Cib, current: Cib, agent_names: AgentNames = tuple) -> 
 
 def _find_records(cib: Cib, current: Cib, agent_names: AgentNames) -> dict[RecordKey, str]:
     """Return the owner of each record that one of the two CIBs has."""
-    saved, live = _values(cib), _values(current)
+    saved = _values(cib)
+    live = _values(current)
     owners = [RecordOwners(current.tree), RecordOwners(cib.tree)]
     records = {}
     for key, pair in (*_pairs(cib.tree), *_pairs(current.tree)):
@@ -326,9 +328,11 @@ def _with_procedures_of(cib: Cib, current: Cib) -> Cib:
     # A rolling update puts its node in standby, so that setting belongs to the turn.
     drained = {turn.node for turn in procedures.turns(cib) if not turn.was_standby}
     drained |= {turn.node for turn in procedures.turns(current)}
-    saved_by_node, current_by_node = nodes.attributes(cib), nodes.attributes(current)
+    saved_by_node = nodes.attributes(cib)
+    current_by_node = nodes.attributes(current)
     for node in dict.fromkeys((*saved_by_node, *nodes.remote_names(cib))):
-        saved, values = saved_by_node.get(node, {}), current_by_node.get(node, {})
+        saved = saved_by_node.get(node, {})
+        values = current_by_node.get(node, {})
         prefixes = (procedures.TURN, procedures.DRILL_PREFIX)
         names = [name for name in saved | values if name.startswith(prefixes)]
         names += ["standby"] * (node in drained)

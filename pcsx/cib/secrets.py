@@ -142,7 +142,8 @@ def with_secrets(new: Cib, old: Cib, private: Collection[str] = ()) -> Cib:
     before = _values_by_key(old.tree)
 
     def change(root: etree._Element) -> None:
-        after, findings = _values_by_key(root), []
+        after = _values_by_key(root)
+        findings = []
         filled = []
         for value in _masked_values(root):
             if not any(map(_STARS.fullmatch, secrets_in(value.name, value.text, private))):

@@ -69,7 +69,8 @@ class WrittenSetting:
 
 def written_settings(before: Cib, after: Cib) -> list[WrittenSetting]:
     """Return the settings that differ between two configurations."""
-    old, new = _settings_of(before), _settings_of(after)
+    old = _settings_of(before)
+    new = _settings_of(after)
     written = []
     for key, element in (old | new).items():
         old_xml, new_xml = (canonical(side[key]) if key in side else None for side in (old, new))

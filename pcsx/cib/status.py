@@ -162,7 +162,9 @@ class HistoryCache:
 
     def build_nodes(self, states: Iterable[NodeStateRecord]) -> list[etree._Element]:
         """Return the `node_element` of each of *states*, and forget all other histories."""
-        before, self._texts, elements = self._texts, {}, []
+        before = self._texts
+        self._texts = {}
+        elements = []
         for state in states:
             texts = []
             for history in state.resources:

@@ -67,7 +67,8 @@ def reachable(start: Iterable[_Id], links: Iterable[tuple[_Id, _Id]]) -> set[_Id
     targets: dict[_Id, set[_Id]] = {}
     for source, target in links:
         targets.setdefault(source, set()).add(target)
-    reached, pending = set[_Id](), list(start)
+    reached = set[_Id]()
+    pending = list(start)
     while pending:
         further = targets.get(pending.pop(), set()) - reached
         reached |= further
@@ -128,14 +129,16 @@ def _orders_between(
 ) -> Iterator[StopOrder]:
     """Yield the stop orders between neighbouring *stages*, whose actions run one after another."""
     for first, then in pairwise(stages):
-        first_ends, then_ends = first.action in _ENDING_ACTIONS, then.action in _ENDING_ACTIONS
+        first_ends = first.action in _ENDING_ACTIONS
+        then_ends = then.action in _ENDING_ACTIONS
         # Starts are reversed on the way down. An order of stops already has the right direction.
         dependents, dependencies = (first, then) if first_ends and then_ends else (then, first)
         task = "demote" if dependents.action in ("promote", "demote") else "stop"
         # If one resource stops so that the other can start, neither needs the other.
         is_needed = is_mandatory and first_ends == then_ends
         needs_primary = dependencies.action in ("promote", "demote")
-        heads, tails = dependents.ids, dependencies.ids
+        heads = dependents.ids
+        tails = dependencies.ids
         # A group's own chain orders only stops, so each member keeps an order of its promoted role.
         if task == "stop":
             heads = [id for previous, id in pairwise(["", *heads]) if (previous, id) not in chains]

@@ -78,7 +78,8 @@ def stop_rules_of(cib: Cib) -> StopRules:
 
 def with_removed(rules: StopRules, removals: Iterable[Removal]) -> StopRules:
     """Return *rules* with the timeouts and orders of the resources in *removals*."""
-    limits, before = dict(rules.limits), set(rules.before)
+    limits = dict(rules.limits)
+    before = set(rules.before)
     for removal in removals:
         removed = set(removal.removed) - dict(rules.limits).keys()
         definitions = removal.to_xml()
@@ -224,7 +225,8 @@ def _stop_timeout_ms(primitive: etree._Element, resources: etree._Element, defau
 def is_left_alone(element: etree._Element) -> bool:
     """Return whether a resource is unmanaged or in maintenance."""
     for pair in element.iterfind("meta_attributes/nvpair"):
-        name, truth = pair.get("name"), parse_bool(pair.get("value") or "")
+        name = pair.get("name")
+        truth = parse_bool(pair.get("value") or "")
         if (name == "is-managed" and truth is False) or (name == "maintenance" and truth is True):
             return True
     return False

@@ -75,7 +75,8 @@ class Subject:
 
         Release 0.2.0 reads the node as additional groups, which have no roles.
         """
-        text, node = f"{self.user}:{','.join(self.groups)}", self.node
+        text = f"{self.user}:{','.join(self.groups)}"
+        node = self.node
         if node is None:
             return text
         return text + _NODE_SEPARATOR + json.dumps([node.name, node.resources, node.is_container])

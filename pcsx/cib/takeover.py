@@ -95,7 +95,8 @@ def _kept_rows(cib: Cib) -> Iterator[TakeoverRow]:
 
 
 def _upgrade_rows(old: Cib, new: Cib) -> Iterator[TakeoverRow]:
-    before, after = old.tree.get("validate-with", "none"), new.tree.get("validate-with", "none")
+    before = old.tree.get("validate-with", "none")
+    after = new.tree.get("validate-with", "none")
     if before != after:
         yield TakeoverRow("schema", CHANGED, f"{before} upgraded to {after}")
     descriptions = {"+": "new, replaces an older element", "-": "removed or replaced"}

@@ -129,7 +129,8 @@ def has_expired(state: State) -> bool:
 
 def with_renewal_time(change: TicketChange, state: State, wall_s: int) -> TicketChange:
     """Return *change*, which is made to *state* at *wall_s*, with its effect on `last-renewed`."""
-    requested, new = dict(change.put), change.applied(state, wall_s) or {}
+    requested = dict(change.put)
+    new = change.applied(state, wall_s) or {}
     expires_s = parse_count(requested.get(EXPIRES, ""))
     # For a manual ticket, which never expires, booth writes a time in the past, rounded.
     if expires_s and is_granted(new) and (expires_s > wall_s + 1 or lease_of(state)):
@@ -195,7 +196,8 @@ def tickets_element(states: Iterable[tuple[str, State | Pairs]]) -> etree._Eleme
 
 def plain_values(cib: Cib) -> list[StatusTicket]:
     """Return the tickets that have a state or are in a constraint, as plain values."""
-    states, constraints = states_of(cib), dependents_of(cib)
+    states = states_of(cib)
+    constraints = dependents_of(cib)
     return [
         {
             "id": name,

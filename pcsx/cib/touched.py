@@ -31,7 +31,8 @@ def touched_children(old: Cib, new: Cib, edit: Edit | None) -> list[ChangedEleme
         return None
     changed = []
     for place in edits:
-        before, after = old.child(place), new.child(place)
+        before = old.child(place)
+        after = new.child(place)
         if before is None or after is None:
             return None
         changed.append(ChangedElement(place[0], before.text, after.text))

@@ -61,12 +61,15 @@ def without_commit(change: TicketChange, state: State, wall_s: int) -> Uncommitt
     requested = dict(change.put)
     lease = tuple(pair for pair in change.put if pair[0] in tickets.LEASE)
     if not tickets.is_granted(change.applied(state, wall_s) or {}):
-        kind, put = ChangeKind.REVOCATION, (*tickets.WORDS["revoke"], *lease)
+        kind = ChangeKind.REVOCATION
+        put = (*tickets.WORDS["revoke"], *lease)
     elif tickets.is_standby(requested):
-        kind, put = ChangeKind.STANDBY, tickets.WORDS["standby"]
+        kind = ChangeKind.STANDBY
+        put = tickets.WORDS["standby"]
     elif LAST_RENEWED in requested:
         # booth ignores a failed call and keeps the ticket, so no other site would take over.
-        kind, put = ChangeKind.RENEWAL, lease
+        kind = ChangeKind.RENEWAL
+        put = lease
     else:
         return None
     at_s = max(wall_s, _renewed_s(state))
@@ -75,7 +78,8 @@ def without_commit(change: TicketChange, state: State, wall_s: int) -> Uncommitt
 
 def expiry(ticket: str, state: State) -> UncommittedChange:
     """Return the change that ends the lease in *state*, and no later one."""
-    grant, put = state.get(LAST_GRANTED, ""), tickets.WORDS["revoke"]
+    grant = state.get(LAST_GRANTED, "")
+    put = tickets.WORDS["revoke"]
     return UncommittedChange(ticket, ChangeKind.EXPIRY, _renewed_s(state), grant, put)
 
 

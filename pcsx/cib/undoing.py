@@ -41,7 +41,8 @@ def rebased_around(present: Cib, patch: Patch, agent_patches: Iterable[Patch]) -
         for item in _inserted_elements(agent_patch.root)
         for inner in item.iter(etree.Element)
     }
-    affected, added_by_agents = affected - {None}, added_by_agents - {None}
+    affected = affected - {None}
+    added_by_agents = added_by_agents - {None}
     if not (affected and added_by_agents):
         return rebase(present, patch)
     kept: list[tuple[etree._Element, etree._Element, etree._Element]] = []

@@ -232,7 +232,8 @@ def _upgrade_meta(pair: etree._Element) -> None:
 def _upgrade_device_options(resource: etree._Element) -> None:
     """Rename the fencer's parameters of *resource*."""
     for pair in resource.iterfind("instance_attributes/nvpair"):
-        name, value = pair.get("name", ""), pair.get("value", "")
+        name = pair.get("name", "")
+        value = pair.get("value", "")
         if command := _FENCER_COMMANDS.fullmatch(name):
             pair.set("name", f"pcmk_{command[1]}_action")
         elif name == "pcmk_arg_map" and value.startswith("port:"):

@@ -148,7 +148,8 @@ class _CostEstimate:
         axis = _SHORT_AXES.get(name, "child")
         if self._peek() == "::":
             self._take()
-            axis, name = name, self._take()
+            axis = name
+            name = self._take()
         elif name == "@":
             name = self._take()
         if name in _NODE_TESTS and self._peek() == "(":

@@ -42,7 +42,8 @@ class Application(NamedTuple):
         user = params.get("user", "")
         if user and not re.fullmatch(r"\w[\w.@-]*", user):
             raise ValueError("user must be a user name or number")
-        directory, env_file = _parse_path(params, "directory"), _parse_path(params, "env_file")
+        directory = _parse_path(params, "directory")
+        env_file = _parse_path(params, "env_file")
         stop_timeout_ms = parse_duration_ms(params.get("stop_timeout") or STOP_TIMEOUT)
         if not stop_timeout_ms:  # systemd takes 0 as no limit
             raise ValueError("stop_timeout must be a duration, such as 30s")

@@ -48,7 +48,8 @@ _LANES: Final = (
 def compute_blake2(name: str, data: bytes, size: int) -> bytes:
     """Return the digest of *data* in *size* bytes by the variant *name*, `blake2s` or `blake2b`."""
     variant = _VARIANTS[name]
-    bits, block = variant.word_bits, struct.Struct(f"<16{variant.word_format}")
+    bits = variant.word_bits
+    block = struct.Struct(f"<16{variant.word_format}")
     # The fractional parts of the square roots of the first eight primes.
     initial = [isqrt(prime << 2 * bits) % (1 << bits) for prime in (2, 3, 5, 7, 11, 13, 17, 19)]
     state = [initial[0] ^ 0x01010000 ^ size, *initial[1:]]
@@ -66,11 +67,15 @@ def compute_blake2(name: str, data: bytes, size: int) -> bytes:
 
 def _mix(variant: _Variant, work: list[int], words: tuple[int, ...]) -> None:
     """Run all rounds on the working state *work*, with the block *words*."""
-    bits, mask = variant.word_bits, (1 << variant.word_bits) - 1
+    bits = variant.word_bits
+    mask = (1 << variant.word_bits) - 1
     for number in range(variant.rounds):
         order = iter(_SCHEDULE[number % len(_SCHEDULE)])
         for i, j, k, m in _LANES:
-            a, b, c, d = work[i], work[j], work[k], work[m]
+            a = work[i]
+            b = work[j]
+            c = work[k]
+            d = work[m]
             for d_rotation, b_rotation in variant.rotations:
                 a = (a + b + words[next(order)]) & mask
                 d ^= a
@@ -78,4 +83,7 @@ def _mix(variant: _Variant, work: list[int], words: tuple[int, ...]) -> None:
                 c = (c + d) & mask
                 b ^= c
                 b = (b >> b_rotation | b << bits - b_rotation) & mask
-            work[i], work[j], work[k], work[m] = a, b, c, d
+            work[i] = a
+            work[j] = b
+            work[k] = c
+            work[m] = d

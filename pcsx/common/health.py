@@ -95,7 +95,8 @@ class AgentHealth(NamedTuple):
     def from_line(cls, line: str, fields: HealthFields | None = None) -> AgentHealth:
         """Return the health that *line* and its *fields*, if it has any, describe."""
         if fields is not None:
-            severity, codes = fields["severity"], fields["conditions"]
+            severity = fields["severity"]
+            codes = fields["conditions"]
             text = line.removeprefix(f"{severity}: ") if severity else line
         else:
             first_word, _, rest = line.partition(": ")

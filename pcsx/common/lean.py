@@ -67,7 +67,8 @@ def _build_class(
     if frozen and slots:
         new_cls.__getstate__, new_cls.__setstate__ = _pickle_methods(tuple(f.name for f in fields))
     if frozen and _is_guarding:
-        new_cls.__setattr__, new_cls.__delattr__ = _refuse_to_set, _refuse_to_delete
+        new_cls.__setattr__ = _refuse_to_set
+        new_cls.__delattr__ = _refuse_to_delete
     result: type = new_cls
     return result
 
@@ -88,7 +89,8 @@ def _compile_init(cls: Any, fields: tuple[Field[Any], ...], *, frozen: bool) -> 
     keyword_only: list[str] = []
     body: list[str] = []
     for field in fields:
-        name, value = field.name, field.name
+        name = field.name
+        value = field.name
         parameter = name
         if not field.init and field.default_factory is field.default is MISSING:
             continue

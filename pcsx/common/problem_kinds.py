@@ -58,7 +58,8 @@ def _kind(
     causes: tuple[ProblemKind, ...] = (),
 ) -> ProblemKind:
     """Add a row. Every critical problem raises an alert, and a warning only with *alerts*."""
-    alerts, names = alerts or severity == "critical", tuple(cause.name for cause in causes)
+    alerts = alerts or severity == "critical"
+    names = tuple(cause.name for cause in causes)
     KINDS[name] = ProblemKind(name, code, severity, alerts, advice, meaning, names, len(KINDS))
     return KINDS[name]
 

@@ -39,7 +39,8 @@ def new_problem(
 
     The advice can refer to the first `node` and `resource`, to all `resources`, and to *fields*.
     """
-    nodes, resources = [*nodes], [*resources]
+    nodes = [*nodes]
+    resources = [*resources]
     advice = kind.advice.format(
         node=nodes[0] if nodes else "",
         resource=resources[0] if resources else "",

@@ -291,7 +291,8 @@ class Bridge:
     def _refresh_facts(self) -> None:
         """Fetch the nodes, addresses and votes from the daemon."""
         with Client() as client:
-            status, quorum = client.call(GetStatus()), client.call(QuorumInfo())
+            status = client.call(GetStatus())
+            quorum = client.call(QuorumInfo())
         cluster = status["cluster"]
         update = self._quorum_update or {
             "view": cluster["view"],
@@ -316,9 +317,11 @@ class Bridge:
         self._report_quorum()
 
     def _read_group_stream(self) -> None:
-        stream, send = self._group_stream, self._servers["cpg"].event
+        stream = self._group_stream
+        send = self._servers["cpg"].event
         assert stream is not None
-        deliver_routed, me = self._cpg.deliver_routed, self._groups.me
+        deliver_routed = self._cpg.deliver_routed
+        me = self._groups.me
         try:
             for body in stream.client.arrived():
                 node = deliver_routed(body, send)
@@ -355,7 +358,8 @@ class Bridge:
         if "view" in update:
             epoch, coordinator = update["view"]
             self._node_ids = {name: int(id) for name, id in update["nodes"].items()}
-            stayed, previous_nodes = set(update["together"]), set(self._view[2])
+            stayed = set(update["together"])
+            previous_nodes = set(self._view[2])
             self._view = int(epoch), int(coordinator), tuple(sorted(self._node_ids.values()))
             self._left |= previous_nodes - stayed
             self._joined |= set(self._view[2]) - stayed
@@ -392,7 +396,8 @@ class Bridge:
 
     def _flush_outgoing(self) -> None:
         """Send queued messages while the ring has room; pause programs if the queue is long."""
-        stream, outgoing = self._group_stream, self._outgoing
+        stream = self._group_stream
+        outgoing = self._outgoing
         if stream is not None:
             if stream.is_subscribed_to_data != self._cpg.is_used:
                 stream.subscribe_data(on=self._cpg.is_used)
@@ -433,7 +438,8 @@ class Bridge:
 
     def _report_quorum(self) -> None:
         """Report the quorum state to programs, once quorum and groups belong to the same view."""
-        facts, active = self._facts, self._groups.active
+        facts = self._facts
+        active = self._groups.active
         if (
             facts is None
             or active is None
@@ -442,7 +448,8 @@ class Bridge:
             return
         if (active.epoch, active.coordinator) != self._view[:2]:
             return
-        joined, left = tuple(sorted(self._joined)), tuple(sorted(self._left))
+        joined = tuple(sorted(self._joined))
+        left = tuple(sorted(self._left))
         self._joined.clear()
         self._left.clear()
         facts = replace(facts, members=self._view[2])

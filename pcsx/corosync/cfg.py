@@ -126,7 +126,8 @@ class CfgService:
                     return [reply(_Response.REPLYTOSHUTDOWN, CsError.ACCESS)]
                 if read_number(message, REQUEST_HEADER_SIZE) == _SHUTDOWN_APPROVED:
                     return [reply(_Response.REPLYTOSHUTDOWN), *self._approve_shutdown(connection)]
-                requester, self._pending_shutdown = self._pending_shutdown[0], None
+                requester = self._pending_shutdown[0]
+                self._pending_shutdown = None
                 return [
                     reply(_Response.REPLYTOSHUTDOWN),
                     SendResponse(requester, pack_response(_Response.TRYSHUTDOWN, CsError.BUSY)),

@@ -178,10 +178,8 @@ class CmapService:
                     reply(_Response.ITER_FINALIZE, CsError.OK if iteration else CsError.BAD_HANDLE)
                 ]
             case _Request.TRACK_ADD:
-                track_flags, user_data = (
-                    read_number(message, _AFTER_KEY, "i"),
-                    read_number(message, _AFTER_KEY + 8, "Q"),
-                )
+                track_flags = read_number(message, _AFTER_KEY, "i")
+                user_data = read_number(message, _AFTER_KEY + 8, "Q")
                 self._last_handle += 1
                 key = read_key(message, REQUEST_HEADER_SIZE)
                 self._trackers[self._last_handle] = _Tracker(
@@ -207,11 +205,9 @@ class CmapService:
                 return [reply(id, CsError.UNSUPPORTED)]
 
     def _set(self, message: bytes) -> tuple[int, list[ServiceEffect]]:
-        key, length, value_type = (
-            read_key(message, REQUEST_HEADER_SIZE),
-            read_number(message, _AFTER_KEY, "Q"),
-            read_number(message, _AFTER_KEY + 8, "B"),
-        )
+        key = read_key(message, REQUEST_HEADER_SIZE)
+        length = read_number(message, _AFTER_KEY, "Q")
+        value_type = read_number(message, _AFTER_KEY + 8, "B")
         value = message[_SET_VALUE_AT : _SET_VALUE_AT + length]
         if _is_read_only(key):
             return CsError.ACCESS, []
@@ -234,7 +230,8 @@ class CmapService:
         return CsError.OK, self._put(key, (value_type, value))
 
     def _increment(self, message: bytes) -> tuple[int, list[ServiceEffect]]:
-        key, step = read_key(message, REQUEST_HEADER_SIZE), read_number(message, _AFTER_KEY, "i")
+        key = read_key(message, REQUEST_HEADER_SIZE)
+        step = read_number(message, _AFTER_KEY, "i")
         if _is_read_only(key):
             return CsError.ACCESS, []
         if key not in self.values:

@@ -48,11 +48,19 @@ _RING_EVENT_SIZE: Final = 48
 
 # The offsets of fields in requests.
 _AFTER_GROUP_NAME: Final = 152
-_PAYLOAD_LENGTH_AT, _PAYLOAD_AT = 32, 40
-_FRAGMENT_LENGTH_AT, _FRAGMENT_TYPE_AT, _FRAGMENT_AT = 40, 48, 56
+_PAYLOAD_LENGTH_AT = 32
+_PAYLOAD_AT = 40
+_FRAGMENT_LENGTH_AT = 40
+_FRAGMENT_TYPE_AT = 48
+_FRAGMENT_AT = 56
 
-_FIRST, _CONTINUED, _LAST = 1, 2, 3  # the types of fragment
-_ITERATE_NAMES, _ITERATE_ONE_GROUP, _ITERATE_ALL = 1, 2, 3
+# the types of fragment
+_FIRST = 1
+_CONTINUED = 2
+_LAST = 3
+_ITERATE_NAMES = 1
+_ITERATE_ONE_GROUP = 2
+_ITERATE_ALL = 3
 
 # Plain integers for the hot path, where access to enum members is too slow.
 _OK: Final = int(CsError.OK)
@@ -236,11 +244,9 @@ class CpgService:
     def _join(
         self, client: _Connection, connection: int, message: bytes
     ) -> tuple[int, list[ServiceEffect]]:
-        group, pid, flags = (
-            read_name(message, REQUEST_HEADER_SIZE),
-            read_number(message, _AFTER_GROUP_NAME),
-            read_number(message, _AFTER_GROUP_NAME + 8),
-        )
+        group = read_name(message, REQUEST_HEADER_SIZE)
+        pid = read_number(message, _AFTER_GROUP_NAME)
+        flags = read_number(message, _AFTER_GROUP_NAME + 8)
         same_process = [
             other
             for other in self._connections.values()
@@ -252,7 +258,8 @@ class CpgService:
             return CsError.EXISTS, []
         if same_process:
             return CsError.TRY_AGAIN, []
-        client.group, client.pid = group, pid
+        client.group = group
+        client.pid = pid
         effects: list[ServiceEffect] = [*self.groups.join(group, pid)]
         if flags & DELIVER_INITIAL_RING_ID and self.groups.active is not None:
             effects.append(SendEvent(connection, _pack_ring_event(self.groups.active)))
@@ -262,10 +269,8 @@ class CpgService:
         self, client: _Connection, reply: object, message: bytes
     ) -> list[ServiceEffect]:
         assert callable(reply)
-        length, fragment_type = (
-            read_number(message, _FRAGMENT_LENGTH_AT),
-            read_number(message, _FRAGMENT_TYPE_AT),
-        )
+        length = read_number(message, _FRAGMENT_LENGTH_AT)
+        fragment_type = read_number(message, _FRAGMENT_TYPE_AT)
         if client.group is None or client.leaving:
             return [reply(_Response.PARTIAL_SEND, CsError.UNKNOWN)]
         if fragment_type == _FIRST or client.fragments is None:
@@ -273,7 +278,8 @@ class CpgService:
         client.fragments += message[_FRAGMENT_AT : _FRAGMENT_AT + length]
         if fragment_type != _LAST:
             return [reply(_Response.PARTIAL_SEND)]
-        payload, client.fragments = bytes(client.fragments), None
+        payload = bytes(client.fragments)
+        client.fragments = None
         return [reply(_Response.PARTIAL_SEND), *self.groups.send(client.group, client.pid, payload)]
 
     def _start_iteration(self, client: _Connection, message: bytes) -> int:
@@ -358,7 +364,9 @@ class CpgService:
             if client.joined:
                 effects.append(SendEvent(id, event))
             if me in change.left:
-                client.group, client.joined, client.leaving = None, False, False
+                client.group = None
+                client.joined = False
+                client.leaving = False
         self._connections_changed()
         return effects
 
@@ -387,7 +395,8 @@ def _pack_deliveries(group: bytes, sender: Member, payload: bytes) -> list[bytes
             _DELIVER_CALLBACK, length, _OK, len(group), group, size, sender[0], sender[1]
         )
         return [header + payload]
-    name, events = pack_name(group), []
+    name = pack_name(group)
+    events = []
     for offset in range(0, len(payload), _FRAGMENT_SIZE):
         fragment = payload[offset : offset + _FRAGMENT_SIZE]
         fragment_type = (

@@ -98,7 +98,8 @@ def load() -> Any:
         }
         for symbol, (result, *arguments) in signatures.items():
             function = getattr(library, symbol)
-            function.restype, function.argtypes = result, arguments
+            function.restype = result
+            function.argtypes = arguments
         return library
     raise Unavailable("libqb is not installed")
 
@@ -206,7 +207,10 @@ class Server:
     """One service of Corosync, under the name that its library looks for."""
 
     def __init__(self, library: Any, loop: Loop, name: str, handlers: Handlers) -> None:
-        self._library, self._loop, self.name, self._handlers = library, loop, name, handlers
+        self._library = library
+        self._loop = loop
+        self.name = name
+        self._handlers = handlers
         self._events: dict[int, deque[bytes]] = {}
         self._queued_bytes: dict[int, int] = {}
         self._buffer_sizes: dict[int, int] = {}
@@ -334,6 +338,7 @@ class Server:
 
     def close(self) -> None:
         """Close all connections and the service."""
-        service, self._service = self._service, None
+        service = self._service
+        self._service = None
         if service is not None:
             self._library.qb_ipcs_destroy(service)

@@ -202,7 +202,8 @@ class ProcessGroups:
         if together is not None:
             continuous_nodes = {self.me, *together}
             continuous = frozenset(bridge for bridge in continuous if bridge[0] in continuous_nodes)
-        self._continuous_bridges, self._target = continuous, configuration
+        self._continuous_bridges = continuous
+        self._target = configuration
         for bridge in self._syncs.keys() - present:
             del self._syncs[bridge]
         local_processes = b"".join(
@@ -212,7 +213,8 @@ class ProcessGroups:
 
     def disconnect(self) -> None:
         """Forget the other bridges. Messages may have been missed, so all of them count as new."""
-        self._continuous_bridges, self._target = frozenset(), None
+        self._continuous_bridges = frozenset()
+        self._target = None
         self._syncs.clear()
 
     def receive(self, bridge: BridgeId, message: bytes) -> list[ProcessEffect]:
@@ -230,7 +232,8 @@ class ProcessGroups:
         if digest != self._digest or bridge not in self._continuous_bridges:
             return []  # sent in another configuration, whose members have handled it
         end = _PROCESS_HEADER.size + length
-        group, member = message[_PROCESS_HEADER.size : end], (bridge[0], pid)
+        group = message[_PROCESS_HEADER.size : end]
+        member = (bridge[0], pid)
         is_member = member in self.groups.get(group, ())
         if kind == _JOINED:
             is_new = not is_member
@@ -278,9 +281,12 @@ class ProcessGroups:
             for key, fragment in self._fragments.items()
             if key[0] in self._continuous_bridges
         }
-        self.active, self._digest, self._continuous_bridges = new, digest, new.bridges
+        self.active = new
+        self._digest = digest
+        self._continuous_bridges = new.bridges
         effects.append(Activated(new))
-        queued, self._queued = self._queued, []
+        queued = self._queued
+        self._queued = []
         for kind, body in queued:
             effects += self._send(kind, body)
         return effects

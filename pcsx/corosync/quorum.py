@@ -39,7 +39,9 @@ _INFO_FLAGS: Final = {
     "auto_tie_breaker": 16,
     "allow_downscale": 32,
 }
-_QDEVICE_REGISTERED, _QDEVICE_ALIVE, _QDEVICE_CAST_VOTE = 64, 128, 256
+_QDEVICE_REGISTERED = 64
+_QDEVICE_ALIVE = 128
+_QDEVICE_CAST_VOTE = 256
 _INFO_WITNESS: Final = _QDEVICE_REGISTERED | _QDEVICE_ALIVE | _QDEVICE_CAST_VOTE
 _QUORUM_SET: Final = 1
 """The quorum type which means that a quorum provider is configured."""
@@ -178,8 +180,10 @@ class QuorumService:
     def _build_notifications(
         self, connection: int, joined: tuple[int, ...], left: tuple[int, ...]
     ) -> list[ServiceEffect]:
-        facts, members = self.facts, self.facts.members
-        count, quorate = len(members), pack_aligned(facts.quorate)
+        facts = self.facts
+        members = self.facts.members
+        count = len(members)
+        quorate = pack_aligned(facts.quorate)
         if not self._api_model_by_connection.get(connection):
             body = quorate + struct.pack("<Q", facts.epoch) + pack_numbers((count, *members))
             return [
@@ -285,7 +289,8 @@ class VotequorumService:
         return effects
 
     def _pack_info(self, id: int) -> bytes:
-        facts, node = self.facts, self.facts.node(id)
+        facts = self.facts
+        node = self.facts.node(id)
         if node is None:
             return pack_response(_VoteResponse.GETINFO, CsError.UNKNOWN, size=_INFO_SIZE)
         flags = sum(bit for name, bit in _INFO_FLAGS.items() if name in facts.flags)
@@ -308,7 +313,8 @@ class VotequorumService:
         return pack_response(_VoteResponse.GETINFO, body=body + device, size=_INFO_SIZE)
 
     def _build_notifications(self, connection: int, tracker: _Tracker) -> list[ServiceEffect]:
-        facts, members = self.facts, self.facts.members
+        facts = self.facts
+        members = self.facts.members
         ring = pack_ring(facts.coordinator, facts.epoch)
         context = struct.pack("<Q", tracker.context)
         nodelist_event = context + ring + pack_aligned(len(members)) + pack_numbers(members)

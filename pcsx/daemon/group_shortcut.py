@@ -44,7 +44,8 @@ _LARGE_FROM: Final = PACK_FROM - SENT_HEAD.size
 """The size of name plus message from which the regular path compresses them."""
 _LENGTH_SIZE: Final = HEADER.size
 _pack_length = HEADER.pack
-_pack_sent, _read_sent = SENT_HEAD.pack, SENT_HEAD.unpack_from
+_pack_sent = SENT_HEAD.pack
+_read_sent = SENT_HEAD.unpack_from
 
 
 class GroupShortcut:
@@ -59,8 +60,10 @@ class GroupShortcut:
         self._replies: defaultdict[int, bytearray] = defaultdict(bytearray)
         """Pending replies by client, in the format of `group_wire.py`."""
         self._other_deadline_ms = other_deadline_ms
-        self._member, self._me = member, member.me
-        self._views, self._out = member.ring.views, member.ring.out
+        self._member = member
+        self._me = member.me
+        self._views = member.ring.views
+        self._out = member.ring.out
         self._service_context = member.services.context
         self._data_header = head_of(DATA, order.view.id)
         self._ordered_header = head_of(ORDERED, order.view.id)
@@ -73,7 +76,8 @@ class GroupShortcut:
         self._receivers: dict[tuple[int, bytes, int, bytes], list[tuple[int, bytes]]] = {}
         """The local receivers and their reply headers, by a message's node, mark, key and group."""
         self._effects: list[Effect] = []
-        self._regular_outlet, order.outlet = order.outlet, self
+        self._regular_outlet = order.outlet
+        order.outlet = self
 
     @property
     def deadline_ms(self) -> int | None:
@@ -94,7 +98,8 @@ class GroupShortcut:
             is_handled = event.__class__ is Tick and self._tick(now_ms)
         if not is_handled:
             return None
-        effects, self._effects = self._effects, []
+        effects = self._effects
+        self._effects = []
         if self._replies:
             effects += [
                 PackedReplies(client, bytes(data)) for client, data in self._replies.items()
@@ -108,7 +113,8 @@ class GroupShortcut:
 
     def _receive(self, message: PeerMessage, now_ms: int, more: bool) -> bool:
         """Pass *message* to the total order; return False if it needs the regular path."""
-        node, data = message.node, message.payload
+        node = message.node
+        data = message.payload
         if self._boots.get(node) is not message.boot:
             if self._views.members.get(node) != message.boot:
                 return False
@@ -147,7 +153,9 @@ class GroupShortcut:
 
     def _send(self, event: events.Requested, request: GroupSend, now_ms: int, more: bool) -> bool:
         """Multicast a client's message; return False if it is SAFE, large, or must be rejected."""
-        client, name, message = event.client, request.group.encode(), request.message
+        client = event.client
+        name = request.group.encode()
+        message = request.message
         if request.safe or len(name) + len(message) >= _LARGE_FROM or self._service_context.is_full:
             return False
         if (client, name) not in self._senders and not self._authorize_sender(event, request.group):

@@ -134,7 +134,9 @@ class LifeCycle:
         *away_cib* is the stopped node's last CIB, if known. *copy_reason* is set if the stopped
         machine is considered a clone of the real node.
         """
-        self.host, self._random, self._discovery = host, random, discovery
+        self.host = host
+        self._random = random
+        self._discovery = discovery
         self.own = Credentials(
             me,
             entropy,
@@ -335,7 +337,8 @@ class LifeCycle:
 
     def _refuse_start(self, answer: ReplyCallback) -> list[Effect]:
         """Answer a start request in a phase in which there is nothing to start."""
-        phase, name = self.life.phase, self.own.me.name
+        phase = self.life.phase
+        name = self.own.me.name
         if phase is NodePhase.MEMBER or phase in LOADING:
             return answer({"started": name, "already": True}, True)
         if phase is NodePhase.WAITING_TO_JOIN or phase in ARCHIVING:
@@ -466,7 +469,8 @@ class LifeCycle:
 
     def left_ring(self, effect: LeftRing, now: Now) -> list[Effect]:
         """Handle this node's exit from the ring: stay stopped, leave the cluster, or restart."""
-        member, before = self.life.member, self.life.phase
+        member = self.life.member
+        before = self.life.phase
         if member is None:
             return []
         # `member.shutdown.verdict` is set only if the others have rejected this node.
@@ -512,7 +516,8 @@ class LifeCycle:
     def _retire_member(self, member: Member) -> NodeLife:
         """Retire *member*; return the data that this node keeps from it."""
         member.gone = True
-        cib, failed = member.ledger.replica.cib, member.shutdown.failed
+        cib = member.ledger.replica.cib
+        failed = member.shutdown.failed
         return NodeLife(self.life.phase, self.cluster, cib=cib, not_stopped=failed)
 
     def _stay_stopped(self, verdict: str, member: Member) -> list[Effect]:
@@ -586,7 +591,8 @@ class LifeCycle:
         self.announced = AnnouncedPeers()  # these peers must not be trusted in the next cluster
 
         def on_discarded(stored: events.Stored, _now: Now) -> list[Effect]:
-            failure, was_asked = stored.failure, bool(self._destroy_waiters)
+            failure = stored.failure
+            was_asked = bool(self._destroy_waiters)
             self._transition(NodeTrigger.ARCHIVED, NodeLife(self.life.phase))
             effects = [*self._answer_destroys(failure), *self._observer.on_state_discarded(failure)]
             if not was_asked:
@@ -606,12 +612,14 @@ class LifeCycle:
         return [DiscardClusterState(self.owners.number(on_discarded), self.cluster)]
 
     def _answer_stops(self) -> list[Effect]:
-        answers, self._stop_waiters = self._stop_waiters, []
+        answers = self._stop_waiters
+        self._stop_waiters = []
         result = stop_result(self.own.me.name, self.life.not_stopped)
         return [effect for answer in answers for effect in answer(result, True)]
 
     def _answer_destroys(self, failure: str) -> list[Effect]:
-        answers, self._destroy_waiters = self._destroy_waiters, []
+        answers = self._destroy_waiters
+        self._destroy_waiters = []
         result = Failed(failure) if failure else {"destroyed": self.own.me.name}
         return [effect for answer in answers for effect in answer(result, True)]
 

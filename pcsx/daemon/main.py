@@ -99,7 +99,8 @@ def parse_options(arguments: list[str]) -> tuple[str | None, dict[str, str]]:
 
 def load_settings(config: str | None, options: dict[str, str]) -> Settings:
     """Return the settings from the file, the environment and *options*. A named file must exist."""
-    path, text = config or DEFAULT_CONFIG, None
+    path = config or DEFAULT_CONFIG
+    text = None
     try:
         text = text_of(Path(path).read_bytes(), path, "surrogateescape")
     except OSError as error:

@@ -75,7 +75,8 @@ class Brain:
             copy_reason=copy_reason,
             discovery=discovery,
         )
-        self.own, self.owners = life_cycle.own, life_cycle.owners
+        self.own = life_cycle.own
+        self.owners = life_cycle.owners
         self._boot_record = boot_record
         self._configured_name = me.name
         """The name from the settings or the host. It is used only outside of a cluster."""
@@ -149,7 +150,8 @@ class Brain:
             result = self.shortcut.step(event, now, more)
             if isinstance(result, list):
                 return result
-            event, self.shortcut = result, None
+            event = result
+            self.shortcut = None
         self.life_cycle.now = now
         member = self.member
         if member is not None:

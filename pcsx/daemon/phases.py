@@ -64,7 +64,8 @@ class NodeTrigger(Enum):
     ARCHIVED = auto()
 
 
-_P, _T = NodePhase, NodeTrigger
+_P = NodePhase
+_T = NodeTrigger
 
 
 def _after_leaving(phase: NodePhase) -> dict[NodeTrigger, NodePhase]:

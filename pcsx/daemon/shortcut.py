@@ -27,7 +27,8 @@ class Shortcut:
     """
 
     def __init__(self, member: Member, node_deadline_ms: Callable[[], int | None]) -> None:
-        self._member, self._ring = member, member.ring
+        self._member = member
+        self._ring = member.ring
         self._node_deadline_ms = node_deadline_ms
         self.groups = self._open_groups()
 
@@ -80,7 +81,8 @@ class Shortcut:
     @cached_property
     def _parts_need_heartbeats(self) -> bool:
         """Return whether a part may react to a Raft heartbeat, such as to a renewed lease."""
-        member, trust = self._member, self._member.ledger.trust
+        member = self._member
+        trust = self._member.ledger.trust
         # A rotation of the cluster key is under way, or applications use locks.
         is_busy = trust.pending or trust.overlaps or member.services.locks.table.count()
         return (

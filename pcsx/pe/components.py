@@ -35,7 +35,9 @@ class ResourcePartition:
         if parent is member:
             return member
         while (grandparent := self._parent[parent]) != parent:
-            self._parent[member], member, parent = grandparent, parent, grandparent
+            self._parent[member] = grandparent
+            member = parent
+            parent = grandparent
         return parent
 
     def join(self, first: Member, second: Member) -> None:

@@ -39,7 +39,8 @@ def _dependencies(work: WorkingSet) -> Iterator[tuple[Resource, Resource, bool, 
 
 def transitive_dependencies(primitive: Primitive, relation: Relation) -> list[Primitive]:
     """Return the primitives that *primitive* depends on by *relation*, directly or transitively."""
-    reachable, pending = {primitive.base_id: primitive}, [primitive]
+    reachable = {primitive.base_id: primitive}
+    pending = [primitive]
     while pending:
         for primary in relation.get(pending.pop().base_id, ()):
             for dependency in primary.primitives():

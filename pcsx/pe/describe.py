@@ -41,7 +41,8 @@ class StepDescriber:
 
     def step(self, action: Action, number: int, inputs: tuple[int, ...]) -> Step:
         """Return *action* as the step with this *number*, which waits for *inputs*."""
-        rsc, node = action.rsc, action.node
+        rsc = action.rsc
+        node = action.node
         kind = _kind_of(action)
         meta = self._meta(action)
         shown_node = node if kind is not ActionKind.PSEUDO or action.task == "stonith" else None

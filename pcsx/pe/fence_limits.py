@@ -62,7 +62,8 @@ def calls_for_fencing(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
 def fencing_failures(work: WorkingSet) -> Iterator[tuple[Primitive, Node, str]]:
     """Yield the failures on online nodes whose `on-fail` is `fence`: resource, node, action."""
     for failure in work.failures:
-        task, interval_ms = failure.operation.task, failure.operation.interval_ms
+        task = failure.operation.task
+        interval_ms = failure.operation.interval_ms
         if on_fail(work, failure.rsc, task, interval_ms) == OnFail.FENCE:
             yield failure.rsc, failure.node, task
 

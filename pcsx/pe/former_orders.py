@@ -53,7 +53,8 @@ class FormerOrders:
     def __init__(
         self, work: WorkingSet, state: ResourceStates, orders: Sequence[StopOrder]
     ) -> None:
-        self._work, self._state = work, state
+        self._work = work
+        self._state = state
         self._by_dependency: dict[str, list[StopOrder]] = defaultdict(list)
         for entry in orders:
             self._by_dependency[entry.dependency].append(entry)
@@ -88,7 +89,8 @@ class FormerOrders:
 
     def _needing(self, ids: list[str]) -> Iterator[StopOrder]:
         """Yield the mandatory orders that lead to one of *ids*, directly or in a chain."""
-        pending, seen = list(dict.fromkeys(ids)), set(ids)
+        pending = list(dict.fromkeys(ids))
+        seen = set(ids)
         while pending:
             for entry in self._by_dependency.get(pending.pop(), ()):
                 if not entry.is_mandatory:
@@ -100,7 +102,8 @@ class FormerOrders:
 
     def _nearest_orders(self, id: str, dependency: Primitive) -> Iterator[StopOrder]:
         """Yield the orders that lead to *dependency*, and that no other resource passes on."""
-        pending, seen = [(id, True)], set[StopOrder]()
+        pending = [(id, True)]
+        seen = set[StopOrder]()
         while pending:
             current, is_mandatory = pending.pop()
             for link in self._by_dependency.get(current, ()):
@@ -122,14 +125,16 @@ class FormerOrders:
         # scheduler cannot resolve, as it does between groups (`optional_orders.py`).
         if dependent.topmost is dependency.topmost:
             return
-        work, task = self._work, entry.task if dependent.promotable else "stop"
+        work = self._work
+        task = entry.task if dependent.promotable else "stop"
         is_forced = entry.is_mandatory and _forces_stop(dependency, dependent)
         if self._state.may_run(dependent):
             kind = THEN_IMPLIES_FIRST if is_forced else ORDERED
             order(work, dependent, task, dependency, "stop", kind, origin=REMOVAL_ORIGIN)
             order(work, dependent, task, dependency, "demote", ORDERED, origin=REMOVAL_ORIGIN)
         if is_forced and not dependent.removed:
-            resume, kind = _resuming_task(entry, dependent), FIRST_IMPLIES_THEN
+            resume = _resuming_task(entry, dependent)
+            kind = FIRST_IMPLIES_THEN
             order(work, dependency, "stop", dependent, resume, kind, origin=REMOVAL_ORIGIN)
 
     def _resume_after(

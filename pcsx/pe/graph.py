@@ -252,7 +252,8 @@ _ORDERING_ONLY = ORDERED | FIRST_FORCES_THEN_IN | THEN_FORCES_FIRST_IN
 
 def is_input(action: Action, link: OrderLink) -> bool:
     """Return whether *action* waits for the first action of *link*. Drop an invalid link."""
-    kind, first = link.kind, link.first
+    kind = link.kind
+    first = link.first
     if not kind:
         return False
     flags = first.flags

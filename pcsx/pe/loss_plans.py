@@ -47,7 +47,8 @@ class LossPlans(Generic[PlanT]):
 
         If *only* is a node id, only the loss of that node is planned.
         """
-        self._changes, self._only_node = [], only
+        self._changes = []
+        self._only_node = only
         self._plans.clear()
 
     def mark_busy(self) -> None:
@@ -78,7 +79,8 @@ class LossPlans(Generic[PlanT]):
             or len(self._changes) != 1
         ):
             return False
-        (change,), fenced = self._changes, replace(loss.state, expected="down", attributes=())
+        (change,) = self._changes
+        fenced = replace(loss.state, expected="down", attributes=())
         return isinstance(change, NodeChanged) and change.state == fenced and bool(change.gone)
 
     def store_plan(

@@ -39,7 +39,8 @@ class RemedyFinder:
 
     def __init__(self, explainer: Explainer, crashed: Collection[str] = ()) -> None:
         """Use the working set of *explainer*. *crashed* nodes went offline without a clean stop."""
-        self.explainer, self._crashed = explainer, crashed
+        self.explainer = explainer
+        self._crashed = crashed
         self.work: WorkingSet = explainer.work
 
     def remedies(self, rsc: Primitive, target: str = "") -> list[Remedy]:
@@ -74,7 +75,8 @@ class RemedyFinder:
 
     def _for_promotion(self, rsc: Primitive) -> Iterator[Remedy]:
         """Propose to delete bans of the promoted role for *rsc*, if no instance is promoted."""
-        node, clone = rsc.assigned, rsc.topmost
+        node = rsc.assigned
+        clone = rsc.topmost
         if node is None or not isinstance(clone, Clone) or not clone.promotable:
             return
         if any(instance.next_role == Role.PROMOTED for instance in clone.primitives()):

@@ -114,7 +114,8 @@ def _keep_needed_connections(work: WorkingSet) -> None:
         # Unless a deleted machine is blocked too, its history is deleted, and it is never stopped.
         for rsc in (connection, connection.launcher):
             if rsc is not None and rsc.removed:
-                rsc.managed, rsc.blocked = False, True
+                rsc.managed = False
+                rsc.blocked = True
 
 
 def _stop_dependents(
@@ -126,7 +127,8 @@ def _stop_dependents(
     # Otherwise a file system would be unmounted under an application that cannot be stopped.
     for id in reachable(unstoppable, needs).intersection(stopping):
         for rsc in state.running(id):
-            rsc.managed, rsc.blocked = False, True
+            rsc.managed = False
+            rsc.blocked = True
     # Nothing is interrupted for a stop that cannot follow.
     causes = [id for id in stopping if all(rsc.managed for rsc in state.running(id))]
     affected = {*causes, *reachable(causes, (link[::-1] for link in needs))}

@@ -120,7 +120,9 @@ class Replanner:
         means any change. Everything else in the CIB must be unchanged. *cib* may use the tree of
         the previous CIB, changed in place.
         """
-        parsed, cache, self.was_incremental = self._parsed, self._cache, False
+        parsed = self._parsed
+        cache = self._cache
+        self.was_incremental = False
         self._parsed = self._cache = None  # so that an exception leaves no stale cache
         if parsed is None or changed is None or upgraded(cib) is not cib:
             return self._plan_all(cib, wall, _parse_cib(cib), busy)
@@ -133,7 +135,9 @@ class Replanner:
             except _NotLocalError:
                 pass
             else:
-                self._parsed, self._cache, self.was_incremental = new, cache, True
+                self._parsed = new
+                self._cache = cache
+                self.was_incremental = True
                 return transition
         return self._plan_all(cib, wall, new, busy)
 
@@ -195,7 +199,8 @@ def _parse_changes(
         uname = state.uname or ""
         before = old.histories.get(uname)
         if same_tree and uname not in changed and before is not None:
-            states[uname], known[uname] = old.states[uname], before
+            states[uname] = old.states[uname]
+            known[uname] = before
             continue
         histories = []
         for history in state.histories:
@@ -235,7 +240,8 @@ def _changed_fail_counts(
             continue
         if replace(last, transient=(), lrm=None) != replace(state, transient=(), lrm=None):
             raise _NotLocalError
-        old_values, new_values = _transient_values(last), _transient_values(state)
+        old_values = _transient_values(last)
+        new_values = _transient_values(state)
         for name in old_values.keys() | new_values.keys():
             if old_values.get(name) != new_values.get(name):
                 match = _FAIL_COUNT_NAME.fullmatch(name)

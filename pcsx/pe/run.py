@@ -262,7 +262,8 @@ class TransitionRun:
         self.aborted = why
         unstarted = self.open - self.in_flight.keys()
         self._give_up(id for id in unstarted if self.actions[id].priority < URGENT)
-        waiting, self._queued_migrations = [*self._ready, *self._queued_migrations], []
+        waiting = [*self._ready, *self._queued_migrations]
+        self._queued_migrations = []
         self._ready = sorted(position for position in waiting if position[1] in self.open)
 
     def _dispatch(self, now: Now) -> list[RunEffect]:

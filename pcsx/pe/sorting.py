@@ -17,7 +17,8 @@ def merge_sorted(items: list[T], compare: Callable[[T, T], int]) -> list[T]:
     if len(items) < 2:
         return list(items)
     middle = len(items) // 2
-    left, right = merge_sorted(items[:middle], compare), merge_sorted(items[middle:], compare)
+    left = merge_sorted(items[:middle], compare)
+    right = merge_sorted(items[middle:], compare)
     merged: list[T] = []
     i = j = 0
     while i < len(left) and j < len(right):

@@ -211,7 +211,8 @@ class _ChangeClassifier:
 
     def details(self, origin: Node | None, destination: Node | None) -> str:
         """Return the old and new role and node, in the shortest form."""
-        role, next_role = self.role, self.next_role
+        role = self.role
+        next_role = self.next_role
         keeps_role = role == next_role
         need_role = role in _ROLES_TO_SHOW or next_role == Role.PROMOTED
         if origin is None:

@@ -31,7 +31,8 @@ class TakeoverFinder:
         self, cib: Cib, wall: datetime, unfit: Collection[tuple[str, str]], *, sanitized: bool
     ) -> None:
         self._cib = with_bans(cib, unfit) if unfit else cib
-        self._wall, self._sanitized = wall, sanitized
+        self._wall = wall
+        self._sanitized = sanitized
         self._plans: dict[tuple[str, ...], WorkingSet] = {}
 
     def find_nodes(self, id: str, current: str) -> list[str]:

@@ -95,7 +95,8 @@ class _Player:
 
     def play(self, cib: Cib) -> ReplayResult:
         """Write all sections."""
-        plan, result = self.plan, self.result
+        plan = self.plan
+        result = self.result
         work = working_set(cib, plan.wall, sanitized=plan.sanitized)
         self.write_time()
         self.write_current(work)
@@ -107,7 +108,8 @@ class _Player:
             return result
         work.show_scores = plan.scores
         work.show_utilization = plan.utilization
-        result.transition, result.work = decide(work), work
+        result.transition = decide(work)
+        result.work = work
         self.write_scores(work)
         self.write("", "Transition Summary:")
         if not plan.quiet:
@@ -192,7 +194,8 @@ class _Player:
         """Simulate the transition, and write its actions and the new status."""
         from pcsx.pe.simulate import carry_out  # most runs do not need it
 
-        plan, result = self.plan, self.result
+        plan = self.plan
+        result = self.result
         assert result.transition is not None
         self.write("", "Executing Cluster Transition:")
         known = frozenset(

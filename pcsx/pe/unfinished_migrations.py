@@ -61,7 +61,8 @@ def with_remaining_steps(
     work: WorkingSet, transition: Transition, migrations: Iterable[UnfinishedMigration]
 ) -> Transition:
     """Return *transition* with the steps that finish *migrations*."""
-    steps, describer = list(transition.actions), StepDescriber(work)
+    steps = list(transition.actions)
+    describer = StepDescriber(work)
     for rsc, source, target, is_confirmed in migrations:
         inputs: tuple[int, ...] = ()
         if not is_confirmed:

@@ -37,7 +37,8 @@ def unprobed_first(work: WorkingSet, transition: Transition) -> Transition:
     on_standbys = _actions_on_broken_standbys(work, transition)
     if not (work.unprobed or on_standbys):
         return transition
-    tops, cells = top_level_ids(work), ResourcePartition()
+    tops = top_level_ids(work)
+    cells = ResourcePartition()
     node_members = {member_of(step, tops) for step in work.actions if step.rsc is None}
     join_related(cells, work, tops, idle=node_members)
     unprobed = {(tops[rsc], node.name) for rsc, node in work.unprobed}

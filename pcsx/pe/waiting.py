@@ -28,7 +28,8 @@ _Tops = dict[Resource, Member]
 
 def build_wait_predicate(work: WorkingSet, busy: Collection[Busy]) -> Callable[[Action], bool]:
     """Return a predicate for the actions that must wait for what is *busy*."""
-    tops, cells = top_level_ids(work), ResourcePartition()
+    tops = top_level_ids(work)
+    cells = ResourcePartition()
     actions = [action for action in work.actions if enters(action)]
     unrecorded = list(_unrecorded(work, busy))
     names = {name for name, _ in busy} | _former_relatives(work, unrecorded)
@@ -68,7 +69,8 @@ def _held_by_nodes(
     work: WorkingSet, actions: Collection[Action], busy: Collection[Busy]
 ) -> Iterator[Action]:
     """Yield those of *actions* that wait because of what is *busy* on their node."""
-    nodes, names = {node for _, node in busy}, {name for name, _ in busy}
+    nodes = {node for _, node in busy}
+    names = {name for name, _ in busy}
     fenced = {node for name, node in busy if name == FENCING}
     unfenceable = {node for name, node in busy if not name}
     claimed = {node for name, node in busy if _takes_unplanned_capacity(work, name, node)}
@@ -139,7 +141,8 @@ def _connections(
     nodes = {node for _, node in busy}
     remotes = [node for node in work.nodes if node.connection is not None]
     changing = {tops[action.rsc] for action in actions if action.rsc is not None}
-    waiting, unchanged = set[Member](), set[Member]()
+    waiting = set[Member]()
+    unchanged = set[Member]()
     for node in remotes:
         members = _connection_members(node, tops)
         # If a remote node is disconnected, only reconnecting can deliver the operation's result.

@@ -59,9 +59,11 @@ def parse_operation(text: str) -> InjectedOperation | None:
     match = _OPERATION_SPEC.fullmatch(text)
     if match is None:
         return None
-    resource, task = match[1], match[2]
+    resource = match[1]
+    task = match[2]
     if task in ("to", "from") and resource.endswith("_migrate"):
-        resource, task = resource.removesuffix("_migrate"), f"migrate_{task}"
+        resource = resource.removesuffix("_migrate")
+        task = f"migrate_{task}"
     return InjectedOperation(resource, task, int(match[3]), match[4], int(match[5]))
 
 
@@ -275,7 +277,9 @@ class _Editor:
             self.changed.errors.append(f"Invalid resource name: {operation.resource}")
             return
         state = self.state_of(operation.node)
-        code, task, interval_ms = operation.exit_code, operation.task, operation.interval_ms
+        code = operation.exit_code
+        task = operation.task
+        interval_ms = operation.interval_ms
         if code != 0 and not (code == 7 and interval_ms == 0):
             fatal = task == "stop" or (task == "start" and self.start_is_fatal)
             name = f"{operation.resource}#{task}_{interval_ms}"

@@ -241,7 +241,8 @@ class Explainer:
         names = " and ".join(node.name for node in rsc.active)
         role = "is promoted" if rsc.role == Role.PROMOTED else "is running"
         state = f"{rsc.id} {role} on {names}" if names else f"{rsc.id} is stopped"
-        start, target = start_of(rsc), rsc.assigned
+        start = start_of(rsc)
+        target = rsc.assigned
         if unknown := unknown_on(rsc, self._unobserved):
             return (
                 f"The state of {rsc.id} is unknown. It might be running on {' or '.join(unknown)}."
@@ -349,10 +350,8 @@ class Explainer:
         owner = ""
         while current is not None:
             if current.parent is None or current.config is not current.parent.config:
-                value, outer = (
-                    current.meta.get(name),
-                    current.parent.meta.get(name) if current.parent else None,
-                )
+                value = current.meta.get(name)
+                outer = current.parent.meta.get(name) if current.parent else None
                 if value is not None and value != outer:
                     return current.base_id
                 owner = current.base_id if value is not None else owner
@@ -441,7 +440,8 @@ class Explainer:
         for order in self.work.orderings:
             if not order.origin or order.then_rsc not in ancestors or order.then_task != "start":
                 continue
-            first, then = order.first_rsc, order.then_rsc
+            first = order.first_rsc
+            then = order.then_rsc
             if first is None or not any(_will_start(member) for member in first.primitives()):
                 continue
             yield f"It will restart because {first.id} starts before it (order {order.origin})."
@@ -453,7 +453,8 @@ class Explainer:
                 )
 
     def _order_between(self, first: Action, then: Action) -> str:
-        chain, ends = _self_and_ancestors(first.rsc), _self_and_ancestors(then.rsc)
+        chain = _self_and_ancestors(first.rsc)
+        ends = _self_and_ancestors(then.rsc)
         for ordering in self.work.orderings:
             if ordering.origin and ordering.first_rsc in chain and ordering.then_rsc in ends:
                 return ordering.origin
@@ -634,7 +635,8 @@ class Explainer:
                     yield f"it is colocated with {facts[0]}, which is on {reason.node}", -1
 
     def _describe_location(self, reason: Reason) -> tuple[str, int]:
-        name, score = str(reason.facts[0]), str(reason.facts[1])
+        name = str(reason.facts[0])
+        score = str(reason.facts[1])
         rule = "a rule in location" if reason.why is Why.LOCATION_RULE else "location"
         tail = " (left behind by a move or ban)" if name.startswith(_MOVE_PREFIXES) else ""
         return f"{rule} {name}: {score}{tail}", _sign(score)

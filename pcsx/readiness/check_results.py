@@ -117,7 +117,8 @@ def classify_config_test(
     exit: Exit, server: ServerTest, command: StartCommand, excuses: ExcuseFinder
 ) -> CheckRemark:
     """Return the result of the failed configuration test of the *server* that *command* starts."""
-    test, output = shlex.join(server.test_command(command.argv)), output_of(exit)
+    test = shlex.join(server.test_command(command.argv))
+    output = output_of(exit)
     excuse = excuses.for_output(server.errors_in(output))
     if command.is_prepared and excuse is None:
         excuse = Excuse(f"{test} fails when run outside its systemd unit", is_certain=False)

@@ -45,7 +45,8 @@ def find_endpoints(
             users.setdefault(id, []).append(check)
     endpoints = {}
     for vip in (check for check in checks if check.resource in users):
-        id, params = vip.resource, dict(vip.params)
+        id = vip.resource
+        params = dict(vip.params)
         try:
             address = str(ip_address(virtual_ip_in(params)))
         except ValueError:
@@ -77,7 +78,8 @@ class ClientPort(NamedTuple):
 
 def client_ports(cib: Cib, wall: datetime) -> dict[ClientPort, list[str]]:
     """Return the known ports whose resources are all running, with the nodes of their address."""
-    work, ports = working_set(cib, wall), dict[ClientPort, list[str]]()
+    work = working_set(cib, wall)
+    ports = dict[ClientPort, list[str]]()
     hosts = {
         id: sorted({node.name for rsc in instances for node in rsc.active})
         for id, instances in work.by_base_id.items()

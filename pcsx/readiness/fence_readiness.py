@@ -88,7 +88,8 @@ class FenceGrader:
     """Grades the fencing of one target."""
 
     def __init__(self, facts: FencingFacts) -> None:
-        self._facts, self._name = facts, facts.target
+        self._facts = facts
+        self._name = facts.target
         self._device_problems: dict[str, tuple[Assessment | None, Assessment | None]] = {}
         self._readdressed_s = max(
             (entry["moved_s"] for entry in facts.evidence.values()), default=0
@@ -163,7 +164,8 @@ class FenceGrader:
         return f"cannot be used ({device.unusable})" if device.unusable else ""
 
     def _assess_device(self, id: str, executor: str) -> Assessment:
-        subject, test_command = f"the fence device {id}", f"pcsx stonith test {id}"
+        subject = f"the fence device {id}"
+        test_command = f"pcsx stonith test {id}"
         if why := self._misconfiguration(id, executor):
             return Assessment(Grade.FAILS, f"{subject} {why}", _CONFIG_COMMAND)
         if why := self._failure(id, executor):
@@ -185,7 +187,8 @@ class FenceGrader:
 
     def _find_device_problems(self, id: str) -> tuple[Assessment | None, Assessment | None]:
         """Return the problems of device *id*: for all members, and for those without a result."""
-        subject, test_command = f"the fence device {id}", f"pcsx stonith test {id}"
+        subject = f"the fence device {id}"
+        test_command = f"pcsx stonith test {id}"
         if self._facts.devices[id].is_broken:
             return Assessment(Grade.FAILS, f"{subject} is not working", test_command), None
         # Only one member runs background queries, and the others' passed tests may be months old.

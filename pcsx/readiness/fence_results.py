@@ -66,7 +66,8 @@ class NodeEvidence:
         A test takes precedence over the background queries, unless it passed and the device is not
         known to cover the node.
         """
-        is_answering, covers_node = queries.is_answering, queries.covers_node
+        is_answering = queries.is_answering
+        covers_node = queries.covers_node
         if is_answering != self.answering.get(device, False):
             # A newer background query replaces a test that it contradicts.
             if device in self.tests and (self.tests[device].result == PASSED) != is_answering:

@@ -151,7 +151,9 @@ class _LossPlanner:
     """
 
     def __init__(self, cib: Cib, work: WorkingSet, unfit: Unfit) -> None:
-        self._cib, self._wall, self.work = cib, work.wall, work
+        self._cib = cib
+        self._wall = work.wall
+        self.work = work
         self._unfit = {pair for pair in unfit if not _is_active(work, *pair)}
         self._dead_links = _find_dead_links(cib, work)
         self._depends_on_choice = bool(self._unfit) or has_competing_services(cib)
@@ -253,7 +255,8 @@ class _LossPlanner:
                 if node and lost.name in self._running.get(part, ()):
                     self.successors.setdefault(part.service, {})[lost.name] = node
         # Where both plans move a service, the one before the fencing usually runs.
-        known, planned = self.moves.get(lost.name, []), [*dict.fromkeys(self._list_moves(after))]
+        known = self.moves.get(lost.name, [])
+        planned = [*dict.fromkeys(self._list_moves(after))]
         first, second = (known, planned) if is_fenced else (planned, known)
         services = {move.service for move in first}
         self.moves[lost.name] = first + [move for move in second if move.service not in services]
@@ -267,7 +270,8 @@ class _LossPlanner:
         # The service in a bundle stays on its bundle node when the container moves.
         for bundle in (top for top in after.resources if isinstance(top, Bundle)):
             for container in (replica.container for replica in bundle.replicas):
-                before, host = self.work.by_id.get(container.id), container.assigned
+                before = self.work.by_id.get(container.id)
+                host = container.assigned
                 if before and before.active and host and host.name != before.active[0].name:
                     yield PlannedMove(bundle.id, host.name, is_promotion=False)
 
@@ -344,7 +348,8 @@ class _LossPlanner:
 
     def list_takeovers(self) -> tuple[list[TakeoverGroup], dict[str, list[str]]]:
         """Return the `takeovers` and the `members` of the forecast."""
-        work, candidates = self.work, Candidates(self._cib, self._wall)
+        work = self.work
+        candidates = Candidates(self._cib, self._wall)
         bars = _find_bars(work)
         available = {node.name for node in work.nodes if node.available and not node.is_bundle}
         services: dict[str, list[_Part]] = {}
@@ -358,7 +363,8 @@ class _LossPlanner:
                 continue
             ids = [*dict.fromkeys(part.primitive for part in parts)]
             if isinstance(top, Bundle):
-                ids, placed = [], [replica.container for replica in top.replicas[:1]]
+                ids = []
+                placed = [replica.container for replica in top.replicas[:1]]
             else:
                 placed = [candidates.primitives[id] for id in ids]
             roles = [part for part in parts if part.is_promoted] or parts

@@ -70,7 +70,8 @@ class LinkQuality:
         """
         limit = self._working_size if route_size is None else route_size
         if not any(size < probed <= limit for probed in PACKET_SIZES):
-            self._working_size, self._too_small_since_ms = size, None
+            self._working_size = size
+            self._too_small_since_ms = None
         elif self.is_lossy:  # the probes are lost like any other packet
             self._too_small_since_ms = None
         elif self._too_small_since_ms is None:

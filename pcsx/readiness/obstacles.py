@@ -34,7 +34,9 @@ class LossAnalysis:
     """Finds the obstacles to recovering from the loss of each node."""
 
     def __init__(self, facts: RecoveryFacts) -> None:
-        self._facts, self._faults, self._voters = facts, facts.faults, facts.voters
+        self._facts = facts
+        self._faults = facts.faults
+        self._voters = facts.voters
         self._bad_paths = _find_bad_paths(facts)
         self._unable_to_vote = {
             id
@@ -55,7 +57,8 @@ class LossAnalysis:
         """Return the facts about the loss of the node *id*. *fencing* is None if it is disabled."""
         grader = None if fencing is None else FenceGrader(fencing)
         assessment = None if grader is None else grader.assess()
-        obstacle, is_unfenceable = self._quorum_obstacle(id) or self._recovery_obstacle(id), False
+        obstacle = self._quorum_obstacle(id) or self._recovery_obstacle(id)
+        is_unfenceable = False
         if obstacle is None and fencing and assessment and assessment.grade is Grade.FAILS:
             command = "" if fencing.is_reported_as_uncovered else assessment.next
             obstacle = Obstacle(f"it cannot be fenced, because {assessment.why}", command)

@@ -92,7 +92,8 @@ class _Inputs:
                 self._owner_of[top] = id = top.get("id", "")
                 self.owners |= {resource.get("id", ""): id for resource in inner}
         # Join the services that constraints connect, then checksum the elements of each set.
-        partition, has_shared_constraint = ResourcePartition(), False
+        partition = ResourcePartition()
+        has_shared_constraint = False
         for constraint in tree.iterfind("configuration/constraints/*"):
             referenced = [
                 self.owners.get(name)

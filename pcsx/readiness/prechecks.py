@@ -54,7 +54,8 @@ def run_precheck(
     report = run(selected).report
     report["everywhere"] = []
     for check in selected:
-        id, old = check.resource, old_checks.get(check.resource)
+        id = check.resource
+        old = old_checks.get(check.resource)
         # A running instance proves that its prerequisites are up, unless the change affects them.
         is_same = old is not None and old.prerequisites == check.prerequisites
         are_up = id in active and stopping <= {id} and is_same
@@ -83,7 +84,8 @@ def _released_addresses(
     for id, check in (dict(new_checks) | dict(old_checks)).items():
         if id in activity.active and check.agent[2] in ADDRESS_AGENTS:
             # After a change during maintenance, only the last start tells which address it holds.
-            last_start, new = activity.runs.get(id), new_checks.get(id)
+            last_start = activity.runs.get(id)
+            new = new_checks.get(id)
             held = _address_in(last_start.params if last_start else ()) or _address_in(check.params)
             # A clone may be starting on another node, while this instance keeps running.
             is_restarted = id in starting and not check.is_clone

@@ -27,8 +27,10 @@ _HIDDEN: Final = "only an administrator can see the reason"
 
 def without_details(facts: ReadinessFacts, readable: Collection[str]) -> ReadinessFacts:
     """Return *facts* for a user who may read only the elements with the ids *readable*."""
-    redactor, hidden_health = Redactor(readable), AgentHealth(_HIDDEN, "warning").line
-    name, forecast = redactor.visible_name, facts["forecast"]
+    redactor = Redactor(readable)
+    hidden_health = AgentHealth(_HIDDEN, "warning").line
+    name = redactor.visible_name
+    forecast = facts["forecast"]
     return {
         **facts,
         "nodes": [*map(_redact_node, facts["nodes"])],
@@ -51,7 +53,8 @@ def without_details(facts: ReadinessFacts, readable: Collection[str]) -> Readine
 
 
 def _redact_node(node: LossFacts) -> LossFacts:
-    fencing, obstacle = node["fencing"], node["obstacle"]
+    fencing = node["fencing"]
+    obstacle = node["obstacle"]
     if fencing is None or not fencing.why:
         return node
     hidden = fencing._replace(why=_HIDDEN, next=fencing.next and "pcsx stonith test")
@@ -76,7 +79,8 @@ class Redactor:
         return f"problem {number}; {_HIDDEN}"
 
     def redact_report(self, report: StartReport) -> StartReport:
-        name, readable = self.visible_name, self._readable
+        name = self.visible_name
+        readable = self._readable
         redacted: StartReport = {
             **empty_report(fault=report["fault"] and _HIDDEN),
             "edition": report["edition"],
@@ -102,10 +106,12 @@ class Redactor:
         return redacted
 
     def redact_forecast(self, forecast: ForecastReport) -> ForecastReport:
-        name, readable = self.visible_name, self._readable
+        name = self.visible_name
+        readable = self._readable
 
         def redact_down(entry: DownService) -> DownService:
-            service, resource = name(entry["service"]), name(entry["resource"])
+            service = name(entry["service"])
+            resource = name(entry["resource"])
             return {"service": service, "resource": resource, "why": "no other node can run it"}
 
         return {

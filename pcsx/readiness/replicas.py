@@ -39,7 +39,8 @@ def assess_standby(id: str, states: States, node: str) -> Assessment:
 
 def assess_loss(id: str, states: States, lost: str, primaries: Collection[str]) -> Assessment:
     """Grade whether enough copies of *id* are left after the loss of the node *lost*."""
-    own, needed = states.get(lost, {}), count_needed(states.values())
+    own = states.get(lost, {})
+    needed = count_needed(states.values())
     if own.get("is_vital"):
         return Assessment(Grade.FAILS, f"{id} would lose its own quorum", f"pcsx why {id}")
     if lost in primaries and own.get("serves") is None:

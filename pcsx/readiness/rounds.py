@@ -97,7 +97,9 @@ class _Round:
     def __init__(
         self, stamp: Stamp, previous: CheckCache, activity: Activity, is_run_directory_full: bool
     ) -> None:
-        self._stamp, self._previous, self._activity = stamp, previous, activity
+        self._stamp = stamp
+        self._previous = previous
+        self._activity = activity
         self._is_run_directory_full = is_run_directory_full
         self._report = empty_report()
         self._used_paths: dict[str, UsedPaths] = {}
@@ -178,7 +180,8 @@ class _Round:
 
         Its *trial* is the record of the definition and files with which it last started here.
         """
-        id, activity = check.resource, self._activity
+        id = check.resource
+        activity = self._activity
         last_trial = self._previous.trials.get(id)
         trial = update_trial(
             check, activity, last_trial, examination.files, self._stamp, paths["files"]

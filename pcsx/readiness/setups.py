@@ -51,7 +51,8 @@ def describe_setup(
         if not _is_runnable(node, name, is_script=name in _health_scripts(check))
     ]
     expired: list[str] = []
-    checksum, changed_s = "", 0
+    checksum = ""
+    changed_s = 0
     if config is not None:
         roots = [path for path in config.document_roots if not moves(path)]
         missing += (

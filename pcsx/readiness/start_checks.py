@@ -309,9 +309,15 @@ def _build_check(
     virtual_ips: set[str],
 ) -> StartCheck:
     """Return the check of *rsc* on *node*, with its dependencies sorted by what they provide."""
-    addresses, mounts, links, storage, networks, providers = [], [], [], [], [], []
+    addresses = []
+    mounts = []
+    links = []
+    storage = []
+    networks = []
+    providers = []
     for dependency in candidates.prerequisites(rsc):
-        values, agent = params_of(candidates.work, dependency, node), dependency.agent[2]
+        values = params_of(candidates.work, dependency, node)
+        agent = dependency.agent[2]
         if agent in ADDRESS_AGENTS:
             addresses.append(virtual_ip_in(values))
         elif agent in _NETWORK_AGENTS:

@@ -53,7 +53,8 @@ class TakeoverTable:
     """One `ServiceRow` per service, built from the daemon's *facts* and the nodes' *remarks*."""
 
     def __init__(self, facts: ReadinessFacts, remarks: Sequence[Remark]) -> None:
-        self._facts, self._reports = facts, facts["readiness"]
+        self._facts = facts
+        self._reports = facts["readiness"]
         forecast = facts["forecast"] or NO_FORECAST
         self._validated = {node: {*report["validated"]} for node, report in self._reports.items()}
         self._remarks: dict[tuple[str, str], dict[RemarkKind, str]] = {}
@@ -64,8 +65,10 @@ class TakeoverTable:
         self._dead_links = {
             (link.service, link.node): link.check for link in forecast["dead_links"]
         }
-        self._members, self._successors = forecast["members"], forecast["successors"]
-        self._down, self._skips_faults = forecast["down"], forecast["skips_faults"]
+        self._members = forecast["members"]
+        self._successors = forecast["successors"]
+        self._down = forecast["down"]
+        self._skips_faults = forecast["skips_faults"]
         self._barred: dict[str, dict[str, Assessment]] = {}
         """The standbys that the scheduler would not try, by service."""
         for bar in forecast["barred"]:
@@ -96,7 +99,8 @@ class TakeoverTable:
         return ServiceRow(service, active, dict(sorted(standbys.items())))
 
     def _replicated_members(self, service: str) -> list[tuple[str, States]]:
-        replicas, members = self._facts["replicas"], self._members.get(service, (service,))
+        replicas = self._facts["replicas"]
+        members = self._members.get(service, (service,))
         return [(id, replicas[id]) for id in members if id in replicas]
 
     def assess_copies(self, row: ServiceRow, lost: str) -> Assessment:
@@ -200,7 +204,8 @@ class TakeoverTable:
             return Assessment(
                 Grade.SUSPECT, f"the readiness checks on {node} did not finish ({fault})"
             )
-        reasons, severity = self._remarks.get((id, node), {}), report["severities"].get(id)
+        reasons = self._remarks.get((id, node), {})
+        severity = report["severities"].get(id)
         if reasons or severity:
             assessment = _assess_remarks(id, node, reasons, severity)
             # A successful run (below) makes up for checks that could not be run, and for a
@@ -237,13 +242,17 @@ def _assess_remarks(
         return Assessment(Grade.FAILS, why, _CHECK_COMMAND)
     kind: RemarkKind
     if severity == LATE:
-        grade, kind = Grade.SUSPECT, LATE
+        grade = Grade.SUSPECT
+        kind = LATE
     elif INVALID in reasons:
-        grade, kind = Grade.EXCUSED, INVALID
+        grade = Grade.EXCUSED
+        kind = INVALID
     elif severity == EXCUSED:
-        grade, kind = Grade.EXCUSED, UNCHECKED
+        grade = Grade.EXCUSED
+        kind = UNCHECKED
     else:
-        grade, kind = Grade.UNCHECKABLE, UNCHECKED if UNCHECKED in reasons else RISKS
+        grade = Grade.UNCHECKABLE
+        kind = UNCHECKED if UNCHECKED in reasons else RISKS
     return Assessment(
         grade, f"{id} could not be verified on {node} ({reasons.get(kind, unlisted)})"
     )

@@ -110,7 +110,8 @@ def assess_readiness(facts: ReadinessFacts | None) -> Readiness:
     state: ReadinessState = "unknown" if missing_inputs or not losses else "whole"
     state = "lost" if any(loss.is_unsafe for loss in losses.values()) else state
     text = "not ready for failover" if present else _headline(state, overall, losses, table)
-    is_new, lacks_device = not facts["has_services"], facts["lacks_fence_device"]
+    is_new = not facts["has_services"]
+    lacks_device = facts["lacks_fence_device"]
     return {
         **overall.rating,
         "state": state,
@@ -211,7 +212,8 @@ def _assess_loss(
     node: LossFacts, facts: ReadinessFacts, table: TakeoverTable, remarks: Sequence[Remark]
 ) -> _Loss:
     """Assess the loss of *node*. A quorum or fencing obstacle takes precedence over placement."""
-    name, fencing = node["name"], node["fencing"]
+    name = node["name"]
+    fencing = node["fencing"]
     if node["obstacle"] is not None:
         return _Loss([_Outage(*node["obstacle"])], [], [])
     down = [*_planned_outages(name, facts, remarks)]
@@ -243,7 +245,8 @@ def _planned_outages(
     """Yield an outage for each service that the forecast leaves down after the loss of *lost*."""
     forecast = facts["forecast"] or NO_FORECAST
     for entry in forecast["down"].get(lost, ()):
-        why, command = entry["why"], entry.get("next") or f"pcsx why {entry['resource']}"
+        why = entry["why"]
+        command = entry.get("next") or f"pcsx why {entry['resource']}"
         if not why:  # the forecast leaves the reason empty for a start that fails
             why = _describe_failing_start(entry["resource"], lost, remarks)
             command = "pcsx cluster check"
@@ -312,7 +315,8 @@ def _problems(
             yield new_problem(kinds.READINESS_UNKNOWN, text, nodes=[name])
     for remark in remarks:
         if remark.is_problem:
-            text, ids = _sentence(remark.text), [remark.resource]
+            text = _sentence(remark.text)
+            ids = [remark.resource]
             yield new_problem(kinds.START_CHECK_FAILED, text, nodes=remark.nodes, resources=ids)
     yield from _alert_problems(facts["readiness"])
 

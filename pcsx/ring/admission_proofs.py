@@ -65,7 +65,8 @@ def with_admission_proofs(
     Earlier proofs are dropped for removed nodes, and for the nodes in *up_to_date*. Those still
     get the new proof, because they may crash before this admission reaches them.
     """
-    serial, issuer = admissions(config) + 1, public_of(identity, config.suite)
+    serial = admissions(config) + 1
+    issuer = public_of(identity, config.suite)
     proofs = [
         proof
         for proof in _stored_proofs(config)
@@ -111,10 +112,8 @@ def verify_chain(
     count, remainder = divmod(len(message) - len(CHAIN_MARK), _FORMAT.size)
     if remainder or count > MAX_NODES:
         return 0
-    own_key, trusted = (
-        public_of(identity, suite),
-        {key for node in config.nodes for key in node.keys},
-    )
+    own_key = public_of(identity, suite)
+    trusted = {key for node in config.nodes for key in node.keys}
     for fields in _FORMAT.iter_unpack(message[len(CHAIN_MARK) :]):
         proof = AdmissionProof(*fields)
         # If this node has seen the admission, the subject is in its configuration or was removed.

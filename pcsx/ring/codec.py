@@ -100,7 +100,8 @@ class _LazyTable(dict[Any, Any]):
 
     def __init__(self, compile_for: Callable[[type], Any], classes: Mapping[Any, type]) -> None:
         super().__init__()
-        self._compile_for, self._classes = compile_for, classes
+        self._compile_for = compile_for
+        self._classes = classes
 
     def __missing__(self, key: Any) -> Any:
         compiled = self[key] = self._compile_for(self._classes[key])
@@ -231,7 +232,8 @@ class _CodeGenerator:
         return name
 
     def _write_fields(self, cls: type, v: str, pad: str) -> list[str]:
-        hints, lines = _hints(cls), []
+        hints = _hints(cls)
+        lines = []
         for field in fields(cls):
             local = self._local()
             lines += [
@@ -241,7 +243,9 @@ class _CodeGenerator:
         return lines
 
     def _read_fields(self, cls: type, v: str, pad: str) -> list[str]:
-        hints, lines, values = _hints(cls), [], []
+        hints = _hints(cls)
+        lines = []
+        values = []
         for field in fields(cls):
             values.append(self._local())
             lines += self._read(hints[field.name], values[-1], pad)
@@ -324,14 +328,16 @@ class _CodeGenerator:
     def _read_tuple(self, hint: Any, v: str, pad: str) -> list[str]:
         args = get_args(hint)
         if args[-1] is not Ellipsis:
-            lines, items = [], []
+            lines = []
+            items = []
             for arg in args:
                 items.append(self._local())
                 lines += self._read(arg, items[-1], pad)
             return [*lines, f"{pad}{v} = ({''.join(item + ', ' for item in items)})"]
         if _is_zero_sized(args[0]):
             raise TypeError(f"cannot encode a tuple of the zero-sized type {args[0]!r}")
-        item, count = self._local(), self._local()
+        item = self._local()
+        count = self._local()
         return [
             f"{pad}{count} = d[p]",
             f"{pad}if {count} < {SMALL} and p + {count} < len(d): p += 1",
@@ -353,9 +359,11 @@ class _CodeGenerator:
         return [(self._numbers[arg], arg) for arg in args]
 
     def _write_union(self, hint: Any, v: str, pad: str) -> list[str]:
-        lines, keyword = [], "if"
+        lines = []
+        keyword = "if"
         if NoneType in get_args(hint):
-            lines, keyword = [f"{pad}if {v} is None: w.append(0)"], "elif"
+            lines = [f"{pad}if {v} is None: w.append(0)"]
+            keyword = "elif"
         alternatives = self._alternatives(hint)
         for number, arg in alternatives:
             test = f"{keyword} {v}.__class__ is {self._name(arg, 'class_')}:"
@@ -370,9 +378,11 @@ class _CodeGenerator:
 
     def _read_union(self, hint: Any, v: str, pad: str) -> list[str]:
         number = self._local()
-        lines, keyword = [f"{pad}{number} = d[p]; p += 1"], "if"
+        lines = [f"{pad}{number} = d[p]; p += 1"]
+        keyword = "if"
         if NoneType in get_args(hint):
-            lines, keyword = [*lines, f"{pad}if {number} == 0: {v} = None"], "elif"
+            lines = [*lines, f"{pad}if {number} == 0: {v} = None"]
+            keyword = "elif"
         for value, arg in self._alternatives(hint):
             lines.append(f"{pad}{keyword} {number} == {value}:")
             lines += self._read(arg, v, pad + "    ")

@@ -51,8 +51,10 @@ class Profile:
     def with_timeout(self, down_ms: int) -> Profile:
         """Return the profile with another failure timeout, and other timers that fit into it."""
         # These are the proportions of the profile `fast`.
-        beat_ms, half_ms = min(self.beat_ms, down_ms // 12), down_ms // 2
-        suspect_ms, gather_ms = min(self.suspect_ms, half_ms), min(self.gather_ms, half_ms)
+        beat_ms = min(self.beat_ms, down_ms // 12)
+        half_ms = down_ms // 2
+        suspect_ms = min(self.suspect_ms, half_ms)
+        gather_ms = min(self.gather_ms, half_ms)
         return Profile(self.name, beat_ms, suspect_ms, down_ms, gather_ms)
 
     def scaled(self, nodes: int) -> Profile:
@@ -128,7 +130,8 @@ def next_lineage(lineage: int, randomness: bytes) -> int:
 
 @lru_cache(maxsize=256)
 def _timers(name: str, options: tuple[tuple[str, str], ...], count: int) -> Profile:
-    profile, down_ms = PROFILES[name], parse_duration_ms(dict(options).get(FAILURE_TIMEOUT, ""))
+    profile = PROFILES[name]
+    down_ms = parse_duration_ms(dict(options).get(FAILURE_TIMEOUT, ""))
     return (profile.with_timeout(down_ms) if down_ms else profile).scaled(count)
 
 

@@ -37,8 +37,10 @@ _ITEMS_OFFSET: Final = _HEAD.size + _FIRST_AND_STABLE.size
 _OFFER_SIZE: Final = _OFFER.size
 _ITEM_SIZE: Final = _ITEM.size
 # Bound once, to save an attribute lookup per call.
-_pack_offer, _read_offer = _OFFER.pack, _OFFER.unpack_from
-_pack_item, _read_item = _ITEM.pack, _ITEM.unpack_from
+_pack_offer = _OFFER.pack
+_read_offer = _OFFER.unpack_from
+_pack_item = _ITEM.pack
+_read_item = _ITEM.unpack_from
 
 
 def head_of(kind: bytes, view: ViewId) -> bytes:
@@ -62,7 +64,9 @@ def pack_data(head: bytes, first: int, offers: Iterable[UnorderedMessage]) -> by
 
 def read_data(data: bytes) -> tuple[int, list[UnorderedMessage]]:
     """Return the first number and the offers in *data*, or raise `Malformed`."""
-    offers, offset, size = [], _OFFERS_OFFSET, len(data)
+    offers = []
+    offset = _OFFERS_OFFSET
+    size = len(data)
     try:
         (first,) = _FIRST.unpack_from(data, _NUMBERS_OFFSET)
         while offset < size:
@@ -86,7 +90,9 @@ def pack_ordered(head: bytes, first: int, stable: int, items: Iterable[OrderedMe
 
 def read_ordered(data: bytes) -> tuple[int, int, list[OrderedMessage]]:
     """Return the first and the stable sequence number and the items, or raise `Malformed`."""
-    items, offset, size = [], _ITEMS_OFFSET, len(data)
+    items = []
+    offset = _ITEMS_OFFSET
+    size = len(data)
     try:
         first, stable = _FIRST_AND_STABLE.unpack_from(data, _NUMBERS_OFFSET)
         while offset < size:

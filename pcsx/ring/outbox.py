@@ -173,7 +173,9 @@ class Outbox:
         """Return the step's effects, the disk's first, and begin the next step."""
         effects = self.effects
         if self.failed:
-            self._is_hard_dirty, self._truncate_from, self._snapshot = False, 0, None
+            self._is_hard_dirty = False
+            self._truncate_from = 0
+            self._snapshot = None
             self._entries.clear()
             self._intents.clear()
             self._held.clear()
@@ -208,8 +210,12 @@ class Outbox:
             self._snapshot.index if self._snapshot else 0,
         )
         self._pending_writes.append(_PendingWrite(self._ticket, self._held, durable))
-        self._is_hard_dirty, self._truncate_from, self._snapshot = False, 0, None
-        self._entries, self._held, self._intents = [], [], []
+        self._is_hard_dirty = False
+        self._truncate_from = 0
+        self._snapshot = None
+        self._entries = []
+        self._held = []
+        self._intents = []
         return persist
 
 

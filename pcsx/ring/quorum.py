@@ -147,7 +147,8 @@ def _is_majority(weight: Mapping[int, int], nodes: Collection[int]) -> bool:
 
 
 def _quorum_value(weight: Mapping[int, int], values: Mapping[int, int]) -> int:
-    total, sum_so_far = sum(weight.values()), 0
+    total = sum(weight.values())
+    sum_so_far = 0
     reached = sorted(
         ((values.get(node, 0), node_weight) for node, node_weight in weight.items()), reverse=True
     )

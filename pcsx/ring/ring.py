@@ -190,7 +190,8 @@ class Ring:
 
         Empty while no member supports that level.
         """
-        config, features_by_node = self.log.committed_config, self.log.spoken
+        config = self.log.committed_config
+        features_by_node = self.log.spoken
         if not any(speaks(features, config.level + 1) for features in features_by_node.values()):
             return {}
         return held_back(config, {self.me, *self.views.members}, features_by_node, config.level + 1)
@@ -273,7 +274,8 @@ class Ring:
         *replace_all* discards the addresses from earlier calls. Return the frame for the heart, or
         None if nothing has changed.
         """
-        previous, config = dict(self._addresses), self._config
+        previous = dict(self._addresses)
+        config = self._config
         if replace_all:
             self._addresses.clear()
         for node in config.nodes:
@@ -440,7 +442,8 @@ class Ring:
     def _settle(self, now: Now) -> None:
         """Propagate changes between the components, and report them."""
         if self._changed_config is not None:
-            config, self._changed_config = self._changed_config, None
+            config = self._changed_config
+            self._changed_config = None
             if self._early_config is not None and self.log.commit_index < self._early_config.index:
                 config = self._early_config.config
             self.views.configure(config, now)
@@ -587,7 +590,8 @@ class Ring:
 
     def _check_feature_levels(self) -> None:
         """Find the nodes that do not support the feature level, including this one."""
-        level, offers = max(self.log.committed_config.level, self.features[0]), self.log.offers
+        level = max(self.log.committed_config.level, self.features[0])
+        offers = self.log.offers
         mismatches = {node: level_mismatch(offer.features, level) for node, offer in offers.items()}
         previously_refused = self._refused
         self._refused = {node: f"refused: {text}" for node, text in mismatches.items() if text}
@@ -629,7 +633,9 @@ class Ring:
 
     def _check_quorum(self, now: Now) -> None:
         """Determine whether this node has quorum, and report a change."""
-        log, view, until_ms = self.log, self.views.view, self._quorum_until_ms
+        log = self.log
+        view = self.views.view
+        until_ms = self._quorum_until_ms
         confirmed = until_ms is not None and now.ms < until_ms
         voters = log.voters
         has_confirmed_leader = (
@@ -653,11 +659,13 @@ class Ring:
         if not count.quorate and has_confirmed_leader and voters.has_witness:
             with_witness = tally(voters, {*self.views.members, WITNESS})
             count = with_witness if with_witness.quorate else count
-        quorate, reason = count.quorate, count.reason
+        quorate = count.quorate
+        reason = count.reason
         # The view may be outdated, as after a pause of this machine. The others may have taken over
         # its services by now.
         if quorate and not confirmed:
-            quorate, reason = False, "no leader has been confirmed"
+            quorate = False
+            reason = "no leader has been confirmed"
         elif not quorate and not log.log_caught_up:
             reason += "; newer changes may exist on other nodes"
         flags = flags_of(voters, blocked=log.blocked)

@@ -159,7 +159,8 @@ class ProgramGuard:
             self._read_pipe()
         if self._pipe >= 0:  # a child process of the program still has the other end open
             os.close(self._pipe)
-        self._pipe, self._buffer = -1, b""
+        self._pipe = -1
+        self._buffer = b""
 
     def _publish(self, state: machine.SamState, reason: str) -> None:
         if self._client is None:

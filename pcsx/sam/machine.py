@@ -169,7 +169,8 @@ class Sam:
 
     def _start_instance(self, now: Now) -> list[SamEffect]:
         if self.policy.quorum and not self._quorate:
-            self.state, self._deadline_ms = SamState.WAITING, None
+            self.state = SamState.WAITING
+            self._deadline_ms = None
             return [PublishState(SamState.WAITING)]
         self.instance += 1
         self.state = SamState.STARTED
@@ -177,7 +178,8 @@ class Sam:
         return [StartInstance(self.instance, self.data), PublishState(SamState.STARTED)]
 
     def _terminate(self, reason: str, now: Now) -> list[SamEffect]:
-        self.state, self._deadline_ms = SamState.STOPPING, now.ms + self.policy.kill_delay_ms
+        self.state = SamState.STOPPING
+        self._deadline_ms = now.ms + self.policy.kill_delay_ms
         return [Signal(False), PublishState(SamState.STOPPING, reason)]
 
     def _tick(self, now: Now) -> list[SamEffect]:
@@ -199,12 +201,14 @@ class Sam:
         self._status = status
         has_succeeded = status == 0 and not stopped_by_us
         if self._is_last_instance or has_succeeded or not self.policy.restart:
-            self.state, self._deadline_ms = SamState.OVER, None
+            self.state = SamState.OVER
+            self._deadline_ms = None
             return [
                 PublishState(SamState.OVER),
                 SamExited(status if not stopped_by_us or self._is_last_instance else 1),
             ]
-        self.state, self._deadline_ms = SamState.FAILED, now.ms + RESTART_DELAY_MS
+        self.state = SamState.FAILED
+        self._deadline_ms = now.ms + RESTART_DELAY_MS
         return [PublishState(SamState.FAILED, f"instance {self.instance} exited with {status}")]
 
     def _stop(self, now: Now) -> list[SamEffect]:
@@ -215,5 +219,6 @@ class Sam:
             case SamState.STOPPING | SamState.OVER:
                 return []
             case _:
-                self.state, self._deadline_ms = SamState.OVER, None
+                self.state = SamState.OVER
+                self._deadline_ms = None
                 return [PublishState(SamState.OVER), SamExited(self._status)]

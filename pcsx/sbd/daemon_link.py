@@ -53,7 +53,8 @@ class DaemonLink:
 
     def poll(self, client: Client) -> None:
         """Poll once. The attribute is reread, because a node that leaves the cluster loses it."""
-        started_s, report = clock_s(), self.report
+        started_s = clock_s()
+        report = self.report
         if self.needs_quorum and client.call(QuorumInfo(()))["quorate"]:
             cases = client.call(FenceHistory(client.call(NodeInfo())["name"]))["history"]
             # A quorate node that is being fenced must not keep its watchdog alive.

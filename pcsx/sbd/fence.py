@@ -56,7 +56,8 @@ class SbdAgent:
     """
 
     def __init__(self, options: Mapping[str, str]) -> None:
-        self._options, self._started_s = options, time.monotonic()
+        self._options = options
+        self._started_s = time.monotonic()
         devices = options.get("devices") or options.get("sbd_device")
         self._disks = parse_disks(devices or read_variables().get("SBD_DEVICE", ""))
         self._target = options.get("plug") or options.get("port") or options.get("nodename", "")
@@ -112,7 +113,8 @@ class SbdAgent:
                 sbd.kill()
 
     def _await_message(self, paths: set[str], needed: int, sbd: subprocess.Popen[bytes]) -> None:
-        deadline_s, written = time.monotonic() + _WRITE_TIMEOUT_S, set[str]()
+        deadline_s = time.monotonic() + _WRITE_TIMEOUT_S
+        written = set[str]()
         while True:
             is_finished = sbd.poll() is not None or time.monotonic() > deadline_s
             written |= {

@@ -29,12 +29,10 @@ class Mailbox:
     def __init__(
         self, path: str, name: str, kernel_boot: bytes, self_fence: Callable[[DiskMessage], None]
     ) -> None:
-        self.path, self._name, self._kernel_boot, self._self_fence = (
-            path,
-            name,
-            kernel_boot,
-            self_fence,
-        )
+        self.path = path
+        self._name = name
+        self._kernel_boot = kernel_boot
+        self._self_fence = self_fence
         self.header: DiskHeader | None = None
         """The header at the first read. Another disk at the same path is not accepted."""
         self.read_s = float("-inf")
@@ -99,7 +97,9 @@ class Mailbox:
         The fencer writes the message and then reads the mark. So either an exiting reader sees the
         message, or the fencer sees that the mark is gone.
         """
-        started_s, is_stopping, mark = clock_s(), self._is_stopping, self.mark
+        started_s = clock_s()
+        is_stopping = self._is_stopping
+        mark = self.mark
         header = disk.read_header()
         if self.header is not None and header != self.header:
             raise OSError(errno.ESTALE, "it was reinitialized after the reader started")
@@ -125,5 +125,7 @@ class Mailbox:
             return
         if message != DiskMessage.CLEAR:
             disk.clear(slot)
-        self._is_message_current, self.has_old_message = True, False
-        self.read_s, self.fault = started_s, ""
+        self._is_message_current = True
+        self.has_old_message = False
+        self.read_s = started_s
+        self.fault = ""

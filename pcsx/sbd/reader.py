@@ -49,8 +49,10 @@ class SbdReader:
         kernel_boot: bytes,
         self_fence: Callable[[DiskMessage], None],
     ) -> None:
-        self._settings, self._daemon_link = settings, daemon_link
-        self._kernel_boot, self._reset_machine = kernel_boot, self_fence
+        self._settings = settings
+        self._daemon_link = daemon_link
+        self._kernel_boot = kernel_boot
+        self._reset_machine = self_fence
         self.mailboxes = [
             Mailbox(path, settings.name, kernel_boot, self._self_fence) for path in settings.disks
         ]
@@ -111,7 +113,8 @@ class SbdReader:
         self._watchdog_s = watchdog.arm(_WATCHDOG_RELEASE_S) // 1000
         if not self._watchdog_s:
             raise Failed(watchdog.refused, "To list the watchdogs: pcsx stonith sbd watchdog list")
-        self._watchdog, self._petted_s = watchdog, clock_s()
+        self._petted_s = clock_s()
+        self._watchdog = watchdog
         self._max_read_age_s = header.loop_s + _READ_TIMEOUT_S
         reset_s = self._max_read_age_s + self._watchdog_s
         self._fence_wait_s = max(reset_s, header.msgwait_s)
@@ -129,7 +132,8 @@ class SbdReader:
         # After a fencing message, petting would keep the node alive if the reset has failed.
         if self._watchdog is None or self._is_fenced:
             return
-        fresh_since_s, daemon_link = now_s - self._max_read_age_s, self._daemon_link
+        fresh_since_s = now_s - self._max_read_age_s
+        daemon_link = self._daemon_link
         has_disks = self._has_enough(lambda mailbox: mailbox.read_s >= fresh_since_s)
         daemon_link.needs_quorum = self.is_stopping or not has_disks
         has_quorum = self._settings.trusts_quorum and daemon_link.quorate_s >= fresh_since_s
@@ -179,7 +183,9 @@ class SbdReader:
         self.is_stopping = True
         for mailbox in self.mailboxes:
             mailbox.stop()
-        disks, daemon_link, started_s = len(self.mailboxes), self._daemon_link, clock_s()
+        disks = len(self.mailboxes)
+        daemon_link = self._daemon_link
+        started_s = clock_s()
 
         def is_unmarked() -> bool:
             return disks - self._count(lambda mailbox: mailbox.is_unmarked) < writes_needed(disks)

@@ -54,7 +54,8 @@ def check_enable(overrides: Mapping[str, str]) -> None:
 
 def enable(overrides: Mapping[str, str], node: str) -> None:
     """Save the variables in *overrides*, and start and enable the reader for *node*."""
-    variables, file = read_variables(), settings_file()
+    variables = read_variables()
+    file = settings_file()
     if "-n" not in dict(parse_options(variables)):
         overrides = {**overrides, "SBD_OPTS": f"{variables.get('SBD_OPTS', '')} -n {node}".strip()}
     if {**variables, **overrides} != variables:

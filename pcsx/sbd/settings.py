@@ -73,7 +73,8 @@ def parse_variables(text: str) -> dict[str, str]:
 
 def with_variables(text: str, overrides: Mapping[str, str]) -> str:
     """Return the *text* of a file with *overrides* applied, keeping all other lines."""
-    lines, unwritten = [], dict(overrides)
+    lines = []
+    unwritten = dict(overrides)
     for line in text.replace("\\\n", "").splitlines():
         name = match[1] if (match := _LINE.fullmatch(line)) else ""
         if name not in overrides:

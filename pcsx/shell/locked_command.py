@@ -38,7 +38,8 @@ def run_locked(command: Sequence[str], env: Mapping[str, str], is_lost: IsLost) 
     This also waits for the command's background jobs, but not for daemons, which have their own
     session. SIGINT, SIGTERM and SIGHUP terminate all its processes and raise `KeyboardInterrupt`.
     """
-    existing_children, parent = set(_descendants()), os.getpid()
+    existing_children = set(_descendants())
+    parent = os.getpid()
     reader, writer = os.pipe()
     with _as_subreaper(), _catch_signals() as signals, open(reader, "rb", buffering=0) as reports:
         if not (keeper := os.fork()):
@@ -111,7 +112,8 @@ def _supervise(
 
 def _terminate_all(is_lost: IsLost, spared: Collection[int] = ()) -> None:
     """Terminate all descendants except *spared*: SIGTERM, then SIGKILL until they are gone."""
-    began, is_signalled = time.monotonic(), False
+    began = time.monotonic()
+    is_signalled = False
     while survivors := _descendants().keys() - spared:
         is_grace_over = time.monotonic() - began > (LOST_GRACE_S if is_lost(0) else GRACE_S)
         for pid in survivors if is_grace_over or not is_signalled else ():

@@ -82,7 +82,8 @@ def add_health(
     """
     reports = {node["name"]: agent_health_of(node) for node in nodes}
     for primitive in primitives if any(reports.values()) else ():
-        id, node = primitive["id"], next(iter(primitive["nodes"]), "")
+        id = primitive["id"]
+        node = next(iter(primitive["nodes"]), "")
         on_node = reports.get(node, {})
         if health := on_node.get(id) or on_node.get(id.partition(":")[0]):
             primitive["health"] = health.text
@@ -98,7 +99,8 @@ def health_problems(primitives: Iterable[StatusPrimitive]) -> Iterator[Problem]:
     """Yield a problem for the status for each health message that has a severity."""
     for primitive in primitives:
         if severity := primitive.get("health_severity"):
-            id, node = primitive["id"].partition(":")[0], primitive["nodes"][0]
+            id = primitive["id"].partition(":")[0]
+            node = primitive["nodes"][0]
             text = f"{id} on {node}: {primitive['health']}"
             kind = kinds.SERVICE_CRITICAL if severity == "critical" else kinds.SERVICE_WARNING
             yield new_problem(kind, text, nodes=[node], resources=[id])

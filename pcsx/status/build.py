@@ -115,7 +115,8 @@ def status_object(
     if forecast:
         facts = forecast.facts
     if not stop_reasons and facts and facts["forecast"] and not is_small(work):
-        texts, details = facts["forecast"]["idle"], facts["forecast"]["idle_details"]
+        texts = facts["forecast"]["idle"]
+        details = facts["forecast"]["idle_details"]
         stop_reasons = {
             id: StopReason(text, *details.get(id) or ("other", ""))
             for id, text in texts.items()
@@ -185,14 +186,16 @@ def status_object(
 
 
 def _apply_pacemaker(status: Status, work: WorkingSet, pacemaker: PacemakerFacts) -> None:
-    status["manager"], status["source"] = "pacemaker", "cluster" if pacemaker.is_running else "file"
+    status["manager"] = "pacemaker"
+    status["source"] = "cluster" if pacemaker.is_running else "file"
     status["fence_limits"]["unusable"] = []  # only pcsx cannot use these devices
     status["cluster"]["fencing"]["has_sbd"] = work.options.have_watchdog
     if doubt := describe_fencing_doubt(work.cib.cib):
         status["cluster"]["fencing"]["doubt"] = doubt
     status["ignored_resources"] = find_ignored_resources(work)
     online = [node.online and not node.is_lost for node in work.nodes if not node.is_bundle]
-    status["counts"]["nodes"], status["counts"]["nodes_online"] = len(online), sum(online)
+    status["counts"]["nodes"] = len(online)
+    status["counts"]["nodes_online"] = sum(online)
     if forecast := pacemaker.forecast:
         status["pending_actions"] = forecast.pending_actions
         status["stale_nodes"] = forecast.stale_nodes
@@ -231,7 +234,8 @@ def _unpromoted(work: WorkingSet) -> Iterator[tuple[str, list[Primitive]]]:
 
 
 def _cluster_object(work: WorkingSet, live: DaemonFacts | None, fault: str) -> StatusCluster:
-    options, dc = work.options, work.nodes_by_id.get(work.dc_id)
+    options = work.options
+    dc = work.nodes_by_id.get(work.dc_id)
     cluster: StatusCluster = {
         "name": options.cluster_name or "",
         "quorate": work.quorate,

@@ -67,7 +67,8 @@ def check_problems(checks: Sequence[StatusCheck]) -> Iterator[Problem]:
     """Report the checks that are failing, and the nodes on which checks are not running."""
     failing: dict[tuple[str, str], list[StatusCheck]] = {}
     for entry in checks:
-        id, nodes = entry["resource"], ", ".join(entry["fails"])
+        id = entry["resource"]
+        nodes = ", ".join(entry["fails"])
         if entry["never_passed"]:
             yield _never_passed_problem(entry)
         elif entry["fails"] and not is_network_kind(entry["kind"]):
@@ -101,7 +102,8 @@ def check_problems(checks: Sequence[StatusCheck]) -> Iterator[Problem]:
 
 
 def _never_passed_problem(check: StatusCheck) -> Problem:
-    id, nodes = check["resource"], check["never_passed"]
+    id = check["resource"]
+    nodes = check["never_passed"]
     text = (
         f"The health check {check['check']} of {id} has not passed since it was added or changed. "
         f"Until it passes once, it will not restart {id}."
@@ -112,5 +114,6 @@ def _never_passed_problem(check: StatusCheck) -> Problem:
 
 
 def _failing_problem(kind: kinds.ProblemKind, text: str, checks: list[StatusCheck]) -> Problem:
-    nodes, ids = checks[0]["fails"], [check["resource"] for check in checks]
+    nodes = checks[0]["fails"]
+    ids = [check["resource"] for check in checks]
     return new_problem(kind, text, nodes=nodes, resources=ids)

@@ -63,7 +63,9 @@ def extra_copy_problems(status: Status) -> Iterator[Problem]:
 
 
 def _problem_of(copy: ExtraCopy, instances: Sequence[StatusPrimitive]) -> Iterator[Problem]:
-    name, node, role = copy["resource"], copy["node"], copy["role"]
+    name = copy["resource"]
+    node = copy["node"]
+    role = copy["role"]
     id = name.partition(":")[0]
     kind = kinds.STARTED_BY_HAND
     elsewhere = sorted({other for rsc in instances for other in rsc["nodes"]} - {node})

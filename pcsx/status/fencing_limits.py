@@ -90,14 +90,16 @@ def limit_problems(status: Status) -> Iterator[Problem]:
             kinds.NODE_KEPT_OFF, out["text"], nodes=[out["node"]], commands=out["next"]
         )
     for stuck in limits["stuck"]:
-        id, node = stuck["resource"], stuck["node"]
+        id = stuck["resource"]
+        node = stuck["node"]
         text = (
             f"{id} cannot be probed or stopped on {node}, so it might be running there. It cannot "
             f"fail over until you have repaired {node} and cleaned it up."
         )
         yield new_problem(kinds.STANDBY_STUCK, text, nodes=[node], resources=[id])
     for postponed in limits["postponed"]:
-        id, node = postponed["resource"], postponed["node"]
+        id = postponed["resource"]
+        node = postponed["node"]
         if postponed.get("watchdog_only"):
             text = (
                 f"{id} is blocked after its failed {postponed['action']} on {node}, because a "
@@ -112,7 +114,8 @@ def limit_problems(status: Status) -> Iterator[Problem]:
         )
         yield new_problem(kinds.FENCING_POSTPONED, text, nodes=[node], resources=[id])
     for device in limits["unusable"]:
-        id, text = device["device"], f"Fence device {device['text']}. {device['advice']}"
+        id = device["device"]
+        text = f"Fence device {device['text']}. {device['advice']}"
         kind = kinds.NO_USABLE_DEVICE if device["severity"] == "critical" else kinds.DEVICE_UNUSABLE
         yield new_problem(kind, text, resources=[id])
     for fault in limits["disk_faults"]:

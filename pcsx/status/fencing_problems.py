@@ -62,7 +62,8 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
             "resources of a lost node will not be recovered.",
         )
     for fault in fencing.get("device_faults", ()):
-        device, name = fault["device"], fault["node"]
+        device = fault["device"]
+        name = fault["node"]
         text = f"Fence device {device} does not report the power state of {name}."
         if fault["fault"] == "off":
             text = (
@@ -111,7 +112,8 @@ def blocked_lock_problems(status: Status) -> Iterator[Problem]:
     agents = {rsc["agent"] for rsc in leaves(status["resources"]) if rsc["nodes"]}
     if not lost or "ocf:pacemaker:controld" not in agents:
         return
-    fencing, names = status["cluster"]["fencing"], " and ".join(lost)
+    fencing = status["cluster"]["fencing"]
+    names = " and ".join(lost)
     text = f"GFS2, OCFS2 and shared volumes are blocked until {names} is fenced."
     failed = any(case["target"] == lost[0] for case in fencing.get("failed", ()))
     has_watchdog = any(n["name"] == lost[0] and n.get("watchdog_bites") for n in status["nodes"])

@@ -78,7 +78,8 @@ def fencing_explanation(
 ) -> str:
     """Return the state of the fencing of *name*, with advice; empty if nothing is known."""
     solo = _solo_without(fencing, name)
-    progress, confirm = describe_fencing(fencing, name), confirm_advice(name)
+    progress = describe_fencing(fencing, name)
+    confirm = confirm_advice(name)
     if solo and solo["state"] == "started-alone":
         return (
             f"This node started while {name} was offline, and therefore will not fence it. Start "
@@ -117,7 +118,8 @@ def fencing_hold_reason(*, is_maintenance: bool, is_managing: bool) -> FencingHo
 
 def unclean_problem(node: StatusNode, status: Status) -> Problem:
     """Report that *node* must be fenced, and why it has not been."""
-    name, cluster = node["name"], status["cluster"]
+    name = node["name"]
+    cluster = status["cluster"]
     is_managing = not status["resources"] or _has_managed(status["resources"])
     hold = fencing_hold_reason(is_maintenance=cluster["maintenance"], is_managing=is_managing)
     explanation = fencing_explanation(cluster["fencing"], name, hold, is_online=node["online"])
@@ -150,7 +152,9 @@ def lone_node_problems(status: Status) -> Iterator[Problem]:
 
 def left_running_problem(node: StatusNode, status: Status) -> Problem:
     """Describe what is known about the services that the stopped daemon of *node* left running."""
-    name, power, cluster = node["name"], node.get("power"), status["cluster"]
+    name = node["name"]
+    power = node.get("power")
+    cluster = status["cluster"]
     ids = node["left_running"]
     opening = f"The daemon on {name} was stopped and left {', '.join(ids)} running"
 

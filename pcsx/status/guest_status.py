@@ -46,7 +46,9 @@ def _host_without_successor(work: WorkingSet, rsc: Primitive) -> Node | None:
 
 def describe_migration(migration: StatusMigration) -> str:
     """Describe an entry of `migration_objects` in sentences, without the final period."""
-    id, source, reason = migration["resource"], migration["source"], migration["reason"]
+    id = migration["resource"]
+    source = migration["source"]
+    reason = migration["reason"]
     if migration["state"] == "no-memory":
         return f"{id} cannot be moved off {source}, because {reason}. It keeps running there"
     opening = f"The live migration of {id} from {source} to {migration['target']} failed ({reason})"
@@ -65,9 +67,11 @@ def next_commands(migration: StatusMigration) -> str:
 
 def migration_problem(migration: StatusMigration) -> Problem:
     """Return the status problem for an entry of `migration_objects`."""
-    kind, text = kinds.GUEST_HOST_UNKNOWN, f"{describe_migration(migration)}."
+    kind = kinds.GUEST_HOST_UNKNOWN
+    text = f"{describe_migration(migration)}."
     if migration["state"] == "no-memory":
         kind = kinds.NO_GUEST_MEMORY
     elif migration["state"] == "stuck":
-        kind, text = kinds.MIGRATION_FAILED, f"{text} Clean up the resource to try again."
+        kind = kinds.MIGRATION_FAILED
+        text = f"{text} Clean up the resource to try again."
     return new_problem(kind, text, nodes=[migration["source"]], resources=[migration["resource"]])

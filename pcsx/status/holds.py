@@ -12,7 +12,8 @@ from pcsx.text.listing import listed
 
 def describe_hold(holds: Sequence[HeldResource]) -> str:
     """Return a sentence without its full stop about *holds*, which have one node and role."""
-    names, node = listed([hold["resource"] for hold in holds]), holds[0]["node"]
+    names = listed([hold["resource"] for hold in holds])
+    node = holds[0]["node"]
     is_promotion = holds[0]["role"] == "Promoted"
     action, state = ("promoted", "promoted") if is_promotion else ("started", "running")
     pronoun = "it" if len(holds) == 1 else "they"
@@ -29,7 +30,8 @@ def hold_problems(status: Status) -> Iterator[Problem]:
     for hold in status["cluster"].get("held", ()):
         groups.setdefault((hold["node"], hold["role"]), []).append(hold)
     for (node, _), holds in groups.items():
-        text, names = describe_hold(holds), [hold["resource"] for hold in holds]
+        text = describe_hold(holds)
+        names = [hold["resource"] for hold in holds]
         if holds[0]["reachable"]:
             text += ". Stop the service on that node, or have the cluster detect it again."
             yield new_problem(kinds.HELD_BY_PROBE, text, nodes=[node], resources=names)

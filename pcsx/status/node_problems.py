@@ -99,10 +99,14 @@ def _unconfirmed_problems(node: StatusNode, status: Status) -> Iterator[Problem]
 
     Either it has not come online since the cluster started, or it is the lost one of two nodes.
     """
-    name, fencing = node["name"], status["cluster"]["fencing"]
-    solo, why, wait_s = fencing.get("solo"), node.get("takeover_why"), node.get("takeover_s")
+    name = node["name"]
+    fencing = status["cluster"]["fencing"]
+    solo = fencing.get("solo")
+    why = node.get("takeover_why")
+    wait_s = node.get("takeover_s")
     if not fencing["required"] and solo and (solo["partner"], solo["state"]) == (name, "no-device"):
-        state, why = "is lost", "a two-node cluster needs fencing to fail over"
+        state = "is lost"
+        why = "a two-node cluster needs fencing to fail over"
     elif why and node.get("unseen"):
         state = "has not come online"
     else:
@@ -118,7 +122,8 @@ def _unconfirmed_problems(node: StatusNode, status: Status) -> Iterator[Problem]
 
 def _lost_problem(node: StatusNode, at: str) -> Problem:
     """Report when the services of a lost node start elsewhere, or what they wait for."""
-    name, wait_s = node["name"], node.get("takeover_s")
+    name = node["name"]
+    wait_s = node.get("takeover_s")
     if wait_s is None:
         why = node.get("takeover_why")
         reason = f" ({why})" if why else ""

@@ -32,10 +32,8 @@ def add_replica_health(primitives: Iterable[StatusPrimitive], work: WorkingSet) 
         instance["id"].partition(":")[0] for instance in instances if instance["role"] == "Promoted"
     }
     for instance in instances:
-        id, node = (
-            instance["id"].partition(":")[0],
-            work.nodes_by_name.get(instance["nodes"][0].lower()),
-        )
+        id = instance["id"].partition(":")[0]
+        node = work.nodes_by_name.get(instance["nodes"][0].lower())
         if node is None or id not in with_primary or instance["role"] != "Unpromoted":
             continue
         state = node.attrs.get(f"{id}-data-status", "")

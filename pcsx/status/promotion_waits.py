@@ -31,7 +31,8 @@ def _explain_galera(
     work: WorkingSet, first: Primitive, present: Collection[str]
 ) -> PromotionWait | None:
     """The agent compares the last commits of all servers, unless one was the last to stop."""
-    id, params = first.base_id, params_of(work, first, first.active[0])
+    id = first.base_id
+    params = params_of(work, first, first.active[0])
     hosts = params.get("wsrep_cluster_address", "").removeprefix("gcomm://").replace(",", " ")
     pairs = (pair.partition(":") for pair in params.get("cluster_host_map", "").split(";"))
     names = {host.strip(): node.strip() for node, _, host in pairs}

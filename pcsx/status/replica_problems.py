@@ -48,7 +48,8 @@ def _find_problems(id: str, instances: Mapping[str, StatusPrimitive]) -> Iterato
         yield problem(
             kinds.REPLICA_DEGRADED, f"{id} is not serving on {listed(unlisted)}.", unlisted
         )
-    current, excluded = nodes_where("is_current", True), nodes_where("is_excluded", True)
+    current = nodes_where("is_current", True)
+    excluded = nodes_where("is_excluded", True)
     stale = [node for node in nodes_where("is_current", False) if node not in excluded]
     if stale and len(current) == 1:
         text = f"{id} has only one up-to-date copy of its data, on {current[0]}."

@@ -29,7 +29,8 @@ def active_resource_problems(status: Status) -> Iterator[Problem]:
 
 
 def _resource_problems(resource: StatusPrimitive, status: Status) -> Iterator[Problem]:
-    id, nodes = resource["name"], resource["nodes"]
+    id = resource["name"]
+    nodes = resource["nodes"]
     if resource["orphan"] and resource["active"] and not resource["blocked"]:
         # Never advise a refresh. The cluster would forget the service, and start it a second time
         # if it has been renamed.
@@ -144,7 +145,8 @@ def failure_problems(status: Status) -> Iterator[Problem]:
         elif any(instance.get("why_code") in ("failed", "suspended") for instance in instances):
             continue  # `stopped_resource_problems` reports this failure as the reason
         else:
-            kind, text = kinds.FAILED_AND_STOPPED, f"{description}."
+            kind = kinds.FAILED_AND_STOPPED
+            text = f"{description}."
             if not instances and "manager" in status and not _is_bundle_part(id, status):
                 text += " It is no longer configured."
         yield new_problem(kind, text, nodes=nodes, resources=[id])

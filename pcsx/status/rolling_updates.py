@@ -26,7 +26,8 @@ def turn_problems(status: Status) -> Iterator[Problem]:
     """Yield a warning for each turn in *status*, with the command that releases it."""
     online = {node["name"] for node in status["nodes"] if node["online"]}
     for turn in status["rolling"]:
-        node, since = turn["node"], turn["since"]
+        node = turn["node"]
+        since = turn["since"]
         if turn["phase"] == FAILED:
             text = f"The rolling update failed on {node} at {since}: {turn['reason']}"
         elif status["observed"] and node not in online and turn["phase"] != REBOOTING:

@@ -42,7 +42,8 @@ def ticket_objects(cib: Cib, work: WorkingSet) -> list[StatusTicket]:
 def ticket_problems(status: Status) -> Iterator[Problem]:
     """Report expired tickets, and resources that are running without theirs."""
     for ticket in status["tickets"]:
-        name, state = ticket["id"], ticket["attributes"]
+        name = ticket["id"]
+        state = ticket["attributes"]
         if has_expired(state):
             text = (
                 f"Ticket {name} was not renewed, and expired at {moment(state.get(EXPIRES, ''))}."

@@ -77,7 +77,8 @@ class WatchdogFinder:
         if self._modprobe_pid and not os.waitpid(self._modprobe_pid, os.WNOHANG)[0]:
             return ""
         self._modprobe_pid = 0
-        device, allows_softdog = _choose_device(self._root), search is WatchdogSearch.SOFTDOG
+        device = _choose_device(self._root)
+        allows_softdog = search is WatchdogSearch.SOFTDOG
         if device is not None:
             return device.path if allows_softdog or device.driver != _SOFTDOG else ""
         if allows_softdog:

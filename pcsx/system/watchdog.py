@@ -60,7 +60,9 @@ class Watchdog:
     """
 
     def __init__(self, path: str, timeout_s: int, *, untimed: bool = False) -> None:
-        self._path, self._timeout_s, self._untimed = path, timeout_s, untimed
+        self._path = path
+        self._timeout_s = timeout_s
+        self._untimed = untimed
         self._fd = -1
         self.refused = ""
         """The reason why `arm` failed."""

@@ -78,7 +78,8 @@ def check_json(value: Any, *, depth_max: int = DEPTH_MAX) -> None:
 
 def memory_of(value: Any) -> int:
     """Return the approximate memory usage of the checked *value*, in bytes."""
-    size, level = 0, [value]
+    size = 0
+    level = [value]
     while level:
         size += sum(map(sys.getsizeof, level))
         next_level: list[Any] = []

@@ -83,7 +83,8 @@ def parse(text: str) -> PatternPart:
 
 class _Parser:
     def __init__(self, text: str) -> None:
-        self._text, self._token = text, re.compile(_TOKEN)
+        self._text = text
+        self._token = re.compile(_TOKEN)
         self._position = self._groups = self._range_total = 0
 
     def choices(
@@ -94,7 +95,8 @@ class _Parser:
             raise OversizedPattern(f"it is nested more than {DEPTH_MAX} levels deep")
         choices: list[list[PatternPart]] = [[]]
         while (token := self._token.match(self._text, self._position)) is not None:
-            self._position, parts = token.end(), choices[-1]
+            self._position = token.end()
+            parts = choices[-1]
             if token[0] == ")":
                 break
             if token[0] == "|":
@@ -118,7 +120,10 @@ class _Parser:
     def _group(
         self, token: re.Match[str], scopes: tuple[str, ...], depth: int, *, is_verbose: bool
     ) -> PatternPart:
-        opening, kind, number, inner = token[0], PartKind.GROUP, 0, scopes
+        opening = token[0]
+        kind = PartKind.GROUP
+        number = 0
+        inner = scopes
         if opening == "(" or opening.startswith("(?P"):
             number = self._groups = self._groups + 1
         elif opening.startswith("(?("):

@@ -46,7 +46,8 @@ class Pattern:
             raise OversizedPattern(f"it is longer than {LENGTH_MAX} characters")
         text = re.sub(r"\[:([a-z]+):\]", lambda m: _POSIX_CLASSES.get(m[1], m[0]), text)
         try:
-            self._tree, self._regex = parse(text), _compile(text)
+            self._tree = parse(text)
+            self._regex = _compile(text)
         except RecursionError:
             raise OversizedPattern("it is nested too deeply") from None
         except BadPattern:
@@ -79,7 +80,8 @@ def _compile(text: str, flags: int = 0) -> re.Pattern[str]:
 
 def _estimate_effort(parts: Iterable[PatternPart], size: int) -> tuple[int, int]:
     """Return upper bounds for the ways that *parts* match *size* characters, and for the steps."""
-    ways, steps = 1, 1
+    ways = 1
+    steps = 1
     for part in parts:
         efforts = [_estimate_effort(choice, size) for choice in part.choices]
         own_ways = sum(choice_ways for choice_ways, _ in efforts) or 1
@@ -90,7 +92,8 @@ def _estimate_effort(parts: Iterable[PatternPart], size: int) -> tuple[int, int]
             minimum = part.counts[0]
             maximum = min(part.counts[1], minimum + size + 1)
             if own_ways == 1:
-                own_ways, own_steps = maximum - minimum + 1, own_steps * (maximum + 1)
+                own_ways = maximum - minimum + 1
+                own_steps = own_steps * (maximum + 1)
             else:
                 own_ways = 2 * own_ways ** min(maximum, _QUICK_STEPS.bit_length())
                 own_steps *= own_ways
@@ -109,7 +112,8 @@ class _Program:
     """
 
     def __init__(self, tree: PatternPart, regex: re.Pattern[str]) -> None:
-        self._groups, self._flags = regex.groups + 1, regex.flags
+        self._groups = regex.groups + 1
+        self._flags = regex.flags
         self._code: list[re.Pattern[str] | int | list[int]] = [0]
         self._atoms: dict[str, re.Pattern[str]] = {}
         self._work = 0
@@ -146,7 +150,8 @@ class _Program:
 
     def _add_repeat(self, part: PatternPart) -> None:
         code = self._code
-        (minimum, maximum), (body,) = part.counts, part.choices
+        minimum, maximum = part.counts
+        (body,) = part.choices
         for _ in range(minimum):
             self._add(body)
         forks: list[list[int]] = []
@@ -168,7 +173,9 @@ class _Program:
         return self._atoms[part.source]
 
     def search(self, text: str) -> tuple[str, ...] | None:
-        code, tried, steps = self._code, set[tuple[int, int]](), 0
+        code = self._code
+        tried = set[tuple[int, int]]()
+        steps = 0
         for start in range(len(text) + 1):
             stack: list[tuple[int, int, Any]] = [(0, start, None)]
             while stack:

@@ -48,7 +48,8 @@ def _secret_spans(name: str, value: str, also: Collection[str]) -> list[tuple[in
     for assignment in re.finditer(_NAMED, value) if "=" in value else ():
         is_new = assignment.start() >= end and is_secret(assignment[1], also)
         if is_new and (inner := re.compile(_INNER_VALUE).match(value, assignment.end())):
-            quoted, end = inner[0][0] in "\"'", inner.end()
+            quoted = inner[0][0] in "\"'"
+            end = inner.end()
             candidates.append((inner.start() + quoted, end - quoted))
     spans: list[tuple[int, int]] = []
     for start, end in sorted(candidates):
@@ -69,7 +70,8 @@ def _url_passwords(value: str) -> Iterator[tuple[int, int]]:
 
 def _replace_spans(value: str, spans: list[tuple[int, int]], texts: Iterable[str]) -> str:
     """Return *value* with each of *spans* replaced by the next of *texts*."""
-    parts, offset = [], 0
+    parts = []
+    offset = 0
     for (start, end), text in zip(spans, texts, strict=False):
         parts += [value[offset:start], text]
         offset = end
@@ -91,7 +93,8 @@ def unmasked(name: str, value: str, former: str, also: Collection[str] = ()) -> 
 
     Return None if the two do not have their secrets under the same names.
     """
-    spans, old_spans = _secret_spans(name, value, also), _secret_spans(name, former, also)
+    spans = _secret_spans(name, value, also)
+    old_spans = _secret_spans(name, former, also)
 
     def labels(text: str, text_spans: list[tuple[int, int]]) -> list[str]:
         return [re.split(r"[\s/,;&?]", text[:start])[-1] for start, _ in text_spans]
@@ -183,7 +186,8 @@ def redacted_words(words: Iterable[str], also: Collection[str] = ()) -> Iterator
         for word, following in pairwise([*words, ""])
         if (match := re.fullmatch(_NAME_OPTION, word))
     )
-    previous, is_next_secret = "", False
+    previous = ""
+    is_next_secret = False
     for word in words:
         option = re.fullmatch(_VALUE_OPTION, word) if names_a_secret else None
         setting = re.fullmatch(_SETTING, word)

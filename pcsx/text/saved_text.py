@@ -48,7 +48,8 @@ def text_of(data: bytes, name: str, errors: str = "strict") -> str:
         ) from error
     text = _COLOUR.sub("", text.replace("\r\n", "\n").replace("\r", "\n"))
     if (offset := text.find("\0")) >= 0:
-        where, line = "standard input" if name == "-" else name, text.count("\n", 0, offset) + 1
+        where = "standard input" if name == "-" else name
+        line = text.count("\n", 0, offset) + 1
         raise Failed(f"cannot read {where}: line {line} contains a NUL character")
     return text
 

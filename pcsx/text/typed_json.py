@@ -62,7 +62,8 @@ def _decoder_for(kind: Any) -> _Decoder:
 
 
 def _build_decoder(kind: Any) -> _Decoder:
-    origin, arguments = get_origin(kind), get_args(kind)
+    origin = get_origin(kind)
+    arguments = get_args(kind)
     if is_typeddict(kind):
         return lambda value: _decode_object(kind, value)
     if origin in (Union, UnionType):

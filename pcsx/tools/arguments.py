@@ -81,7 +81,8 @@ def parsed(words: tuple[str, ...], table: str, *, prefixes: bool = False) -> Arg
     options = options_of(table)
     pairs: list[tuple[str, str]] = []
     others: list[str] = []
-    queue, combined = list(reversed(words)), 0
+    queue = list(reversed(words))
+    combined = 0
     while queue and (word := queue.pop()) != "--":
         if not word.startswith("-") or word == "-":
             others.append(word)

@@ -35,7 +35,8 @@ def attrd_updater(call: ToolCall) -> ToolResult:
 
 
 def _change(call: ToolCall, command: str, node: NodeFacts, name: str) -> AttributeChange:
-    options, delay_ms = call.options, call.duration_ms("delay")
+    options = call.options
+    delay_ms = call.duration_ms("delay")
     stored_name = node.storage_name(
         name, private="private" in options, block=options.get("set", "")
     )

@@ -88,9 +88,13 @@ class ToolCall:
         host: CallerHost | None = None,
         in_child: bool = False,
     ) -> None:
-        self.name, self.words, self.env = name, words, env
+        self.name = name
+        self.words = words
+        self.env = env
         self.options = Arguments()
-        self._facts, self._host, self._in_child = facts, host, in_child
+        self._facts = facts
+        self._host = host
+        self._in_child = in_child
 
     @property
     def host(self) -> CallerHost:

@@ -112,7 +112,8 @@ class _AttributeSet:
         self.scope = _scope(options)
         self._facts = call.facts
         self._kind = "utilization" if "utilization" in options else "instance_attributes"
-        self._id, self._wanted = options.get("id", ""), options.get("name")
+        self._id = options.get("id", "")
+        self._wanted = options.get("name")
         self._block = options.get("set-name", "")
         if self._id and not self._block:
             self._block = pair_with_id(self._facts.cib, self._id)[1]
@@ -120,7 +121,8 @@ class _AttributeSet:
         self.values = self._values()
 
     def _values(self) -> Mapping[str, str]:
-        cib, node = self._facts.cib, self._node
+        cib = self._facts.cib
+        node = self._node
         if node is not None and self.scope == "status":
             return node.attributes
         if node is not None:
@@ -135,7 +137,8 @@ class _AttributeSet:
 
     def changed(self, names: list[str], text: str | None) -> ToolResult:
         """Return the change that sets all *names* to *text*, or deletes them."""
-        node, cib = self._node, self._facts.cib
+        node = self._node
+        cib = self._facts.cib
         new = {
             name: None if text is None else apply_increment(text, self.values.get(name, ""))
             for name in names

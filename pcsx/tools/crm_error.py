@@ -40,7 +40,8 @@ def crm_error(call: ToolCall) -> ToolResult:
     known = _codes(options.last(("exit", "rc")))
     numbers = [_number(word) for word in options.others if word]
     is_list = "list" in options or not numbers
-    lines, xml = [], []
+    lines = []
+    xml = []
     for number in sorted(known) if is_list else numbers:
         unknown = "Unknown exit status" if "exit" in options else f"Unknown error {abs(number)}"
         key = number if options.keys() & {"exit", "rc"} else abs(number)

@@ -22,7 +22,8 @@ def crm_failcount(call: ToolCall) -> ToolResult:
         raise ToolError("missing option --resource")
     if options.get("update", "0") != "0":
         raise ToolError("--update is supported only with 0, which clears the count", UNSUPPORTED)
-    operation, interval_ms = options.get("operation", ""), call.duration_ms("interval")
+    operation = options.get("operation", "")
+    interval_ms = call.duration_ms("interval")
     if interval_ms is not None and not operation:
         raise ToolError("--interval requires --operation")
     node = call.node()

@@ -53,7 +53,8 @@ def crm_mon(call: ToolCall) -> ToolResult:
 
 
 def _view(call: ToolCall, *, is_xml: bool) -> MonitorView:
-    work, facts = call.work, call.view
+    work = call.work
+    facts = call.view
     chosen = selection(facts.cib, call.options, xml=is_xml)
     fencings = None
     if not facts.file and any(name.startswith("fencing") for name in chosen.sections):
@@ -115,7 +116,8 @@ def _node_list(view: MonitorView, *, mask_secrets: bool) -> Iterator[str]:
     }
     nodes = view.cib.tree.iterfind("configuration/nodes/node")
     for node in sorted(nodes, key=lambda node: node.get("uname", "")):
-        name, id = node.get("uname", ""), node.get("id")
+        name = node.get("uname", "")
+        id = node.get("id")
         if not view.chosen.has_node(name):
             continue
         title = name if id == name else f"{name}({id})"

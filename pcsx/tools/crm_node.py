@@ -18,7 +18,8 @@ def crm_node(call: ToolCall) -> ToolResult:
     command = call.options.last(_COMMANDS)  # agents rely on the last option winning
     if not command:
         raise ToolError("missing option: --name, --list, --partition or --quorum")
-    facts, value = call.facts, call.options[command]
+    facts = call.facts
+    value = call.options[command]
     if command == "remove":  # pcsx keeps no cache of removed nodes
         if facts.node(value):
             raise ToolError(

@@ -16,7 +16,8 @@ _ONE_NODE: Final = (
 
 def crm_report(call: ToolCall) -> ToolResult:
     """Write this node's report to NAME.tar.gz, where NAME is the argument or --dest."""
-    options, now = call.options, call.host.now().astimezone()
+    options = call.options
+    now = call.host.now().astimezone()
     name = next(filter(None, (*options.others, options.get("dest"))), f"pcsx-{now:%Y-%m-%d}")
     words = [name, "--unpacked"] if "as-directory" in options else [f"{name}.tar.gz"]
     for option in ("from", "to"):

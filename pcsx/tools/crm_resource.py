@@ -29,8 +29,10 @@ def crm_resource(call: ToolCall) -> ToolResult:
 
 def _clean_up(call: ToolCall) -> ToolResult:
     """Delete failures or all history, and have the resource probed again."""
-    options, interval_ms = call.options, call.duration_ms("interval")
-    resource, node = options.get("resource", ""), options.get("node", "")
+    options = call.options
+    interval_ms = call.duration_ms("interval")
+    resource = options.get("resource", "")
+    node = options.get("node", "")
     call.require_cluster()
     request = Cleanup(
         resource,

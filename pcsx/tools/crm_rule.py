@@ -69,7 +69,8 @@ def _check_rule(document: Document, id: str, now: datetime) -> tuple[int, str]:
     if len(dates) != 1:
         how_many = "has more than one" if dates else "does not have a"
         return UNSUPPORTED, f"Rule {how_many} date expression"
-    context, spec = RuleContext(now), dates[0].date_spec
+    context = RuleContext(now)
+    spec = dates[0].date_spec
     is_true = holds(dates[0], context, document)
     if spec is None:
         status = (
@@ -85,7 +86,8 @@ def _check_rule(document: Document, id: str, now: datetime) -> tuple[int, str]:
         return UNSUPPORTED, "Rule must either not use date_spec, or use date_spec with years="
     if is_true:
         return OK, "satisfies conditions"
-    is_early, is_late = now.year < (years[0] or 0), now.year > (years[-1] or now.year)
+    is_early = now.year < (years[0] or 0)
+    is_late = now.year > (years[-1] or now.year)
     status = NOT_YET if is_early else EXPIRED if is_late else UNSATISFIED
     return status, _TEXTS[status]
 

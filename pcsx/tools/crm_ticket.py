@@ -70,7 +70,8 @@ def _get_attribute(options: Arguments, ticket: str, state: State) -> ToolResult:
 
 def _change_ticket(options: Arguments, ticket: str, state: State) -> ToolResult:
     put = dict(pair for word, _ in options.pairs for pair in WORDS.get(word, ()))
-    names, values = options.all_of("set-attr"), options.all_of("attr-value")
+    names = options.all_of("set-attr")
+    values = options.all_of("attr-value")
     if len(names) > len(values):
         raise ToolError("each --set-attr requires an --attr-value")
     put |= zip(names, values, strict=False)

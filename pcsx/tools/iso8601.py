@@ -26,7 +26,9 @@ def iso8601(call: ToolCall) -> ToolResult:
     options = call.options
     if not options.keys() & {"now", "date", "duration", "period"}:
         raise ToolError("missing option: --now, --date, --duration or --period")
-    lines, result, start = [], "", None
+    lines = []
+    result = ""
+    start = None
     if source := options.last(("now", "date")):
         start = (
             _parse_moment(call, options[source])

@@ -81,7 +81,8 @@ def _metadata(call: ToolCall, _: str) -> ToolResult:
 
 def _history(call: ToolCall, name: str) -> ToolResult:
     """Return the fencing history. Without --verbose, keep only the latest action of each kind."""
-    target, whole = "" if name == "*" else name, "verbose" in call.options
+    target = "" if name == "*" else name
+    whole = "verbose" in call.options
     call.require_cluster()
     if "cleanup" in call.options:
         about = f" for node {target}" if target else ""

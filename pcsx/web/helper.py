@@ -60,7 +60,8 @@ class Helper:
 
     def __init__(self, arguments: list[str], path: str) -> None:
         """*arguments* are those of `pcsx` that start the helper; *path* is the daemon's socket."""
-        self._arguments, self._path = arguments, path
+        self._arguments = arguments
+        self._path = path
         self._process: subprocess.Popen[str] | None = None
         self._lock = threading.Lock()
 
@@ -105,7 +106,8 @@ class Helper:
 
     def close(self) -> None:
         """Kill the helper process."""
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         if process is not None:
             process.kill()
             process.communicate()

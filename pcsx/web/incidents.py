@@ -119,7 +119,8 @@ def incidents_in(events: Iterable[EventJson]) -> list[Incident]:
         down.setdefault(name, []).append((incident, interruption))
 
     for event in events:
-        node, name = event["node"], event["service"]
+        node = event["node"]
+        name = event["service"]
         if event["kind"] == EventKind.NODE and event["task"] == EventTask.LOST:
             incident = by_lost_node[node] = Incident(event["began_ms"], [event])
             incidents.append(incident)
@@ -129,7 +130,9 @@ def incidents_in(events: Iterable[EventJson]) -> list[Incident]:
             if (outages := restarted.pop(name, [])) and event["services"]:  # it has not worked
                 down[name] = outages
                 for _, interruption in outages:
-                    interruption.to, interruption.back_ms, interruption.is_open = "", 0, True
+                    interruption.to = ""
+                    interruption.back_ms = 0
+                    interruption.is_open = True
             last = down[name][-1][0] if name in down else None
             if last is not None and event["at_ms"] - last.events[-1]["at_ms"] < SAME_INCIDENT_MS:
                 last.events.append(event)
@@ -164,7 +167,8 @@ def _close_interruption(incident: Incident, interruption: Interruption, event: E
     )
     failed_ms = max(failure["at_ms"] for failure in (incident.events[0], *false_starts))
     if event["ends_outage"] and event["at_ms"] - event["away_ms"] <= failed_ms:
-        interruption.to, interruption.back_ms = event["node"], event["at_ms"]
+        interruption.to = event["node"]
+        interruption.back_ms = event["at_ms"]
         interruption.started_ms = event["began_ms"]
         incident.events.append(event)
 
@@ -211,7 +215,8 @@ def _services(
 
 
 def _incident_json(incident: Incident, services: list[ServiceOutage]) -> IncidentJson:
-    first, began_ms = incident.events[0], incident.began_ms
+    first = incident.events[0]
+    began_ms = incident.began_ms
     phases = [(at_ms, phase) for at_ms, phase, _ in _node_steps(incident) if phase]
     steps = [(at_ms, text) for at_ms, _, text in _node_steps(incident)] + [
         *_recovery_steps(services)
@@ -243,7 +248,9 @@ def _incident_json(incident: Incident, services: list[ServiceOutage]) -> Inciden
 def _node_steps(incident: Incident) -> Iterator[tuple[int, str, str]]:
     """Yield the time, the node's new phase (if any) and the text of each event but recoveries."""
     for event in incident.events:
-        at_ms, node, task = event["at_ms"], event["node"], event["task"]
+        at_ms = event["at_ms"]
+        node = event["node"]
+        task = event["task"]
         if event["kind"] == EventKind.FAILURE:
             yield at_ms, "", event["text"]
         elif task == EventTask.LOST:

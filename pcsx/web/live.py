@@ -85,7 +85,8 @@ class LiveCluster:
 
     def record_state(self, at_ms: int, overview: Overview) -> None:
         """Record the state of the cluster at *at_ms*."""
-        self._at_ms, was_lost = at_ms, self.lost
+        was_lost = self.lost
+        self._at_ms = at_ms
         self.lost = ""
         delta = self.journal.add(at_ms, overview)
         if delta:
@@ -126,7 +127,8 @@ class LiveCluster:
 
     async def _read_records(self) -> None:
         """Read the records again whenever the state or the event history changes."""
-        records, has_changed = ClusterRecords(), True
+        records = ClusterRecords()
+        has_changed = True
         while True:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._stale.wait(), POLL_S)
@@ -141,7 +143,8 @@ class LiveCluster:
                 continue
             if newer is not records:
                 self.apply_records(newer)
-            records, has_changed = newer, False
+            records = newer
+            has_changed = False
 
     def _fetch_records(self, known: ClusterRecords, has_changed: bool) -> ClusterRecords:
         with Client(self.path, timeout_s=10, only_asks=True) as client:
@@ -154,7 +157,8 @@ class LiveCluster:
 
         If a page reads slowly, several changes are combined.
         """
-        page, sent = asyncio.Event(), SentState()
+        page = asyncio.Event()
+        sent = SentState()
         self._pages.add(page)
         try:
             while not self._is_stopped:

@@ -160,7 +160,8 @@ def _row(resource: StatusResource, up_nodes: set[str], state: Status) -> Resourc
     if level == "critical" and not active and not state["cluster"]["quorate"]:
         note = "not running on any reachable node"
     elif level in ("good", "warning") and any(id in state["unpromoted"] for id in names):
-        level, note = "critical", "no instance is promoted"
+        level = "critical"
+        note = "no instance is promoted"
     is_healthy = not any(primitive["failed"] or primitive["blocked"] for primitive in primitives)
     if level == "critical" and is_healthy and _lacks_ticket(names, state):
         level = "idle"  # another site has its ticket
@@ -350,7 +351,8 @@ def difference(old: Overview | None, new: Overview) -> OverviewDelta:
     """Return the parts of *new* that differ from *old*; rows are compared one by one."""
     if old is None:
         return {**new, "rows": {**new["rows"]}}
-    before, after = old["rows"], new["rows"]
+    before = old["rows"]
+    after = new["rows"]
     rows = {id: after.get(id) for id in after | before if before.get(id) != after.get(id)}
     delta: OverviewDelta = {"rows": rows} if rows else {}
     if old["cluster"] != new["cluster"]:

@@ -76,12 +76,14 @@ def serve_page(options: WebOptions, report: PrintEvent) -> None:
 async def _serve(options: WebOptions, report: PrintEvent) -> None:
     address, port = parse_listen_address(options.listen)
     host = socket.gethostname().lower()
-    tls, fingerprint = None, ""
+    tls = None
+    fingerprint = ""
     if not ipaddress.ip_address(address).is_loopback:
         tls, fingerprint = server_context(options.state, host, datetime.now(UTC))
     link_file = options.state / "link"
     permanent_secret = permanent_secret_of(_read_link(link_file)) if options.is_wall else ""
-    cluster, keys = LiveCluster(options.socket), TabKeys(permanent_secret)
+    cluster = LiveCluster(options.socket)
+    keys = TabKeys(permanent_secret)
     helper = Helper(list(options.helper), options.socket)
 
     def on_login(whence: str) -> None:
@@ -146,7 +148,8 @@ def _write_link(file: Path, link: str) -> None:
 
 async def _wait_until_stopped(new_link: Callable[[], None] | None, report: PrintEvent) -> None:
     """Return at Ctrl-C or SIGTERM; call *new_link* for each line typed in the terminal."""
-    stopped, loop = asyncio.Event(), asyncio.get_running_loop()
+    stopped = asyncio.Event()
+    loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
         loop.add_signal_handler(number, stopped.set)
 

@@ -87,5 +87,6 @@ def decided_state(client: Client, moment_ms: int) -> tuple[int, Overview]:
     if not number:
         raise Failed("the cluster state at that time is no longer available")
     record = client.call(Transitions(number))
-    cib, wall = Cib.from_bytes(record["cib"].encode()), datetime.fromisoformat(record["wall"])
+    cib = Cib.from_bytes(record["cib"].encode())
+    wall = datetime.fromisoformat(record["wall"])
     return int(wall.timestamp() * 1000), overview_of(status_object(cib, None, wall)[0])

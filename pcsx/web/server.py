@@ -154,7 +154,8 @@ class PageServer:
     async def why(self, request: web.Request) -> web.Response:
         """Respond with the text of `pcsx why` for a resource, a resource on a node, or a node."""
         body = await _read_json_body(request)
-        resource, node = str(body.get("resource") or ""), str(body.get("node") or "")
+        resource = str(body.get("resource") or "")
+        node = str(body.get("node") or "")
         if f"{resource}{node}".startswith("-") or node.startswith("-"):
             raise Failed("invalid resource or node name")
         words = ["why", resource, *(["--on", node] if node else [])]
@@ -208,7 +209,8 @@ class PageServer:
     async def _run_commands(self, commands: list[list[str]]) -> dict[str, object]:
         """Run *commands* one after another until one fails; return their output and errors."""
         texts: list[str] = []
-        status, warned = 0, False
+        status = 0
+        warned = False
         for words in commands:
             process = await asyncio.create_subprocess_exec(
                 *python_command(),
@@ -222,7 +224,8 @@ class PageServer:
             )
             out, errors = await process.communicate()
             texts += [output.decode(errors="replace").strip() for output in (out, errors)]
-            status, warned = process.returncode or 0, warned or bool(errors.strip())
+            status = process.returncode or 0
+            warned = warned or bool(errors.strip())
             if status:
                 break
         return {"ok": not status, "text": "\n".join(filter(None, texts)), "warned": warned}
@@ -230,7 +233,8 @@ class PageServer:
 
 def _static_handler(path: Path) -> Handler:
     """Return a handler that sends the file *path*, which is read only once."""
-    data, kind = path.read_bytes(), TYPES[path.suffix]
+    data = path.read_bytes()
+    kind = TYPES[path.suffix]
 
     async def send(_request: web.Request) -> web.Response:
         return web.Response(body=data, content_type=kind, charset="utf-8")

@@ -40,7 +40,8 @@ def commands_of(action: Mapping[str, object], overview: Overview) -> list[list[s
     An *action* has the keys `do`, then `resource`, `node` or `change`, and `trial`. Raise `Failed`
     if it is unknown, or names something that does not exist.
     """
-    name, on_trial = str(action.get("do")), action.get("trial") is True
+    name = str(action.get("do"))
+    on_trial = action.get("trial") is True
     if on_trial and name in (*IMMEDIATE_ACTIONS, "restart"):
         raise Failed(f"'{name}' takes effect immediately and cannot be rolled back automatically")
     if name == "move":

@@ -34,7 +34,9 @@ class Watcher(threading.Thread):
 
     def __init__(self, path: str, on_state: StateCallback, on_lost: LostCallback) -> None:
         super().__init__(name="watcher", daemon=True)
-        self._path, self._on_state, self._on_lost = path, on_state, on_lost
+        self._path = path
+        self._on_state = on_state
+        self._on_lost = on_lost
         self._stop_requested = threading.Event()
 
     def end(self) -> None:

@@ -18,7 +18,8 @@ def test_the_agent_of_the_page_works(tmp_path: Path):
     file.parent.mkdir(parents=True)
     file.write_text(re.search(r"```bash\n(.*?)```", PAGE.read_text(), re.S)[1])
     file.chmod(0o755)
-    host, agent = Host(ocf_root=str(tmp_path)), ("ocf", "mine", "flag")
+    host = Host(ocf_root=str(tmp_path))
+    agent = ("ocf", "mine", "flag")
 
     def call(task: str, path: str = "active"):
         made = invocation_of(Call(agent, task, "r", (("file", str(tmp_path / path)),)), host)

@@ -226,7 +226,8 @@ class Runner:
     """The modules of a wheel, and a cluster with pcs's names on the path."""
 
     def __init__(self, town: Town, place: Path, wheel: str) -> None:
-        self.town, self.place = town, place
+        self.town = town
+        self.place = place
         self.switches = str(town.nodes.switches)
         with zipfile.ZipFile(wheel) as archive:
             names = [

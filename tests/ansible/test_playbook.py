@@ -86,7 +86,8 @@ class Site:
     """The playbook and its inventory."""
 
     def __init__(self, town: Town, place: Path, programs: Path) -> None:
-        self.place, self.programs = place, programs
+        self.place = place
+        self.programs = programs
         home = place / "collections/ansible_collections/pcsx"
         home.mkdir(parents=True)
         (home / "cluster").symlink_to(ROOT)

@@ -84,7 +84,9 @@ def measure_crash(cluster: Cluster, runs: int) -> None:
             killed = float(host.run(f"LC_ALL=C; echo $EPOCHREALTIME; kill -9 {pid}").out)
             return await_return() - killed
 
-    host, ours, theirs = cluster.holder(), [], []
+    host = cluster.holder()
+    ours = []
+    theirs = []
     host.run(f"systemd-run --unit=peer -p Restart=always -E PORT=8081 {shop.PROGRAM}")
     for _ in range(runs):
         _recover(cluster)
@@ -120,7 +122,8 @@ def _cut_power(cluster: Cluster) -> tuple[float, float, float, float]:
         until(lambda: len(cluster.online(others[0])) == len(others), 60, "the loss", 0.05)
         lost = time.time()
         until(lambda: any(machine.holds(SERVICE) for machine in others), 120, "the takeover")
-        moved, serving = time.time(), await_return()
+        moved = time.time()
+        serving = await_return()
     come_back(cluster, victim)
     return serving - cut, lost - cut, moved - lost, serving - moved
 

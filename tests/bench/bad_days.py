@@ -49,10 +49,12 @@ class BadDays:
     """A cluster whose virtual IP prefers `home`, which is not the DC and runs nothing slow."""
 
     def __init__(self, lab: Lab) -> None:
-        self.lab, self.made = lab, Cluster(lab)
+        self.lab = lab
+        self.made = Cluster(lab)
         self.made.form()
         self.made.fencing()
-        self.dc, self._restarted = self.made.dc(), time.time()
+        self.dc = self.made.dc()
+        self._restarted = time.time()
         self.home, self.other = (machine for machine in lab.machines if machine is not self.dc)
         for machine in lab.machines:
             _install_agent(machine)
@@ -90,7 +92,8 @@ location guest-away guest -inf: {self.home.name}
 
     @contextmanager
     def _hanging(self, task: str) -> Iterator[None]:
-        hang, hanging = self.lab.place / "hang", self.lab.place / "hanging"
+        hang = self.lab.place / "hang"
+        hanging = self.lab.place / "hanging"
         is_stopping = task in ("stop", "demote")
         self.pcsx(f"resource {'enable' if is_stopping else 'disable'} dbs --force --wait=60")
         hanging.unlink(missing_ok=True)
@@ -180,7 +183,8 @@ def main(names: list[str]) -> int:
             else:
                 measured[case] = crash_s, loss_s = days.measure(case)
                 print(f"  {case}: crash {crash_s:.2f} s, loss {loss_s:.2f} s", flush=True)
-    rows, is_met = [], back_s is None or back_s <= BACK_MAX_S
+    rows = []
+    is_met = back_s is None or back_s <= BACK_MAX_S
     for case, times_s in measured.items():
         ratios = [took / quiet for took, quiet in zip(times_s, measured["quiet"], strict=True)]
         is_met &= max(ratios) <= RATIO_MAX

@@ -19,7 +19,10 @@ from tests.bench.figures import Figure, compared, median
 from tests.bench.generate_cib import make_cib
 from tests.shell.pacemaker.cibs import NOON_S, replay
 
-NODES, RESOURCES, INPUTS, AGE = 16, 200, 4000, 20
+NODES = 16
+RESOURCES = 200
+INPUTS = 4000
+AGE = 20
 PCSX = (sys.executable, "-m", "pcsx")
 
 
@@ -45,7 +48,9 @@ def write_inputs(directory: Path, cib: Cib) -> str:
 def main(runs: int) -> None:
     cib = Cib.from_bytes(make_cib(NODES, RESOURCES, "stable", 1).encode())
     names = [node.name for node in read_now(cib).nodes]
-    ours, theirs, search = Figure(), Figure(), Figure()
+    ours = Figure()
+    theirs = Figure()
+    search = Figure()
     with tempfile.TemporaryDirectory() as directory:
         file = Path(directory, "stable.xml")
         file.write_bytes(cib.to_bytes())

@@ -58,7 +58,8 @@ def on_a_file(program: str, runs: int) -> None:
         file = Path(place) / "cib.xml"
         rows = []
         for name, (ours, theirs, goal) in commands.items():
-            mine, its = Figure(), Figure()
+            mine = Figure()
+            its = Figure()
             for _ in range(runs + 1):
                 words = (
                     [program] + ([] if ours == "--version" else ["-f", str(file)]) + ours.split()
@@ -112,7 +113,8 @@ def on_clusters(program: str, runs: int) -> None:
         time.sleep(5)
         # As long as the longest monitor, so that each of them runs once in both clusters.
         idle = idle_rows(made, peer, 60.0)
-        node, theirs = lab.machines[0], peer.nodes[0]
+        node = lab.machines[0]
+        theirs = peer.nodes[0]
         installed = f"PYTHONPATH= exec {program}"
         pairs = (
             ("pcsx status", f"{installed} status", "pcs status", 0.25),
@@ -122,7 +124,8 @@ def on_clusters(program: str, runs: int) -> None:
         )
         rows = []
         for name, ours, other, goal in pairs:
-            mine, its = Figure(), Figure()
+            mine = Figure()
+            its = Figure()
             for _ in range(runs):
                 mine.take(lambda c=ours: node.run(c))
                 its.take(lambda c=other: theirs.sh(["bash", "-c", f"exec {c}"]))
@@ -148,7 +151,8 @@ def _created(
     made: Cluster, peer: Any, runs: int
 ) -> tuple[str, list[float], str, list[float], float]:
     """Time `resource create` from its start until the agent's start has left its state file."""
-    ours, theirs = [], []
+    ours = []
+    theirs = []
     for number in range(runs):
         state = f"/run/Dummy-c{number}.state"
         began = time.time()

@@ -15,7 +15,11 @@ import os
 import sys
 import time
 
-OK, AGAIN, AGREED, ALL, ONE = 1, 6, 2, 2, 1
+OK = 1
+AGAIN = 6
+AGREED = 2
+ALL = 2
+ONE = 1
 LIBRARY = "libcpg.so.4"
 
 
@@ -62,7 +66,8 @@ class Callbacks(ctypes.Structure):
 def send_all(seconds: float, size: int, window: int) -> list[float]:
     """Say messages of *size* for *seconds*, *window* of them under way at a time."""
     library = ctypes.CDLL(LIBRARY)
-    handle, me = ctypes.c_uint64(), os.getpid()
+    handle = ctypes.c_uint64()
+    me = os.getpid()
     here = ctypes.c_uint32()
     sent_at: dict[int, float] = {}
     found: list[float] = []
@@ -77,9 +82,11 @@ def send_all(seconds: float, size: int, window: int) -> list[float]:
     _must(library.cpg_local_get(handle, ctypes.byref(here)), "local_get")
     group = Name(5, b"bench")
     _must(library.cpg_join(handle, ctypes.byref(group)), "join")
-    dispatch, multicast = library.cpg_dispatch, library.cpg_mcast_joined
+    dispatch = library.cpg_dispatch
+    multicast = library.cpg_mcast_joined
     _wait_for_the_others()
-    began, sent = time.monotonic(), 0
+    began = time.monotonic()
+    sent = 0
     while time.monotonic() - began < seconds or sent_at:
         while len(sent_at) < window and time.monotonic() - began < seconds:
             text = b"%d " % sent

@@ -173,7 +173,8 @@ def measured_theirs(count: int) -> dict[str, float]:
         peer.option(stop_all_resources="true")
         peer.cib(dummies(count), "resources")
         peer.settled(300)
-        began, used = time.time(), _execd_cpu_s(lab.nodes)
+        began = time.time()
+        used = _execd_cpu_s(lab.nodes)
         peer.option(stop_all_resources="false")
         found["all started"] = waited(lambda: lab.nodes, count, "theirs started") - began
         peer.settled(300)

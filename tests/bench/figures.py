@@ -42,7 +42,8 @@ def compared(rows: Sequence[Row]) -> str:
     """Return a table: what of ours, its median; what of theirs, its median; ratio and goal."""
     table = []
     for name, ours, other, theirs, goal in rows:
-        mine, its = median(ours), median(theirs)
+        mine = median(ours)
+        its = median(theirs)
         ratio = mine / its if its else float("nan")
         met = "" if not its or not goal else "met" if ratio <= goal else "MISSED"
         table.append(

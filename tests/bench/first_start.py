@@ -84,7 +84,8 @@ class Timed(Cluster):
     def _born(self, machine: Machine) -> None:
         super()._born(machine)
         assert machine.node is not None and machine.node.member is not None
-        member, stopped = machine.node.member, Outcome(7, OperationStatus.DONE)
+        member = machine.node.member
+        stopped = Outcome(7, OperationStatus.DONE)
         for probe in member.local.own_probes(member.ledger.replica.cib):
             call = member.local.executor.next_call_id()
             record = record_of(probe, stopped, None, call=call, changed_s=1, exec_ms=5, queue_ms=0)
@@ -107,11 +108,14 @@ class Timed(Cluster):
 
     def _node(self, machine: Machine, event: events.Event) -> None:
         assert machine.node is not None
-        now, more = machine.clock.now(self.now_ms), self._has_more(machine)
+        now = machine.clock.now(self.now_ms)
+        more = self._has_more(machine)
         began_s = time.perf_counter()
         effects = machine.node.step(event, now, more=more)
         if took_ms := self._charge(machine, "node", began_s):
-            order, self._order = self._order, -self._order  # before the events that wait
+            # before the events that wait
+            order = self._order
+            self._order = -self._order
             self.at(took_ms, partial(self._perform, machine, effects))
             self._order = order + 1
         else:
@@ -141,7 +145,9 @@ def measure(made: Timed, *, has_power: bool) -> tuple[int, int]:
     (dc,) = (each for each in members if each.node.member.cluster_state.leading)
     victim = second if first is dc else first
     made.rest(dc, plans=members.index(victim) + 1)
-    made.is_timed, made.seen_ms, lost_ms = True, {}, made.now_ms
+    made.is_timed = True
+    made.seen_ms = {}
+    lost_ms = made.now_ms
     if has_power:
         made.pause(victim.id, 600_000)
     else:

@@ -46,7 +46,8 @@ def _node_cpu_s(lab: Lab) -> float:
 
 def _timed(lab: Lab, command: str) -> tuple[float, float, float]:
     """Run *command* on the first node; return its wall time, and the CPU of client and nodes."""
-    cpu_s, began = _node_cpu_s(lab), time.monotonic()
+    cpu_s = _node_cpu_s(lab)
+    began = time.monotonic()
     script = f"TIMEFORMAT='%U %S'; time PYTHONPATH= {command} 2>/dev/null"
     printed = lab.machines[0].run(f'bash -c "{script}" 2>&1').out
     wall_s = time.monotonic() - began

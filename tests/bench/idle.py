@@ -32,7 +32,8 @@ class Demo:
 
     def __init__(self, source: Path, home: Path) -> None:
         home.mkdir()
-        self._home, self._source = home, source
+        self._home = home
+        self._source = source
         subprocess.run([sys.executable, "-m", "compileall", "-q", source / "pcsx"], check=True)
         environment = {name: text for name, text in os.environ.items() if "PYTHON" not in name}
         environment |= dict.fromkeys(("HOME", "TMPDIR", "XDG_RUNTIME_DIR"), str(home))

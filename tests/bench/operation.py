@@ -53,7 +53,8 @@ class Bench:
     async def run(self, order: ActionOrder) -> int:
         """Carry *order* out and return its code."""
         self._over = self._loop.create_future()
-        began, used = time.perf_counter(), time.process_time()
+        began = time.perf_counter()
+        used = time.process_time()
         self._do(ExecuteOrder(order))
         report = await self._over
         self.wall.append(time.perf_counter() - began)
@@ -82,7 +83,8 @@ class Bench:
 
 def by_hand(made: Invocation) -> tuple[int, float, float]:
     """Run *made* and wait for it; return its code, the time it took and this process's CPU."""
-    began, used = time.perf_counter(), time.process_time()
+    began = time.perf_counter()
+    used = time.process_time()
     null = [(os.POSIX_SPAWN_OPEN, fd, os.devnull, os.O_RDWR, 0) for fd in (0, 1, 2)]
     pid = os.posix_spawn(made.argv[0], made.argv, dict(made.env), file_actions=null)
     _, status = os.waitpid(pid, 0)

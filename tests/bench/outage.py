@@ -60,7 +60,9 @@ def main(names: list[str]) -> None:
     reason = absent()
     rows: list[Row] = []
     for name, runs in Counter(names or list(CASES)).items():
-        case, ours, theirs = CASES[name], [], []
+        case = CASES[name]
+        ours = []
+        theirs = []
         for _ in range(runs):
             ours.append(_ours(case))
             print(f"  pcsx: {case.text}: {ours[-1]:.2f} s", flush=True)
@@ -82,7 +84,8 @@ def _compare_suites(case: Case) -> None:
 def _ours(case: Case, cipher: str = "") -> float:
     with Lab(3) as lab:
         shutil.copy(AGENT, _directory(lab.agents) / "fence_bmc")
-        made, dies = Cluster(lab), lab.place / "dies"
+        made = Cluster(lab)
+        dies = lab.place / "dies"
         made.form(cipher=cipher)
         hosts = " ".join(machine.name for machine in lab.machines)
         options = f'sockets={lab.place}/power call={case.call_s} pcmk_host_list="{hosts}"'
@@ -102,7 +105,8 @@ def _ours(case: Case, cipher: str = "") -> float:
             made.pcsx(f"resource move vip {other.name} --wait=30")
         made.settle()
         time.sleep(WELL_S)
-        victim, probe = made.holder(), lab.probe(SERVICE)
+        victim = made.holder()
+        probe = lab.probe(SERVICE)
         time.sleep(1)
         if case.dies:
             dies.touch()

@@ -32,11 +32,9 @@ TIMERS = {
     "tuned": "ttl: 20, loop_wait: 2, retry_timeout: 3",
     "default": "ttl: 30, loop_wait: 10, retry_timeout: 10",
 }
-POWER_CUT, SWITCHOVER, SETUP = (
-    "no write: power cut",
-    "no write: switchover",
-    "blank to two replicas",
-)
+POWER_CUT = "no write: power cut"
+SWITCHOVER = "no write: switchover"
+SETUP = "blank to two replicas"
 SWITCHOVER_CPU = "CPU time while no write: switchover"
 GOALS = {POWER_CUT: 0.2, SWITCHOVER: 0.6, SETUP: 1.0}
 RELEASE_GOALS = {POWER_CUT: 0, SWITCHOVER: 0, SWITCHOVER_CPU: 0.5, SETUP: 0.7}
@@ -82,7 +80,8 @@ class Servers:
     hosts = SERVICE
 
     def __init__(self, lab: Lab) -> None:
-        self.lab, self.first = lab, lab.machines[0]
+        self.lab = lab
+        self.first = lab.machines[0]
         lab.power_on()
         for each in lab.machines:
             each.run(
@@ -121,14 +120,19 @@ class Servers:
         self.ask(at, "CREATE TABLE IF NOT EXISTS t (n int)")
         old_server = self.ask(at, write)
         assert old_server, "the primary accepts no write"
-        last, longest, new_writes = time.monotonic(), Downtime(0, 0), 0
+        last = time.monotonic()
+        longest = Downtime(0, 0)
+        new_writes = 0
         cpu = self._read_cpu_times()
         act()
         while new_writes < 30:
             if server := self.ask(at, write):
-                now, before, cpu = time.monotonic(), cpu, self._read_cpu_times()
+                now = time.monotonic()
+                before = cpu
+                cpu = self._read_cpu_times()
                 cpu_s = sum(cpu[pid] - before.get(pid, 0) for pid in cpu)
-                longest, last = max(longest, Downtime(now - last, cpu_s)), now
+                longest = max(longest, Downtime(now - last, cpu_s))
+                last = now
                 new_writes += server != old_server
             time.sleep(0.02)  # a client in a tight loop would take a core from the servers
             assert time.monotonic() - last < 120
@@ -218,13 +222,15 @@ class Patroni(Servers):
 
     def __init__(self, lab: Lab, timers: str) -> None:
         super().__init__(lab)
-        self.timers, self.hosts = timers, ",".join(each.address for each in lab.machines)
+        self.timers = timers
+        self.hosts = ",".join(each.address for each in lab.machines)
 
     def begin(self) -> None:
         peers = ",".join(f"{each.name}=http://{each.address}:2380" for each in self.lab.machines)
         for each in self.lab.machines:
             each.put("/etc/pcsx/p.yml", self._settings(each).encode())
-            peer, client = f"http://{each.address}:2380", f"http://{each.address}:2379"
+            peer = f"http://{each.address}:2380"
+            client = f"http://{each.address}:2379"
             each.spawn(
                 f"etcd --name {each.name} --data-dir /var/log/etcd --listen-peer-urls {peer} "
                 f"--initial-advertise-peer-urls {peer} --listen-client-urls {client} "
@@ -237,7 +243,8 @@ class Patroni(Servers):
             )
 
     def _settings(self, each: Machine) -> str:
-        hosts, timers = self.hosts, self.timers
+        hosts = self.hosts
+        timers = self.timers
         return f"""
 scope: lab
 name: {each.name}
@@ -271,7 +278,9 @@ def main() -> None:
     add("--load", action="store_true", help=f"with 1 GB of data, and pgbench {LOAD}")
     add("--beside", choices=["Patroni", *COMMITS], default="Patroni", help="or a release of pcsx")
     given = parser.parse_args()
-    ours, theirs, is_release = [], [], given.beside in COMMITS
+    ours = []
+    theirs = []
+    is_release = given.beside in COMMITS
     compileall.compile_dir(Path(__file__).parents[2] / "pcsx", quiet=1)
     with compiled_release(given.beside) if is_release else contextlib.nullcontext() as tree:
         for _ in range(given.runs):

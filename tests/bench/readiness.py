@@ -90,9 +90,11 @@ def measure(town: Town, count: int) -> str:
     time.sleep(QUIET_S)
     began = processor_s()
     time.sleep(QUIET_S)
-    idle, costs = (processor_s() - began) / QUIET_S, []
+    idle = (processor_s() - began) / QUIET_S
+    costs = []
     for number in range(CHANGES, 2 * CHANGES):
-        began, began_s = processor_s(), time.monotonic()
+        began = processor_s()
+        began_s = time.monotonic()
         change(town, number)
         time.sleep(QUIET_S)
         costs.append(processor_s() - began - idle * (time.monotonic() - began_s))

@@ -61,7 +61,9 @@ def _find_primary(sentinels: list[str]) -> str:
 
 def run_client(sentinels: list[str]) -> Disruption:
     """Write until standard input is closed."""
-    key, numbers, acknowledged = f"seen{time.time_ns()}", itertools.count(), {}
+    key = f"seen{time.time_ns()}"
+    numbers = itertools.count()
+    acknowledged = {}
 
     def find_primary() -> str:
         return _find_primary(sentinels) if sentinels else SERVICE
@@ -201,7 +203,8 @@ def main() -> None:
     if given.client is not None:
         print(json.dumps(run_client(given.client)))
         return
-    ours, theirs = [], []
+    ours = []
+    theirs = []
     for _ in range(given.runs):
         for kind, results in ((Ours, ours), (Sentinel, theirs)):
             with Lab(3) as lab:

@@ -69,9 +69,11 @@ def row(
     what: str, nodes: Sequence[DemoNode], remotes: Sequence[DemoNode], seconds: float
 ) -> list[object]:
     """Return what each of *nodes* uses while nothing happens for *seconds*."""
-    before, began = used(nodes, remotes), time.monotonic()
+    before = used(nodes, remotes)
+    began = time.monotonic()
     time.sleep(seconds)
-    after, took_s = used(nodes, remotes), time.monotonic() - began
+    after = used(nodes, remotes)
+    took_s = time.monotonic() - began
     count = len(nodes)
     return [
         what,
@@ -104,7 +106,8 @@ def main(words: Sequence[str] | None = None) -> None:
     parser.add_argument("--seconds", type=float, default=30, help="how long each is watched")
     given = parser.parse_args(words)
     town = Town(given.nodes + given.remotes)
-    members, remotes = town.nodes.nodes[: given.nodes], town.nodes.nodes[given.nodes :]
+    members = town.nodes.nodes[: given.nodes]
+    remotes = town.nodes.nodes[given.nodes :]
     try:
         town.start(*(node.name for node in members))
         names = [node.name for node in members]

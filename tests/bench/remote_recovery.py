@@ -78,11 +78,13 @@ class Ours:
     """pcsx."""
 
     def __init__(self, lab: Lab) -> None:
-        self.lab, self.cluster = lab, Cluster(lab)
+        self.lab = lab
+        self.cluster = Cluster(lab)
         self.program = install(lab.place / "installed")
 
     def form(self) -> None:
-        every, self.lab.machines = self.lab.machines, self.lab.machines[:3]
+        every = self.lab.machines
+        self.lab.machines = self.lab.machines[:3]
         self.cluster.form()
         self.lab.machines = every
         self.cluster.fencing()
@@ -112,7 +114,8 @@ class Theirs:
         self.lab = lab
         unpack_remoted(lab.agents)
         nodes = "".join(NODE % (each.name, each.number, each.address) for each in lab.machines[:3])
-        key, hosts = os.urandom(256), "127.0.0.1 localhost\n"
+        key = os.urandom(256)
+        hosts = "127.0.0.1 localhost\n"
         hosts += "".join(f"{each.address} {each.name}\n" for each in lab.machines)
         for machine in lab.machines:
             machine.put("/etc/pcsx/corosync.conf", (CONF % nodes).encode())
@@ -194,12 +197,14 @@ def image() -> bytes:
     with tarfile.open(fileobj=kept, mode="w") as tar:
         for name in FOLDERS:
             member = tarfile.TarInfo(name)
-            member.type, member.mode = tarfile.DIRTYPE, 0o755
+            member.type = tarfile.DIRTYPE
+            member.mode = 0o755
             tar.addfile(member)
         links = {name: f"usr/{name}" for name in ("bin", "lib", "lib64", "sbin")}
         for name, target in {**links, "var/run": "/run"}.items():
             member = tarfile.TarInfo(name)
-            member.type, member.linkname = tarfile.SYMTYPE, target
+            member.type = tarfile.SYMTYPE
+            member.linkname = target
             tar.addfile(member)
         for name in ("etc/passwd", "etc/group"):
             tar.add(f"/{name}", name)
@@ -358,7 +363,8 @@ def main(words: list[str]) -> None:
         steps.insert(0, "add")
     wanted = [name for name in sides if name in words] or list(sides)
     took = {name: measured(sides[name], steps) for name in wanted}
-    ours, theirs = took.get("ours", {}), took.get("theirs", {})
+    ours = took.get("ours", {})
+    theirs = took.get("theirs", {})
     rows: list[Row] = [
         (
             STEPS[name][0],

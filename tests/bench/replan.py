@@ -234,7 +234,9 @@ async def measure(
             daemon.decisions.store_decision(planned, after=0)
             TransitionRun(planned.transition)
             await asyncio.sleep(0)
-            took, mine, longest = cpu_s_of(worker) - before, turns.all_s, turns.longest_s
+            took = cpu_s_of(worker) - before
+            mine = turns.all_s
+            longest = turns.longest_s
             rows.append(
                 (what, mine, took, longest, await heart.late_ms(), len(planned.transition.actions))
             )

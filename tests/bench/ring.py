@@ -210,7 +210,9 @@ def _alone(socket: str, number: int, seconds: float, size: int) -> list[float]:
 def _send_all(socket: str, number: int, seconds: float, size: int, *, window: int) -> list[float]:
     with Group("bench", socket) as group:
         group.next()
-        began, sent, heard = time.monotonic(), 0, 0
+        began = time.monotonic()
+        sent = 0
+        heard = 0
         sent_at: dict[int, float] = {}
         found: list[float] = []
         while time.monotonic() - began < seconds or sent_at:
@@ -284,7 +286,8 @@ def _again(
     client: Client, wish: Callable[[int, int], Request], seconds: float, window: int
 ) -> list[float]:
     """Ask the *wish* of each slot again as soon as it was answered; return how long each took."""
-    began, found = time.monotonic(), []
+    began = time.monotonic()
+    found = []
     free = deque(range(window))
     turns = [0] * window
     asked: dict[int, tuple[int, float]] = {}

@@ -100,7 +100,8 @@ def document(folder: Path, size: str, variant: str) -> Path:
 
 def measure(file: Path, runs: int, peer: str | None) -> tuple[Cost, Cost | None]:
     """Return what we and the peer take for *file*."""
-    mine, its = [], []
+    mine = []
+    its = []
     for _ in range(runs):
         mine.append(cost_of([OURS, "simulate", "-x", str(file), "-R", "-Q"]))
         if peer is not None:
@@ -131,7 +132,8 @@ def growth(costs: dict[tuple[str, str], Cost]) -> list[str]:
     """Return how the cost grew from 1000 to 5000 resources, in words."""
     lines = []
     for variant in VARIANTS:
-        small, large = costs.get(("32x1000", variant)), costs.get(("32x5000", variant))
+        small = costs.get(("32x1000", variant))
+        large = costs.get(("32x5000", variant))
         if small is not None and large is not None:
             factor = large.user_s / small.user_s
             met = "met" if factor <= GROWTH_GOAL else "MISSED"
@@ -152,7 +154,8 @@ def main() -> None:
     peer = None if options.ours_only else shutil.which("crm_simulate")
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     compileall.compile_dir(Path(pcsx.__file__).parent, quiet=2)
-    rows, costs = [], {}
+    rows = []
+    costs = {}
     with tempfile.TemporaryDirectory(prefix="pcsx-bench-") as place:
         for size in options.size or SIZES:
             for variant in VARIANTS:

@@ -35,7 +35,8 @@ def main(runs: int) -> None:
         node.put("/etc/pcsx/forty.crm", text.encode())
         made.pcsx("configure load update /etc/pcsx/forty.crm")
         until(lambda: _running(made) == RESOURCES, 90, "all run")
-        ours, nothing = Figure(), Figure()
+        ours = Figure()
+        nothing = Figure()
         for _ in range(runs):
             ours.take(lambda: node.run(f"PYTHONPATH= exec {program} status"))
             nothing.take(lambda: node.run("exec true"))

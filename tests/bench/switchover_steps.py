@@ -90,13 +90,16 @@ class Traced(Ours):
     attempts: list[Step]
 
     def ask(self, at: Machine, sql: str) -> str | None:
-        began, answer = time.time(), super().ask(at, sql)
+        began = time.time()
+        answer = super().ask(at, sql)
         what = "client: committed" if answer is not None else "client: failed"
         self.attempts.append(Step(began, time.time(), at.name, what))
         return answer
 
     def print_switchover(self) -> None:
-        old, steps, is_over = self.primary(), [], threading.Event()
+        old = self.primary()
+        steps = []
+        is_over = threading.Event()
         new = next(machine for machine in self.lab.machines if machine is not old)
         watcher = threading.Thread(target=watch_agents, args=(self.lab.machines, is_over, steps))
         watcher.start()
@@ -105,7 +108,8 @@ class Traced(Ours):
         finally:
             is_over.set()
             watcher.join()
-        shutdown, promotion = server_step(old, "shutdown"), server_step(new, "promotion")
+        shutdown = server_step(old, "shutdown")
+        promotion = server_step(new, "promotion")
         # Refusals are too many to list. What counts is an attempt whose SYN was lost.
         steps += [step for step in self.attempts if step.ended - step.began > 0.9]
         steps += [shutdown, promotion]

@@ -52,7 +52,8 @@ class Dc:
         ledger = Ledger(Replica(type(cib).from_bytes(text.encode())))
         for node in config.nodes:
             ledger.apply(node.id, Admitted(node.id, 1))
-        self.size, self.ms = size, 1000
+        self.size = size
+        self.ms = 1000
         self.cluster_state = cluster_state = ClusterState(
             1, config, ledger, fencing=False, term=1, leader=1, leading=True
         )

@@ -144,7 +144,8 @@ def compare(profiles: list[str], runs: int) -> None:
     rows: list[Row] = []
     for profile in profiles:
         version, interval_s, goal = SETTINGS[profile]
-        ours, theirs = _pcsx(profile, runs), measure_keepalived(version, interval_s, runs)
+        ours = _pcsx(profile, runs)
+        theirs = measure_keepalived(version, interval_s, runs)
         peer = f"keepalived, VRRPv{version} at {interval_s:g} s"
         for what in (POWER, POWER_DC):
             rows.append((f"{profile}: {what}", ours[what], peer, theirs[POWER], goal))
@@ -176,7 +177,8 @@ def _measure_new_cluster(profile: str, failure: str, tree: Path | None, times: T
         cluster = _form(lab, profile)
         time.sleep(REST_S)
         times[SWITCHOVER].append(downtime_s(lab, partial(_move_from, cluster)))
-        victim, dc = _prepare_victim(cluster, failure), cluster.dc()
+        victim = _prepare_victim(cluster, failure)
+        dc = cluster.dc()
         # The election is random. It must not decide whether the fence device has to move too.
         survivor = next(machine for machine in (dc, *lab.machines) if machine is not victim)
         cluster.pcsx(f"constraint location power prefers {survivor.name} --wait=60")
@@ -206,13 +208,17 @@ def endure(minutes: float) -> None:
     """Saturate a cluster with the *fast* profile while its configuration keeps changing."""
     with Lab(3) as lab:
         cluster = _form(lab, "fast")
-        holder, dc = cluster.holder(), cluster.dc()
-        changes, slowest_s, began = 0, 0.0, time.monotonic()
+        holder = cluster.holder()
+        dc = cluster.dc()
+        changes = 0
+        slowest_s = 0.0
+        began = time.monotonic()
         with saturated(lab):
             while time.monotonic() < began + 60 * minutes:
                 asked = time.monotonic()
                 cluster.pcsx(f"node attribute n1 changes={changes}")
-                changes, slowest_s = changes + 1, max(slowest_s, time.monotonic() - asked)
+                changes = changes + 1
+                slowest_s = max(slowest_s, time.monotonic() - asked)
                 assert not lab.asked, f"a healthy node was fenced: {lab.asked}"
                 assert len(cluster.online()) == 3, "a healthy node is offline, or no node leads"
                 assert (cluster.holder(), cluster.dc()) == (holder, dc), "something has moved"

@@ -145,7 +145,8 @@ def main(runs: int) -> None:
     """Measure and print."""
     if os.geteuid() != 0:
         sys.exit("failover is measured on real hosts, which needs root")
-    ours, theirs = [], []
+    ours = []
+    theirs = []
     with tempfile.TemporaryDirectory() as directory:
         deb = package(Path(directory))
         for _ in range(runs):

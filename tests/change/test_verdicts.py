@@ -18,7 +18,8 @@ from tests.shell.validation.test_every_way_in import FAULTS, IP, START, STATEFUL
 
 __all__ = ["live"]
 
-A, B = "primitive a ocf:test:Service params path=/a", f"primitive b {STATEFUL}"
+A = "primitive a ocf:test:Service params path=/a"
+B = f"primitive b {STATEFUL}"
 GROUP = f"{A}\n{B}\ngroup g a b"
 DATABASE = f"{B}\nclone db b meta promotable=true"
 RECORD = "property $id=replication b_REPL_INFO=n1"

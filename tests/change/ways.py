@@ -61,10 +61,14 @@ def edited(cib: Cib, text: str, deleted: str = "") -> Cib:
 class RunningCluster:
     """A source with a status section, a history and the real checks of the leader."""
 
-    live, old_schema, doubt = True, "", ""
+    live = True
+    old_schema = ""
+    doubt = ""
 
     def __init__(self, case: Case) -> None:
-        self._case, self._tip, self._changes = case, bare(Cib.from_bytes(EMPTY)), []
+        self._case = case
+        self._tip = bare(Cib.from_bytes(EMPTY))
+        self._changes = []
         self.before_commit: Callable[[], object] = lambda: None
         start = edited(self._tip, f"property stonith-enabled=false\n{case.start}")
         self.target = edited(start, case.text, case.deleted)
@@ -72,7 +76,8 @@ class RunningCluster:
         self.store(start)
         histories = {"n1": "", "n2": "", case.offline: ""}
         for word, node in places(case.running):
-            id, task = word.rstrip("*"), "promote" if word.endswith("*") else "start"
+            id = word.rstrip("*")
+            task = "promote" if word.endswith("*") else "start"
             entry = small.operation(
                 id, task, 2, op_digest=digest_of(cib_read.parameters(start, id))
             )
@@ -135,7 +140,9 @@ class Trial:
     """One attempt to make the change of a *case*."""
 
     def __init__(self, live: LiveShell, patch: pytest.MonkeyPatch, case: Case) -> None:
-        self.live, self.case, self._patch = live, case, patch
+        self.live = live
+        self.case = case
+        self._patch = patch
         self.cluster = live.cluster = RunningCluster(case)
         self.target = self.cluster.target.with_version(self.cluster.cib().version)
         self.findings: list[Finding] = []

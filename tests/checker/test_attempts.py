@@ -98,10 +98,12 @@ def server_context(place: Path) -> ssl.SSLContext:
     from cryptography.hazmat.primitives import hashes, serialization
     from cryptography.hazmat.primitives.asymmetric import ec
 
-    key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=test")
+    key = ec.generate_private_key(ec.SECP256R1())
+    name = x509.Name.from_rfc4514_string("CN=test")
     times = datetime(2020, 1, 1, tzinfo=UTC), datetime(2021, 1, 1, tzinfo=UTC)
     made = x509.CertificateBuilder(name, name, key.public_key(), 1, *times)
-    pem, plain = serialization.Encoding.PEM, serialization.NoEncryption()
+    pem = serialization.Encoding.PEM
+    plain = serialization.NoEncryption()
     private = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, plain)
     (place / "both.pem").write_bytes(private + made.sign(key, hashes.SHA256()).public_bytes(pem))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -134,7 +136,8 @@ def test_loopback_answers_ping():
 
 def results(text: str, attempts: str, reboot_ms: int = 0) -> str:
     """Return the first letters of the results after *attempts*, a second apart: + passes."""
-    verdict, letters = CheckVerdict(parse(text), 0, reboot_ms), ""
+    verdict = CheckVerdict(parse(text), 0, reboot_ms)
+    letters = ""
     for second, sign in enumerate(attempts, 1):
         verdict.take("" if sign == "+" else "missed", second * 1000)
         letters += verdict.result[0]
@@ -167,7 +170,8 @@ def test_guest_fails_only_after_the_time_for_a_reboot():
     ],
 )
 def test_host_header_and_server_name_are_sent(tmp_path: Path, options, host, server_name):
-    context, names = server_context(tmp_path), []
+    context = server_context(tmp_path)
+    names = []
     context.sni_callback = lambda _link, name, _context: names.append(name)
     with serving(b"HTTP/1.1 200 OK\r\n\r\n", context) as (port, requests):
         assert tried(f"https://127.0.0.1:{port} timeout=60s {options}") == ""
@@ -181,7 +185,8 @@ def test_invalid_name_or_reaction_is_rejected(option: str):
 
 
 def test_silent_name_server_delays_no_attempt(monkeypatch):
-    lookups, answers = [], threading.Event()
+    lookups = []
+    answers = threading.Event()
     answers.set()
 
     def look_up(name, port, **_):

@@ -48,11 +48,13 @@ def test_only_an_orphan_of_the_stopped_service_is_killed(
     monkeypatch, tmp_path, worker, bound, host, exits, is_ended
 ):
     monkeypatch.setattr(orphans, "GRACE_S", 0)
-    killed, kill = [], os.kill
+    killed = []
+    kill = os.kill
     monkeypatch.setattr(os, "kill", lambda pid, number: killed.append(pid) or kill(pid, number))
     record = tmp_path / "web.json"
     write_record(record, busy=False, modified_s=1)
-    words, pipe = [sys.executable, "-SIc", SERVER, worker, bound], subprocess.PIPE
+    words = [sys.executable, "-SIc", SERVER, worker, bound]
+    pipe = subprocess.PIPE
     with subprocess.Popen(words, stdin=pipe, stdout=pipe) as server:
         port, pid = map(int, server.stdout.readline().split())
         waiting = threading.Thread(target=orphans.Workers(host, port, record).end_when_orphaned)

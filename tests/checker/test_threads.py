@@ -16,7 +16,8 @@ from tests.waiting import until
 
 
 def test_a_check_is_tried_while_another_one_hangs(monkeypatch):
-    hangs, ends = threading.Event(), threading.Event()
+    hangs = threading.Event()
+    ends = threading.Event()
 
     def hang() -> str:
         hangs.set()
@@ -47,7 +48,8 @@ def test_only_a_check_that_has_passed_somewhere_fails_its_service(
     monkeypatch, is_unproven, has_passed, is_reported
 ):
     cib = running(primitive("web", pairs("m", "meta_attributes", "pcsx-check-1", "-- false")))
-    (entry,), requests = configured(cib), []
+    (entry,) = configured(cib)
+    requests = []
 
     def call(request):
         requests.append(request)

@@ -125,7 +125,8 @@ def test_the_roles_of_a_node_s_name_widen_and_narrow_its_rights():
 
 
 def test_a_user_on_a_remote_node_needs_the_rights_of_both():
-    ann, change = Subject("ann", node=REMOTE.node), value("web", "password")
+    ann = Subject("ann", node=REMOTE.node)
+    change = value("web", "password")
     assert not may(ann, change, document(lists=role("write", "ann")))
     assert not may(ann, change, document(lists=role("write", "r5")))
 

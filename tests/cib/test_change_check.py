@@ -131,7 +131,8 @@ def test_a_change_is_judged_the_same_by_what_it_touches_alone(
         inner = [tree.find("configuration"), *tree.findall("configuration/*/*//")]
         for place in places:
             if inner[place] is not None:
-                name, value = data.draw(st.sampled_from(NAMES)), data.draw(st.sampled_from(VALUES))
+                name = data.draw(st.sampled_from(NAMES))
+                value = data.draw(st.sampled_from(VALUES))
                 inner[place].set(name, value)
 
     new = old.edited(change)

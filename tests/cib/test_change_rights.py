@@ -143,7 +143,8 @@ def test_a_right_guess_at_a_hidden_value_is_answered_like_a_wrong_one(user, prob
         texts = (each.to_bytes().replace(b'"i-password"', b'"p"') for each in probe(guess))
         return map(Cib.from_bytes, texts)
 
-    right, wrong = answer_to(user, *pair("MARKER")), answer_to(user, *pair("other"))
+    right = answer_to(user, *pair("MARKER"))
+    wrong = answer_to(user, *pair("other"))
     assert right == wrong and right["code"] == "not-authorised"
 
 

@@ -29,7 +29,8 @@ def test_what_is_packed_unpacks_to_the_document() -> None:
 
 
 def test_only_what_was_told_to_have_changed_is_looked_at_again() -> None:
-    packer, cib = CibCompressor(), _cib()
+    packer = CibCompressor()
+    cib = _cib()
     packer.pack(cib)
     tree = deepcopy(cib.tree)
     states = {state.get("uname"): state for state in tree.iterfind("status/node_state")}

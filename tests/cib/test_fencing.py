@@ -47,7 +47,8 @@ CIB = Cib.from_bytes(
 def test_devices_are_read_with_templates_bans_and_priorities():
     devices = devices_of(CIB)
     assert [device.id for device in devices.devices] == ["e", "d"]
-    d, e = devices.get("d"), devices.get("e")
+    d = devices.get("d")
+    e = devices.get("e")
     assert d is not None and e is not None
     assert dict(d.params) == {"ip": "2.2.2.2", "user": "u"} and d.banned == ()
     assert e.banned == ("a",) and e.priority == 5

@@ -14,7 +14,8 @@ from .test_replica import names, start, wish, with_resource
 
 
 def lived(*resources: str, limit: int = 100) -> tuple[Replica, ChangeHistory]:
-    replica, history = Replica(start()), ChangeHistory(limit=limit)
+    replica = Replica(start())
+    history = ChangeHistory(limit=limit)
     for seq, name in enumerate(resources):
         new = with_resource(replica.cib, name)
         change = replica.judge(wish(replica.cib, new, seq, client=f"shell for {name}"))

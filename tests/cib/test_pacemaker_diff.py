@@ -23,7 +23,8 @@ def document(chance: Random) -> etree._Element:
 @pytest.mark.parametrize("seed", range(60))
 def test_a_difference_makes_the_other_document(seed: int):
     chance = Random(seed)
-    old, new = document(chance), document(chance)
+    old = document(chance)
+    new = document(chance)
     diff = difference(old, new)
     if diff is not None:
         apply_difference(old, diff)

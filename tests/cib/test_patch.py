@@ -62,7 +62,8 @@ CHANGED = st.tuples(
 def test_documents_that_share_their_tree_are_what_a_tree_each_makes_of_them(
     turns: list[list[tuple[int, str, str]]], data: st.DataObject
 ) -> None:
-    wholes, shared = [SECTIONED], [SECTIONED]
+    wholes = [SECTIONED]
+    shared = [SECTIONED]
     for number, turn in enumerate(turns):
 
         def change(tree: etree._Element, turn: list[tuple[int, str, str]] = turn) -> None:
@@ -76,7 +77,8 @@ def test_documents_that_share_their_tree_are_what_a_tree_each_makes_of_them(
         wholes.append(wholes[-1].edited(change).with_version(Version(0, 2 + number, 0)))
         shared.append(apply(shared[-1], diff(wholes[-2], wholes[-1])))
     for at in data.draw(st.permutations(range(len(wholes)))):
-        whole, sharing = wholes[at], shared[at]
+        whole = wholes[at]
+        sharing = shared[at]
         assert sharing.digest == whole.digest and sharing.sections == whole.sections
         assert sharing.version == whole.version
         assert [sharing.section(tag) is None for tag in whole.sections] == [False] * 3
@@ -194,7 +196,8 @@ def test_two_orders_of_one_group_conflict() -> None:
 
 
 def test_two_new_elements_of_one_id_conflict_unless_they_are_equal() -> None:
-    base, mine = group("a"), group("a", extra='<primitive id="z" type="x"/>')
+    base = group("a")
+    mine = group("a", extra='<primitive id="z" type="x"/>')
     assert members(merge(base, mine, mine)) == ["a", "z"]
     with pytest.raises(Conflict):
         merge(base, mine, group("a", extra='<primitive id="z" type="y"/>'))

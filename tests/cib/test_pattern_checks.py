@@ -26,7 +26,9 @@ def warned(findings) -> list[str]:
 
 
 def test_invalid_patterns_are_reported_once():
-    good, half, bad = cib_with("!a", "b"), cib_with("(", "b"), cib_with("(", "[b")
+    good = cib_with("!a", "b")
+    half = cib_with("(", "b")
+    bad = cib_with("(", "[b")
     assert warned(check_cib(good)) == []
     assert warned(check_cib(bad)) == warned(check_change(good, bad)) == ["l", "f"]
     assert warned(check_change(half, bad)) == ["f"]

@@ -75,7 +75,8 @@ def _changed(rng: random.Random, old: Situation) -> Situation:
 def test_a_document_that_is_kept_up_is_the_one_put_together(seed: int) -> None:
     rng = random.Random(seed)
     situation = Situation(_configuration("a"), (_state("1"), _state("2")), (("dc_uuid", "1"),))
-    written, mirror = UpdateWriter(), CibMirror()
+    written = UpdateWriter()
+    mirror = CibMirror()
     before: dict[str, str] | None = None
     for _ in range(15):
         _carried(written, mirror, situation)

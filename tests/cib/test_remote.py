@@ -25,7 +25,8 @@ def proposal() -> Proposal:
 
 @pytest.mark.parametrize("part", [CONNECTION, GUEST, TEMPLATE])
 def test_a_new_part_is_refused_and_an_old_one_is_kept(part: str):
-    old, new = cluster(WEB), cluster(WEB + part)
+    old = cluster(WEB)
+    new = cluster(WEB + part)
     (finding,) = check_remote(old, new, proposal())
     assert (finding.code, finding.force) == (REMOTE, REMOTE)
     assert check_remote(new, new, proposal()) == check_remote(new, old, proposal()) == []
@@ -33,7 +34,8 @@ def test_a_new_part_is_refused_and_an_old_one_is_kept(part: str):
 
 @pytest.mark.parametrize("part", [CONNECTION, GUEST])
 def test_the_resource_of_a_node_can_be_grouped_but_not_cloned(part: str):
-    old, cloned = cluster(part), cluster(f'<clone id="c">{part}</clone>')
+    old = cluster(part)
+    cloned = cluster(f'<clone id="c">{part}</clone>')
     assert [finding.code for finding in check_remote(old, cloned, proposal())] == ["remote-clone"]
     assert check_remote(cloned, cloned, proposal()) == []
     assert check_remote(old, cluster(f'<group id="g">{part}</group>'), proposal()) == []

@@ -47,7 +47,8 @@ def names(cib: Cib) -> list[str | None]:
 
 
 def test_a_change_leads_every_node_to_the_same_document() -> None:
-    leader, other = Replica(start()), Replica(start())
+    leader = Replica(start())
+    other = Replica(start())
     change = judged(leader, wish(start(), with_resource(start(), "r")))
     again = Change.from_bytes(change.to_bytes())
     assert again == change
@@ -81,7 +82,8 @@ def test_proposals_are_judged_on_what_passed_before_them() -> None:
 
 
 def test_another_leaders_entry_ends_what_was_judged_here() -> None:
-    here, there = Replica(start()), Replica(start())
+    here = Replica(start())
+    there = Replica(start())
     judged(here, wish(start(), with_resource(start(), "r"), client="x"))
     here.apply(judged(there, wish(start(), with_resource(start(), "s"), client="y")))
     assert (names(here.tip), here.pending) == (["s"], 0)
@@ -132,7 +134,8 @@ def test_a_node_with_another_document_diverges_and_keeps_what_it_has() -> None:
 
 
 def test_a_wrong_digest_is_noticed() -> None:
-    leader, other = Replica(start()), Replica(start())
+    leader = Replica(start())
+    other = Replica(start())
     change = judged(leader, wish(start(), with_resource(start(), "r")))
     with pytest.raises(Diverged):
         other.apply(replace(change, digest="0" * 32))
@@ -168,7 +171,8 @@ def test_the_admin_epoch_rises_and_never_falls() -> None:
 
 
 def test_a_snapshot_carries_document_and_sessions() -> None:
-    replica, other = Replica(start()), Replica(Cib.from_bytes(b"<cib/>"))
+    replica = Replica(start())
+    other = Replica(Cib.from_bytes(b"<cib/>"))
     proposal = wish(start(), with_resource(start(), "r"))
     result = replica.apply(judged(replica, proposal))
     other.restore(replica.snapshot())
@@ -195,7 +199,8 @@ def test_a_proposal_comes_over_the_wire_as_it_was() -> None:
 
 
 def test_what_will_not_be_committed_takes_only_what_was_judged_on_it_along() -> None:
-    leader, other = Replica(start()), Replica(start())
+    leader = Replica(start())
+    other = Replica(start())
     first = judged(leader, wish(start(), with_resource(start(), "r"), client="x"))
     lost = judged(leader, wish(start(), with_resource(start(), "s"), client="y"))
     leader.forget_pending(lost)

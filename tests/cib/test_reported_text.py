@@ -37,7 +37,8 @@ def test_cached_histories_give_the_same_document():
         operation = OperationRecord(f"{id}_last_0", (("exit-reason", reason),))
         return ResourceHistory(id, ("ocf", "pcsx", "dummy"), (operation,))
 
-    cache, kept = HistoryCache(), history("a", ' <&"\0é\n\r\t  ')
+    cache = HistoryCache()
+    kept = history("a", ' <&"\0é\n\r\t  ')
     node = NodeStateRecord("1", "n1", True, True, "member", "member")
     for resources in ((kept, history("b", "old")), (kept, history("b", "new")), (kept,), ()):
         states = (replace(node, resources=resources), replace(node, id="2", resources=(kept,)))

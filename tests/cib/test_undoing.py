@@ -55,7 +55,8 @@ def _bare(cib: Cib) -> str:
 @settings(max_examples=30, deadline=None)
 @given(st.lists(_edits(), min_size=1, max_size=8))
 def test_undo_after_any_transaction_gives_the_same_digest(edits: list[Edit]) -> None:
-    replica, history = Replica(START), ChangeHistory(limit=100)
+    replica = Replica(START)
+    history = ChangeHistory(limit=100)
 
     def commit(new: Cib, command: str) -> bool:
         base = replica.cib

@@ -77,7 +77,9 @@ def change(_handle, _group, members, count, left, left_count, joined, joined_cou
 
 
 def main():
-    group, count, seconds = sys.argv[1].encode(), int(sys.argv[2]), float(sys.argv[3])
+    group = sys.argv[1].encode()
+    count = int(sys.argv[2])
+    seconds = float(sys.argv[3])
     size = int(sys.argv[4]) if len(sys.argv) > 4 else 0
     cpg = ctypes.CDLL("libcpg.so.4")
     callbacks = Callbacks(DELIVER(deliver), CHANGE(change))
@@ -92,7 +94,8 @@ def main():
     assert cpg.cpg_join(handle, ctypes.byref(name)) == 1
     descriptor = c_int()
     assert cpg.cpg_fd_get(handle, ctypes.byref(descriptor)) == 1
-    until, sent = time.monotonic() + seconds, 0
+    until = time.monotonic() + seconds
+    sent = 0
     while time.monotonic() < until:
         if sent < count:
             text = f"{os.getpid()}:{sent}".encode().ljust(size, b".")

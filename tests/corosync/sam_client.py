@@ -10,13 +10,16 @@ import ctypes
 import time
 
 OK = 1
-RESTART, QUORUM, CMAP = 0x02, 0x08, 0x10
+RESTART = 0x02
+QUORUM = 0x08
+CMAP = 0x10
 INTERVAL_MS = 2000
 
 
 def main() -> None:
     """Run under libsam until killed."""
-    sam, instance = ctypes.CDLL("libsam.so.4"), ctypes.c_uint()
+    sam = ctypes.CDLL("libsam.so.4")
+    instance = ctypes.c_uint()
     assert sam.sam_initialize(INTERVAL_MS, RESTART | QUORUM | CMAP) == OK
     assert sam.sam_register(ctypes.byref(instance)) == OK
     stored = ctypes.create_string_buffer(16)

@@ -45,7 +45,9 @@ class Daemon:
     """Answers as a daemon does that fences a node when it is asked."""
 
     def __init__(self, **state):
-        self.node, self.cases, self.asked = node(**state), [], 0
+        self.node = node(**state)
+        self.cases = []
+        self.asked = 0
 
     def __enter__(self):
         return self

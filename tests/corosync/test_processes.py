@@ -38,12 +38,14 @@ class Ring:
 
     def split(self, sides):
         """Begin views of *sides*. What was not delivered by then is sent anew by its senders."""
-        old, queues = self.sides, self.queues
+        old = self.sides
+        queues = self.queues
         self.sides = [frozenset(side) for side in sides if side]
         self.queues = {side: deque() for side in self.sides}
         for side in self.sides:
             for was in old:
-                near, queue = was & side, queues[was]
+                near = was & side
+                queue = queues[was]
                 upto = self.chance.randint(0, len(queue)) if near else 0
                 for at, (bridge, message) in enumerate(list(queue)):
                     if at < upto:
@@ -63,7 +65,8 @@ class Ring:
     def restart(self, node):
         """End the bridge of *node*, with its programs, and start another."""
         self.keys[node] += 1
-        self.bridges[node], self.received[node] = ProcessGroups(node), []
+        self.bridges[node] = ProcessGroups(node)
+        self.received[node] = []
         (side,) = [side for side in self.sides if node in side]
         kept = [(key, text) for key, text in self.queues[side] if key[0] != node]
         self.queues[side] = deque(kept)
@@ -162,7 +165,8 @@ def lived(seed, all_hear=True):
     programs = {node: set() for node in ring.bridges}
     for step in range(60):
         node = chance.randint(1, 4)
-        bridge, pid = ring.bridges[node], 10 * node + chance.randint(0, 1)
+        bridge = ring.bridges[node]
+        pid = 10 * node + chance.randint(0, 1)
         match chance.choice("jjlsssssxrd"):
             case "j" if pid not in programs[node]:
                 programs[node].add(pid)

@@ -18,14 +18,20 @@ from pcsx.corosync.wire import pack_aligned, pack_name
 from pcsx.protocol import HEADER
 
 NAMES = {1: "a", 2: "b", 3: "a-longer-name"}
-JOIN, LEAVE, SEND, FINALIZE = 0, 1, 2, 8
+JOIN = 0
+LEAVE = 1
+SEND = 2
+FINALIZE = 8
 
 
 class Server:
     """Stands in for libqb, and keeps what programs are sent."""
 
     def __init__(self, _library, _loop, _name, handlers):
-        self.handlers, self.slow, self.open, self.sent = handlers, set(), set(), []
+        self.handlers = handlers
+        self.slow = set()
+        self.open = set()
+        self.sent = []
 
     def event(self, connection, message):
         if connection in self.open:
@@ -61,7 +67,8 @@ class Node:
         self.cpg = self.bridge._servers["cpg"]
 
     def _arrived(self):
-        bodies, self.unread = self.unread, []
+        bodies = self.unread
+        self.unread = []
         return bodies
 
     def turn(self):
@@ -74,7 +81,8 @@ class Node:
 
     def act(self, random):
         """Have a program do something. A connection's number is used again, as libqb does."""
-        connection, handlers = random.randrange(3), self.cpg.handlers
+        connection = random.randrange(3)
+        handlers = self.cpg.handlers
         kind = random.choices((JOIN, LEAVE, SEND, FINALIZE, None), (12, 2, 80, 1, 2))[0]
         service = self.bridge._cpg
         if connection not in self.cpg.open:
@@ -97,7 +105,8 @@ class Node:
 
 def run_scenario(seed):
     """Return what the programs of each node got, while they and a bridge come and go."""
-    random, order = Random(seed), deque()
+    random = Random(seed)
+    order = deque()
     nodes = {id: Node(id, order) for id in NAMES}
 
     def broadcast(line):
@@ -127,7 +136,8 @@ def run_scenario(seed):
 def test_programs_get_the_same_with_and_without_routes(seed, monkeypatch):
     monkeypatch.setattr(libqb, "load", lambda: None)
     monkeypatch.setattr(libqb, "Server", Server)
-    routed, deliver_routed = [], CpgService.deliver_routed
+    routed = []
+    deliver_routed = CpgService.deliver_routed
 
     def counted(*arguments):
         routed.append(deliver_routed(*arguments))

@@ -23,9 +23,13 @@ class Part:
 
 
 def test_two_parts_never_share_a_number_and_each_gets_its_own_events():
-    owners, one, two = Owners(), Part(), Part()
-    ones, twos = owners.numbers(one.take), owners.numbers(two.take)
-    mine, yours = next(ones), next(twos)
+    owners = Owners()
+    one = Part()
+    two = Part()
+    ones = owners.numbers(one.take)
+    twos = owners.numbers(two.take)
+    mine = next(ones)
+    yours = next(twos)
     assert mine != yours and mine % 2 == yours % 2 == 0, "odd numbers are of incoming streams"
     for event in (ChildExited(yours, Exit(code=0)), Stored(mine)):
         take = owners.find(event)
@@ -35,8 +39,10 @@ def test_two_parts_never_share_a_number_and_each_gets_its_own_events():
 
 
 def test_an_answer_comes_once_and_a_stream_goes_on_until_it_is_closed():
-    owners, part = Owners(), Part()
-    ticket, stream = owners.number(part.take), owners.number(part.take)
+    owners = Owners()
+    part = Part()
+    ticket = owners.number(part.take)
+    stream = owners.number(part.take)
     assert owners.find(Stored(ticket)) is not None and owners.find(Stored(ticket)) is None
     assert owners.find(StreamData(stream, b"x")) and owners.find(StreamData(stream, b"y"))
     assert owners.find(StreamClosed(stream)) is not None

@@ -28,7 +28,8 @@ def cluster(seed: int = 1) -> Cluster:
 
 def talk(seed: int) -> list[list[dict]]:
     """Return all replies to clients that join, leave, send and end at random."""
-    made, chance = cluster(seed), Random(seed)
+    made = cluster(seed)
+    chance = Random(seed)
     made.faults = Faults(loss=0.02 * (seed % 2), duplicate=0.02)
     clients = []
     for id in (1, 1, 2, 2, 3):
@@ -36,7 +37,8 @@ def talk(seed: int) -> list[list[dict]]:
         clients.append((id, made._clients))
     for number in range(600):
         id, client = chance.choice(clients)
-        group, draw = chance.choice("aaab"), chance.random()
+        group = chance.choice("aaab")
+        draw = chance.random()
         if draw < 0.05:
             made.ask_as(id, client, chance.choice((GroupJoin, GroupJoin, GroupLeave))(group))
         elif draw < 0.06:
@@ -64,7 +66,8 @@ def talk(seed: int) -> list[list[dict]]:
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.sample(3)
 def test_clients_get_the_same_replies_with_and_without_it(seed, monkeypatch):
-    taken, step = [], GroupShortcut.step
+    taken = []
+    step = GroupShortcut.step
 
     def counted(*arguments):
         effects = step(*arguments)
@@ -81,10 +84,12 @@ def test_clients_get_the_same_replies_with_and_without_it(seed, monkeypatch):
 def sender(made: Cluster, id: int, caller: events.Caller):
     """Return a function that sends to a group as *caller*, once the shortcut is in use."""
     made.ask(id, GroupJoin("g"))
-    client, machine = made._clients, made.machines[id]
+    client = made._clients
+    machine = made.machines[id]
 
     def send() -> Call:
-        number, request = len(made.calls) + 2, GroupSend("g", b"x")
+        number = len(made.calls) + 2
+        request = GroupSend("g", b"x")
         call = made.calls[client, number] = Call(id, request.to_json())
         made._node(machine, events.Requested(client, number, request, caller))
         return call
@@ -107,7 +112,8 @@ def test_access_lists_apply_to_the_next_message():
         pairs.append(pairs.makeelement("nvpair", pair))
         options.append(pairs)
 
-    before, change = send(), made.commit(1, enable)
+    before = send()
+    change = made.commit(1, enable)
     made.run(1000)
     assert before.ok and change.ok
     assert made.machines[2].node.shortcut.groups is not None
@@ -125,7 +131,8 @@ def test_messages_beyond_the_bound_are_refused():
 
 
 def test_safe_large_and_misdirected_messages_are_left_to_the_long_way():
-    made, root = cluster(), events.Caller(0, 0, 1, "root")
+    made = cluster()
+    root = events.Caller(0, 0, 1, "root")
     sender(made, 2, root)
     brain = made.machines[2].node
     for request in (
@@ -150,7 +157,9 @@ def test_its_deadline_is_that_of_the_whole_node():
 
 
 def test_rounds_of_an_idle_cluster_reach_no_part(monkeypatch):
-    made, long_way, step = cluster(), [], Member.step
+    made = cluster()
+    long_way = []
+    step = Member.step
     made.run(5000)
     monkeypatch.setattr(Member, "step", lambda *given: long_way.append(given[1]) or step(*given))
     made.run(20_000)

@@ -63,7 +63,8 @@ def canonical(path: Path) -> bytes:
 
 def ours(path: Path, words: list[str]) -> tuple[int, str, str]:
     """Return how our program ends on *path*."""
-    out, err = io.StringIO(), io.StringIO()
+    out = io.StringIO()
+    err = io.StringIO()
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
         status = cli.run(["-f", str(path), *words])
     return status, out.getvalue(), err.getvalue()
@@ -109,7 +110,8 @@ def main() -> int:
             line = words.line()
             for copy in (mine, peer):
                 copy.write_bytes(cib.read_bytes())
-            my, other = ours(mine, line), theirs(peer, line)
+            my = ours(mine, line)
+            other = theirs(peer, line)
             refused += other[0] != 0
             if LENIENT in other[2]:
                 continue

@@ -254,7 +254,8 @@ def _migration(d: Draft) -> None:
 
 
 def _defaults(d: Draft) -> None:
-    of_resources, of_operations = "resource-stickiness=10 failure-timeout=60s", "timeout=30s"
+    of_resources = "resource-stickiness=10 failure-timeout=60s"
+    of_operations = "timeout=30s"
     if d.rng.random() < 0.5:
         of_operations = "on-fail=block"
     d.add("configuration/rsc_defaults", small.pairs("meta_attributes", "rd", of_resources))

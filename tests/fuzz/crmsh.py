@@ -118,8 +118,10 @@ class Peer:
 
 def ours(path: Path, words: list[str], text: str = "") -> Ended:
     """Return how our program ends on *path*."""
-    out, err = io.StringIO(), io.StringIO()
-    stdin, sys.stdin = sys.stdin, io.StringIO(text)
+    out = io.StringIO()
+    err = io.StringIO()
+    stdin = sys.stdin
+    sys.stdin = io.StringIO(text)
     try:
         with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
             status = cli.run(["-f", str(path), *words])
@@ -167,7 +169,8 @@ class Comparison:
             mine = ours(self.mine, ["configure"], text + "commit\n")
         else:
             words = ["configure", "load", "update", str(self.file)]
-            their, mine = self.peer.run(["-F", *words]), ours(self.mine, words)
+            their = self.peer.run(["-F", *words])
+            mine = ours(self.mine, words)
         if mine.status not in (0, 1):
             yield f"we end with {mine.status}: {mine.err}"
         if "Traceback" in their.err:

@@ -502,7 +502,8 @@ class Language:
         )
 
     def make_shared(self) -> str:
-        first, second = self.new("p"), self.new("p")
+        first = self.new("p")
+        second = self.new("p")
         self.free += [first, second]
         return self.one(
             f"primitive {first} Dummy params $id={first}-set fake=1\n"

@@ -126,7 +126,8 @@ def _set(path: str, name: str, values: tuple[str, ...]) -> Change:
         found = _elements(tree, path)
         if not found:
             return ""
-        chosen, value = rng.choice(found), rng.choice(values)
+        chosen = rng.choice(found)
+        value = rng.choice(values)
         if chosen.get(name) == value:
             return ""
         chosen.set(name, value)
@@ -140,7 +141,8 @@ def _score(tree: etree._Element, rng: random.Random) -> str:
     found += tree.findall("configuration/constraints/rsc_colocation")
     if not found:
         return ""
-    chosen, value = rng.choice(found), rng.choice(_SCORES)
+    chosen = rng.choice(found)
+    value = rng.choice(_SCORES)
     chosen.set("score", value)
     return f"{chosen.tag} {chosen.get('id')}: score={value}"
 
@@ -178,7 +180,8 @@ def _on_fail(tree: etree._Element, rng: random.Random) -> str:
     found = _elements(tree, "configuration/resources//op")
     if not found:
         return ""
-    chosen, value = rng.choice(found), rng.choice(_ON_FAIL)
+    chosen = rng.choice(found)
+    value = rng.choice(_ON_FAIL)
     chosen.set("on-fail", value)
     return f"op {chosen.get('id')} {chosen.get('name')}: on-fail={value}"
 
@@ -209,7 +212,8 @@ def _node(tree: etree._Element, rng: random.Random) -> str:
     found = _elements(tree, "status/node_state")
     if not found:
         return ""
-    chosen, kind = rng.choice(found), rng.choice(("clean", "lost", "up", "pending", "shutdown"))
+    chosen = rng.choice(found)
+    kind = rng.choice(("clean", "lost", "up", "pending", "shutdown"))
     states = {
         "clean": ("false", "offline", "down", "down"),
         "lost": ("false", "offline", "down", "member"),
@@ -254,7 +258,8 @@ def _attribute(tree: etree._Element, rng: random.Random) -> str:
     found = [e for e in _elements(tree, path) if e.get("name") != "probe_complete"]
     if not found:
         return ""
-    chosen, value = rng.choice(found), rng.choice(("0", "1", "INFINITY", "-INFINITY", "10"))
+    chosen = rng.choice(found)
+    value = rng.choice(("0", "1", "INFINITY", "-INFINITY", "10"))
     chosen.set("value", value)
     return f"attribute {chosen.get('name')}={value}"
 
@@ -281,7 +286,8 @@ def _elsewhere(tree: etree._Element, rng: random.Random) -> str:
     homes = _elements(tree, "status/node_state/lrm/lrm_resources")
     if not found or len(homes) < 2:
         return ""
-    chosen, home = rng.choice(found), rng.choice(homes)
+    chosen = rng.choice(found)
+    home = rng.choice(homes)
     if any(e.get("id") == chosen.get("id") for e in home):
         for old in [e for e in home if e.get("id") == chosen.get("id")]:
             if old is chosen:
@@ -304,7 +310,8 @@ def _constraint(tree: etree._Element, rng: random.Random) -> str:
     if home is None or top is None or len(names) < 2 or not nodes:
         return ""
     tops = [e.get("id", "") for e in top if e.get("id") and e.tag in _TAGS]
-    one, other = rng.choice(names), rng.choice(names)
+    one = rng.choice(names)
+    other = rng.choice(names)
     if len(tops) > 1 and rng.random() < 0.7:
         one, other = rng.sample(tops, 2)
     if one == other:
@@ -354,7 +361,8 @@ def _pending(tree: etree._Element, rng: random.Random) -> str:
 
 def _lock(tree: etree._Element, rng: random.Random) -> str:
     """Let a node have been shut down in order, with something kept for it."""
-    config, found = tree.find("configuration/crm_config"), _elements(tree, "status/node_state")
+    config = tree.find("configuration/crm_config")
+    found = _elements(tree, "status/node_state")
     if config is None or not found:
         return ""
     _set_pair(config, "cluster_property_set", "shutdown-lock", "true")
@@ -384,7 +392,8 @@ def _cloned(tree: etree._Element, rng: random.Random) -> str:
 
 def _set_of(tree: etree._Element, rng: random.Random) -> str:
     """Relate several resources by a constraint with two sets."""
-    home, top = tree.find("configuration/constraints"), tree.find("configuration/resources")
+    home = tree.find("configuration/constraints")
+    top = tree.find("configuration/resources")
     names = [] if top is None else [e.get("id", "") for e in top if e.tag in _TAGS]
     if home is None or len(names) < 3:
         return ""
@@ -469,7 +478,8 @@ CHANGES: Final[tuple[Change, ...]] = (
 def mutated(tree: etree._Element, seed: int, count: int = 1) -> tuple[etree._Element, list[str]]:
     """Return a copy of a document with *count* changes, and what they are."""
     rng = random.Random(seed)
-    copy, applied = deepcopy(tree), []
+    copy = deepcopy(tree)
+    applied = []
     for _ in range(60):
         if text := rng.choice(CHANGES)(copy, rng):
             applied.append(text)

@@ -75,7 +75,8 @@ class Answer:
 def theirs(tree: etree._Element, args: tuple[str, ...] = ()) -> Answer | None:
     """Return 2.1.5's answer; None where it refuses the document."""
     with tempfile.TemporaryDirectory() as place:
-        file, graph = Path(place) / "cib.xml", Path(place) / "graph.xml"
+        file = Path(place) / "cib.xml"
+        graph = Path(place) / "graph.xml"
         file.write_bytes(etree.tostring(as_2_1(tree)))
         environment = {"LC_ALL": "C", "TZ": "UTC", "PATH": os.environ["PATH"]}
         command = [

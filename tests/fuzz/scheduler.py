@@ -151,7 +151,8 @@ def golden(count: int, seed: int) -> Iterator[Case]:
     chosen = cases()
     for number in range(seed, seed + count):
         case = rng.choice(chosen)
-        name, args = case["name"], tuple(case["args"])
+        name = case["name"]
+        args = tuple(case["args"])
         tree = etree.parse(str(SCHEDULER_CASES / "xml" / f"{name}.xml")).getroot()
         if name not in agreed:
             agreed[name] = not peer.differences(tree, args)
@@ -191,7 +192,9 @@ def main() -> None:
     given = parser.parse_args()
     if shutil.which("crm_simulate") is None or not SCHEDULER_CASES.exists():
         raise SystemExit("crm_simulate, or the grader beside this checkout, is missing")
-    grades, found, seen = tuple(given.grade or GRADES), 0, 0
+    grades = tuple(given.grade or GRADES)
+    found = 0
+    seen = 0
     source = golden if given.golden else generated
     for name, tree, args in source(given.count, given.seed):
         seen += 1

@@ -41,7 +41,8 @@ def status_schema_text() -> str:
 
 def _schema_of(kind: Any, definitions: dict[str, Schema]) -> Schema:
     """Return the schema of *kind*, and add each `TypedDict` in it to *definitions*."""
-    origin, arguments = get_origin(kind), get_args(kind)
+    origin = get_origin(kind)
+    arguments = get_args(kind)
     if is_typeddict(kind):
         if kind.__name__ not in definitions:
             definitions[kind.__name__] = {}  # a resource can contain resources
@@ -63,7 +64,8 @@ def _schema_of(kind: Any, definitions: dict[str, Schema]) -> Schema:
 
 
 def _object_schema(kind: Any, definitions: dict[str, Schema]) -> Schema:
-    keys, descriptions = keys_of(kind), key_descriptions(kind)
+    keys = keys_of(kind)
+    descriptions = key_descriptions(kind)
     properties = {name: _schema_of(hint, definitions) for name, (hint, _) in keys.items()}
     for name, description in descriptions.items():
         properties[name] = {"description": description, **properties[name]}

@@ -251,8 +251,8 @@ def _language() -> Iterator[str]:
             (
                 "EXPRESSION",
                 "A comparison (ATTRIBUTE lt|gt|lte|gte|eq|ne VALUE), an existence test "
-                "(defined|not_defined ATTRIBUTE) or a date test (date lt|gt|in|spec ...). Expressions "
-                'can be combined with "and" or "or", and grouped with parentheses.',
+                "(defined|not_defined ATTRIBUTE) or a date test (date lt|gt|in|spec ...). "
+                'Expressions can be combined with "and" or "or", and grouped with parentheses.',
             ),
             (
                 "( A B )",

@@ -50,7 +50,8 @@ class Bmc:
     """The BMC of one machine; *stuck*, *lie* and *slow* are files in its directory."""
 
     def __init__(self, lab: Lab, machine: Machine) -> None:
-        self.lab, self.machine = lab, machine
+        self.lab = lab
+        self.machine = machine
         self.port = 6230 + machine.number
         self.place: Path = lab.place / f"bmc-{machine.name}"
         self._process: subprocess.Popen[bytes] | None = None

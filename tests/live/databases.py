@@ -41,7 +41,9 @@ class LabDatabase:
     def __init__(self, lab: Lab, *, is_hardened: bool = False) -> None:
         if not shutil.which(self.program, path=lab.environment["PATH"]):
             pytest.skip(f"needs the server of the recipe {self.recipe}")
-        self.lab, self.cluster, self.is_hardened = lab, Cluster(lab), is_hardened
+        self.lab = lab
+        self.cluster = Cluster(lab)
+        self.is_hardened = is_hardened
         self.acknowledged: dict[int, float] = {}
         self._numbers = itertools.count(1)
         lab.power_on()
@@ -109,7 +111,8 @@ class LabDatabase:
     def writing(self, step: str, host: str = SERVICE) -> Iterator[None]:
         """Write during *step*, which must lose no acknowledged row. Print the longest pause."""
         self.await_write(host)
-        is_over, first = threading.Event(), len(self.acknowledged) - 1
+        is_over = threading.Event()
+        first = len(self.acknowledged) - 1
 
         def keep_writing() -> None:
             while not is_over.wait(0.2):
@@ -152,11 +155,16 @@ class LabDatabase:
 
 
 class LabPostgresql(LabDatabase):
-    recipe, program, port = "postgresql", f"{BINDIR}/postgres", 5432
-    write, read, block = "INSERT INTO t VALUES ({})", "TABLE t", "SELECT pg_sleep(3600)"
+    recipe = "postgresql"
+    program = f"{BINDIR}/postgres"
+    port = 5432
+    write = "INSERT INTO t VALUES ({})"
+    read = "TABLE t"
+    block = "SELECT pg_sleep(3600)"
     refuse = "ALTER SYSTEM SET default_transaction_read_only = on; SELECT pg_reload_conf()"
     accept = "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf()"
-    account, sockets = "postgres", "/run/postgresql"
+    account = "postgres"
+    sockets = "/run/postgresql"
     unsupported = "wal_level = minimal"
 
     def client(self, host: str, statement: str) -> list[str]:
@@ -174,7 +182,9 @@ class LabPostgresql(LabDatabase):
                 self.empty(machine, "/var/lib/postgresql", owner="postgres")
                 machine.run("install -d -o postgres /run/postgresql")
             return ""
-        self.account, self.port, self.sockets = "daemon", 6543, "/srv/data"
+        self.account = "daemon"
+        self.port = 6543
+        self.sockets = "/srv/data"
         self.config = "/srv/data/postgresql.conf"
         for machine in self.lab.machines:
             self.empty(machine, "/srv", owner=self.account)
@@ -203,10 +213,16 @@ class LabPostgresql(LabDatabase):
 
 
 class LabRedis(LabDatabase):
-    recipe, program, port = "redis", PROGRAM, 6379
-    write, read, block = "SADD t {}", "SMEMBERS t", "BLPOP jobs 0"
-    refuse, accept = "CLIENT PAUSE 600000 WRITE", "CLIENT UNPAUSE"
-    config, unsupported = "/etc/redis/redis.conf", "tls-replication yes"
+    recipe = "redis"
+    program = PROGRAM
+    port = 6379
+    write = "SADD t {}"
+    read = "SMEMBERS t"
+    block = "BLPOP jobs 0"
+    refuse = "CLIENT PAUSE 600000 WRITE"
+    accept = "CLIENT UNPAUSE"
+    config = "/etc/redis/redis.conf"
+    unsupported = "tls-replication yes"
 
     def client(self, host: str, statement: str) -> list[str]:
         return f"redis-cli -e -h {host} -p {self.port} -a {PASSWORD} {statement}".split()
@@ -214,7 +230,8 @@ class LabRedis(LabDatabase):
     def install(self) -> str:
         lines = ["dir /var/lib/redis", f"requirepass {PASSWORD}", f"masterauth {PASSWORD}"]
         if self.is_hardened:
-            self.config, self.port = "/srv/cache.conf", 7001
+            self.config = "/srv/cache.conf"
+            self.port = 7001
             lines += ["dir /srv", f"port {self.port}", "rename-command REPLICAOF follow-me"]
             lines += (
                 f'rename-command {name} ""' for name in ("CONFIG", "SHUTDOWN", "SAVE", "KEYS")
@@ -227,21 +244,27 @@ class LabRedis(LabDatabase):
 
 
 class LabGalera(LabDatabase):
-    recipe, program = "galera", "mariabackup"
-    write, read, block = "INSERT INTO t VALUES ({})", "SELECT * FROM t", "DO SLEEP(3600)"
+    recipe = "galera"
+    program = "mariabackup"
+    write = "INSERT INTO t VALUES ({})"
+    read = "SELECT * FROM t"
+    block = "DO SLEEP(3600)"
     # A schema change stalls the commits on all servers. This one hashes for a while in each row.
     refuse = "ALTER TABLE slow ADD digest text AS (sha2(repeat(n, 2000000), 512)) STORED"
     accept = "DO 1"
-    config, unsupported = "/etc/mysql/mariadb.conf.d/61-galera.cnf", "binlog_format = statement"
+    config = "/etc/mysql/mariadb.conf.d/61-galera.cnf"
+    unsupported = "binlog_format = statement"
 
     def client(self, host: str, statement: str) -> list[str]:
         options = f"--no-defaults --skip-ssl --skip-reconnect -h {host} -uapp -p{PASSWORD} app -Nse"
         return ["mariadb", *options.split(), statement]
 
     def install(self) -> str:
-        data, socket = "/var/lib/mysql", "/run/mysqld/mysqld.sock"
+        data = "/var/lib/mysql"
+        socket = "/run/mysqld/mysqld.sock"
         if self.is_hardened:
-            data, socket = "/srv/data", "/srv/db.sock"
+            data = "/srv/data"
+            socket = "/srv/db.sock"
         for machine in self.lab.machines:
             self.empty(
                 machine, "/srv", "/var/lib/mysql", "/etc/mysql/mariadb.conf.d", owner="mysql"

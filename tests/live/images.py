@@ -35,14 +35,17 @@ def image() -> bytes:
             ("usr/lib/ocf/resource.d/lab/sql", (HERE / "sql_agent.sh").read_bytes()),
         ):
             member = tarfile.TarInfo(path)
-            member.mode, member.size = 0o755, len(content)
+            member.mode = 0o755
+            member.size = len(content)
             tar.addfile(member, io.BytesIO(content))
         for name in APPLETS:
             link = tarfile.TarInfo(f"bin/{name}")
-            link.type, link.linkname = tarfile.SYMTYPE, "busybox"
+            link.type = tarfile.SYMTYPE
+            link.linkname = "busybox"
             tar.addfile(link)
         for name in ("tmp", "run", "proc", "dev", "sys", "etc", "var"):
             folder = tarfile.TarInfo(name)
-            folder.type, folder.mode = tarfile.DIRTYPE, 0o755
+            folder.type = tarfile.DIRTYPE
+            folder.mode = 0o755
             tar.addfile(folder)
     return kept.getvalue()

@@ -66,7 +66,8 @@ class Machine:
     """One machine; see the module's paragraph."""
 
     def __init__(self, lab: Lab, number: int) -> None:
-        self.lab, self.number = lab, number
+        self.lab = lab
+        self.number = number
         self.name = f"n{number}"
         self.address = f"{NET}.{number}"
         self.space = f"{lab.name}-{self.name}"
@@ -93,7 +94,8 @@ class Machine:
         """Give it a network, with a cable to the switch."""
         self.place.mkdir(exist_ok=True)
         sh(["ip", "netns", "add", self.space])
-        plug, switch = f"p{self.number}", self.lab.switch
+        plug = f"p{self.number}"
+        switch = self.lab.switch
         sh(
             [
                 "ip",
@@ -281,7 +283,8 @@ class Lab:
         # Its namespaces are named by the process that made them, so that two labs can stand side
         # by side, and what a dead one left is known as such.
         self.name = name = f"{NAME}{os.getpid()}"
-        self.switch, self.outside = f"{name}-sw", f"{name}-out"
+        self.switch = f"{name}-sw"
+        self.outside = f"{name}-out"
         self.place = Path(tempfile.mkdtemp(prefix=f"pcsx-{name}-"))
         self.agents = self.place / "agents"
         self.lock = threading.RLock()
@@ -482,14 +485,17 @@ class Seen:
 
     def outage_s(self, since: float) -> float:
         """Return the longest time without an answer that began or went on after *since*."""
-        worst, gap, last = 0.0, None, 0.0
+        worst = 0.0
+        gap = None
+        last = 0.0
         for moment, answered in self.echoes:
             if not answered and gap is None:
                 gap = last or moment
             if answered:
                 if gap is not None and moment > since:
                     worst = max(worst, moment - gap)
-                gap, last = None, moment
+                gap = None
+                last = moment
         if gap is not None:
             worst = max(worst, self.echoes[-1][0] - gap)
         return worst
@@ -517,7 +523,8 @@ class Probe:
     """Asks an address from outside, and looks into the machines for who has it, until `stop`."""
 
     def __init__(self, lab: Lab, address: str) -> None:
-        self._lab, self._address = lab, address
+        self._lab = lab
+        self._address = address
         self._process = subprocess.Popen(
             ["ip", "netns", "exec", lab.outside, sys.executable, str(HERE / "probe.py"), address],
             stdout=subprocess.PIPE,

@@ -35,7 +35,8 @@ def main(address: str, device: str = "eth0") -> None:
     arp.bind((device, 0x0806))
     for each in (echo, arp):
         each.setblocking(False)
-    mine, ours = arp.getsockname()[4], socket.inet_aton("10.79.0.250")
+    mine = arp.getsockname()[4]
+    ours = socket.inet_aton("10.79.0.250")
     target = socket.inet_aton(address)
     question = b"\xff" * 6 + mine + struct.pack("!HHHBBH", 0x0806, 1, 0x0800, 6, 4, 1)
     question += mine + ours + bytes(6) + target

@@ -24,7 +24,8 @@ def main() -> int:
     parser.add_argument("-A", "--preempt-abort", action="store_true")
     for names in ("-d", "-T --prout-type", "-K --param-rk", "-S --param-sark"):
         parser.add_argument(*names.split())
-    given, me = parser.parse_args(), os.uname().nodename
+    given = parser.parse_args()
+    me = os.uname().nodename
     if given.V:
         return 0
     with Path(f"{given.d}.json").open("r+") as file:

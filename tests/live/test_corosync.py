@@ -17,7 +17,8 @@ from tests.live.lab import Lab, Machine, until
 pytestmark = pytest.mark.live
 
 CLIENT = Path(__file__).parents[1] / "corosync/cpg_client.py"
-NODE_LOST, DIED = 3, 5
+NODE_LOST = 3
+DIED = 5
 
 
 @pytest.fixture(scope="module")

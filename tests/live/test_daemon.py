@@ -80,7 +80,8 @@ class Writers:
     """One client on each machine that writes attributes, one after the other."""
 
     def __init__(self, made: Cluster, name: str) -> None:
-        self._made, self._name = made, name
+        self._made = made
+        self._name = name
         self._over = threading.Event()
         self.acknowledged: list[str] = []
         self._threads = [

@@ -40,7 +40,8 @@ def check_refused_writes_are_critical(database: LabDatabase) -> None:
 
 
 def check_planned_move_loses_nothing_and_ends_connections(database: LabDatabase) -> None:
-    holder, client = database.holder(), database.begin(database.block)
+    holder = database.holder()
+    client = database.begin(database.block)
     connections = f"ss -Htn state established state fin-wait-1 src {SERVICE}"
     try:
         until(lambda: holder.run(connections).out, PATIENCE_S, "the client is connected", 0.3)

@@ -105,10 +105,12 @@ def return_to_patroni(database: LabDatabase) -> None:
 )
 def test_patroni_cluster_is_adopted_without_a_copy_and_released():
     with Lab(3) as lab:
-        database, patroni = LabPostgresql(lab), Patroni(lab, TIMERS["default"])
+        database = LabPostgresql(lab)
+        patroni = Patroni(lab, TIMERS["default"])
         patroni.begin()
         patroni.wait_for_replicas()
-        database.sockets, primary = PLACE, patroni.primary()
+        primary = patroni.primary()
+        database.sockets = PLACE
         database.create_table(primary)
         scale = os.environ.get("PCSX_TEST_PGBENCH_SCALE", "1")
         database.run_program(primary, f"pgbench -i -s {scale} -h {PLACE} postgres")
@@ -136,7 +138,8 @@ def test_patroni_cluster_is_adopted_without_a_copy_and_released():
 
 def test_sentinel_set_is_adopted_without_a_restart_and_released():
     with Lab(3) as lab:
-        database, primary = LabRedis(lab), lab["n2"]
+        database = LabRedis(lab)
+        primary = lab["n2"]
         recipe = database.recipe_words(database.install())
         start = f"setpriv --reuid=redis --regid=redis --clear-groups {PROGRAM}"
         for machine in lab.machines:

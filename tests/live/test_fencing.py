@@ -253,7 +253,8 @@ BAD_ENDS = {
 def test_an_agent_that_ends_badly_fences_nobody_and_the_reason_is_told_without_secrets(
     made: Powered,
 ):
-    victim, before = other(made), len(made.lab.power_log)
+    victim = other(made)
+    before = len(made.lab.power_log)
     made.fencing()
     made.pcsx(f"stonith level add 1 {victim.name} power")
     for how, reason in BAD_ENDS.items():

@@ -54,7 +54,8 @@ def hosted() -> Iterator[Cluster]:
             text = Path(f"{machine.place}/root/etc/pcsx/pcsx.toml").read_text()
             text += f'agents_root = "{lab.place}/ocf"\n'
             machine.put("/etc/pcsx/pcsx.toml", text.encode())
-        every, lab.machines = lab.machines, lab.machines[:3]
+        every = lab.machines
+        lab.machines = lab.machines[:3]
         made.form()
         made.fencing()
         lab.machines = every
@@ -82,7 +83,8 @@ def test_a_guest_node_serves_and_is_named(hosted: Cluster):
 def test_a_guest_outlives_the_daemon_of_its_host(hosted: Cluster):
     hosted.settle()
     (name,) = hosted.where("vm")
-    host, before = hosted.lab[name], pids(hosted.lab["n4"])
+    host = hosted.lab[name]
+    before = pids(hosted.lab["n4"])
     at = next(machine for machine in hosted.lab.machines[:3] if machine is not host)
     hosted.lab.power_log.clear()
     host.run(f"kill -9 $(pgrep -P {hosted.daemon(host)} | head -n 1)")

@@ -57,7 +57,8 @@ def holders(lab: Lab) -> list[str]:
 def run_section(lab: Lab, heading: str) -> str:
     """Run the commands under *heading* on the machines that each block names; return stderr."""
     section = PAGE.partition(f"## {heading}\n")[2].partition("\n## ")[0]
-    master, errors = lab["n2"], ""
+    master = lab["n2"]
+    errors = ""
     places: dict[str, list[Machine]] = {
         "": [lab["n1"]],
         "each": lab.machines,
@@ -71,8 +72,10 @@ def run_section(lab: Lab, heading: str) -> str:
 
 
 def test_change_over_and_way_back_never_put_the_address_on_two_nodes(cluster: Cluster):
-    lab, fetch = cluster.lab, f"curl -sf -m 5 http://{SERVICE}/"
-    probe, began = lab.probe(SERVICE), time.time()
+    lab = cluster.lab
+    fetch = f"curl -sf -m 5 http://{SERVICE}/"
+    probe = lab.probe(SERVICE)
+    began = time.time()
     warnings = run_section(lab, "Change over")
     assert f"keepalived is running with {SERVICE} on n1, n2" in warnings
     until(lambda: cluster.where("nginx"), 60, "pcsx has started the service")
@@ -82,7 +85,8 @@ def test_change_over_and_way_back_never_put_the_address_on_two_nodes(cluster: Cl
     print(f"change-over: down for {seen.outage_s(began):.1f} s")
     assert not seen.doubled and not cluster.status()["failures"]
 
-    probe, began = lab.probe(SERVICE), time.time()
+    probe = lab.probe(SERVICE)
+    began = time.time()
     run_section(lab, "Go back to keepalived")
     until(lambda: holders(lab) == ["n2"], 60, "keepalived has elected n2")
     cluster.pcsx("resource refresh")

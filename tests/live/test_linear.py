@@ -52,7 +52,8 @@ class Clients:
 
     def __init__(self, made: Cluster) -> None:
         self.history: list[Operation] = []
-        self._lock, self._over = threading.Lock(), threading.Event()
+        self._lock = threading.Lock()
+        self._over = threading.Event()
         self._threads = [
             threading.Thread(target=self._go_on, args=(m,), daemon=True) for m in made.lab.machines
         ]
@@ -71,7 +72,8 @@ class Clients:
         return sum(isinstance(each, Change) and each.ended is not None for each in self.history)
 
     def _go_on(self, machine: Machine) -> None:
-        chance, number = random.Random(machine.name), 0
+        chance = random.Random(machine.name)
+        number = 0
         while not self._over.wait(PACE_S * (0.5 + chance.random())):
             number += 1
             key = f"r{len(self.history) // KEY_LASTS + chance.randrange(2)}"
@@ -94,7 +96,8 @@ class Clients:
         version = cib.version
         base = (version.admin_epoch, version.epoch, version.num_updates)
         wish = Commit(base, cib.digest, patch.to_bytes().decode(), "test", f"c-{new}", 1)
-        began, ended = time.monotonic(), None
+        began = time.monotonic()
+        ended = None
         try:
             client.call(wish)
             ended = time.monotonic()

@@ -16,7 +16,8 @@ def test_a_node_with_a_new_address_comes_back_and_the_log_has_it(count: int):
         made = Cluster(lab)
         made.form()
         made.pcsx("property set stonith-enabled=false")
-        first, last = lab["n1"], lab[f"n{count}"]
+        first = lab["n1"]
+        last = lab[f"n{count}"]
         refused = made.pcsx(f"cluster link update 0 {last.name}=192.0.2.77", first, check=False)
         assert "the address 192.0.2.77 is not assigned to any interface" in refused.err
         last.run(f"ip addr del {last.address}/24 dev eth0; ip addr add {NET}.33/24 dev eth0")

@@ -273,7 +273,8 @@ def lines_of(text: str) -> list[str]:
 def test_each_word_does_and_says_what_pcs_does(
     level: str, theirs: Theirs, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    peers, own = tmp_path / "theirs.xml", tmp_path / "own.xml"
+    peers = tmp_path / "theirs.xml"
+    own = tmp_path / "own.xml"
     peers.write_bytes(EMPTY)
     faults = []
     for line in STORIES[level].strip().splitlines():
@@ -350,11 +351,13 @@ def options(text: str) -> set[str]:
 def test_option_in_any_position_does_what_pcs_does(
     arguments: str, option: str, theirs: Theirs, tmp_path: Path
 ) -> None:
-    peers, own = tmp_path / "theirs.xml", tmp_path / "own.xml"
+    peers = tmp_path / "theirs.xml"
+    own = tmp_path / "own.xml"
     peers.write_bytes(EMPTY)
     for line in ("a ocf:pacemaker:Dummy --group g", "b ocf:pacemaker:Dummy"):
         assert theirs(["-f", str(peers), "resource", "create", *line.split()])["status"] == 0
-    before, words = peers.read_bytes(), arguments.split()
+    before = peers.read_bytes()
+    words = arguments.split()
     for at in range(len(words) + 1):
         moved = [*words[:at], *option.split(), *words[at:]]
         peers.write_bytes(before)

@@ -26,7 +26,8 @@ def served() -> Iterator[Cluster]:
         (lab.agents / "podman").chmod(0o755)
         made = Cluster(lab)
         lab["n4"].put("/etc/pcsx/image.tar", image())
-        every, lab.machines = lab.machines, lab.machines[:3]
+        every = lab.machines
+        lab.machines = lab.machines[:3]
         made.form()
         lab.machines = every
         made.fencing()
@@ -104,7 +105,8 @@ def containers(machine: Machine) -> str:
 
 
 def test_one_cut_path_touches_no_service(served: Cluster, figure: Figure):
-    lab, n5 = served.lab, served.lab["n5"]
+    lab = served.lab
+    n5 = served.lab["n5"]
     before = pids(n5)
     cut = lab.partition([lab[connected(served, "n5")]], [n5])
     n5.run("/run/pcsx/compat/crm_attribute -N n5 -n way -v relay -l reboot")
@@ -116,7 +118,8 @@ def test_one_cut_path_touches_no_service(served: Cluster, figure: Figure):
 
 def test_a_connection_moves_and_services_do_not_notice(served: Cluster, figure: Figure):
     n4 = served.lab["n4"]
-    old, before = connected(served, "n4"), pids(n4)
+    old = connected(served, "n4")
+    before = pids(n4)
     new = next(name for name in ("n1", "n2", "n3") if name != old)
     began = time.time()
     served.pcsx(f"resource move n4 {new}", served.lab[new])
@@ -129,7 +132,8 @@ def test_a_connection_moves_and_services_do_not_notice(served: Cluster, figure: 
 def test_loss_of_the_connection_host_stops_nothing(served: Cluster, figure: Figure):
     n4 = served.lab["n4"]
     n4.run("/run/pcsx/compat/crm_attribute -N n4 -n site -v east -l reboot")
-    host, before = served.lab[connected(served, "n4")], pids(n4)
+    host = served.lab[connected(served, "n4")]
+    before = pids(n4)
     served.settle()
     replicas = containers(n4)
     cut = host.power_off()
@@ -157,13 +161,15 @@ def test_a_remote_node_without_power_is_fenced_and_comes_back(served: Cluster, f
 
 
 def test_a_remote_node_that_is_cut_off_never_has_a_service_active_twice(served: Cluster):
-    lab, n5 = served.lab, served.lab["n5"]
+    lab = served.lab
+    n5 = served.lab["n5"]
     until(lambda: primaries(lab) == ["n5"], 60, "n5 is promoted")
     lab.power_log.clear()
     lab.partition(lab.machines[:4], [n5])
 
     def is_recovered() -> bool:
-        found, runs = primaries(lab), served.where("d2")
+        found = primaries(lab)
+        runs = served.where("d2")
         assert len(found) <= 1
         assert lab.power_log or runs in ([], ["n5"])
         return found == ["n4"] and runs not in ([], ["n5"])

@@ -129,7 +129,8 @@ def test_a_nodes_own_key_changes_under_load_without_a_change_of_view(three: Clus
     before = at_rest(three)
     chosen = next(machine for machine in three.lab.machines if machine is not three.dc())
     identity = chosen.path("/var/lib/pcsx/identity.key")
-    writers, old = Writers(three, "rekeyed"), identity.read_bytes()
+    writers = Writers(three, "rekeyed")
+    old = identity.read_bytes()
     until(lambda: len(writers.acknowledged) > 3, 60, "writes")
     three.pcsx(f"cluster nodekey rotate {chosen.name}")
     shown = len(writers.acknowledged)
@@ -298,7 +299,8 @@ def test_two_nodes_whose_fencing_acts_late_both_come_back(figure: Figure):
         made.web()
         made.wait_online(2)
         made.settle()
-        lab.comes_back, lab.late_s = True, 6.0
+        lab.comes_back = True
+        lab.late_s = 6.0
         probe = lab.probe(SERVICE)
         time.sleep(0.5)
         lab.partition(*([machine] for machine in lab.machines))

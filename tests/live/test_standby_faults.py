@@ -95,7 +95,8 @@ def taken(service: str, port: int) -> Fault:
 
 
 APACHE_SITE = "/etc/apache2/sites-available/000-default.conf"
-NGINX_CONF, HAPROXY_CFG = "/etc/nginx/own.conf", "/etc/haproxy/haproxy.cfg"
+NGINX_CONF = "/etc/nginx/own.conf"
+HAPROXY_CFG = "/etc/haproxy/haproxy.cfg"
 FAULTS = (
     edited("website", APACHE_SITE, "1i Bogus on", "Invalid command 'Bogus'"),
     hidden("website", "/usr/lib/apache2/modules/mod_alias.so", "mod_alias.so"),

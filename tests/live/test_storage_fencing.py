@@ -27,7 +27,8 @@ class Disk:
     """A block device that nobody opens, and the program that keeps its reservations."""
 
     def __init__(self, place: Path) -> None:
-        self.device, self.program = place / "disk", place / "persist"
+        self.device = place / "disk"
+        self.program = place / "persist"
         os.mknod(self.device, stat.S_IFBLK, os.makedev(240, 0))
         self._file = place / "disk.json"
         self.clear()
@@ -48,7 +49,8 @@ class Disk:
 @pytest.mark.parametrize("agent", PARAMETERS)
 def test_a_service_moves_only_after_its_node_has_lost_the_disk(agent: str):
     with Lab(3) as lab:
-        cluster, disk = Cluster(lab), Disk(lab.place)
+        cluster = Cluster(lab)
+        disk = Disk(lab.place)
         cluster.form()
         cluster.fencing()
         parameters = PARAMETERS[agent].format(program=disk.program)
@@ -61,7 +63,8 @@ def test_a_service_moves_only_after_its_node_has_lost_the_disk(agent: str):
         assert sorted(keys) == ["n1", "n2", "n3"] and len(set(keys.values())) == 3
 
         (name,) = cluster.where("data")
-        lost, other = lab[name], next(each for each in lab.machines if each.name != name)
+        lost = lab[name]
+        other = next(each for each in lab.machines if each.name != name)
         lost.cut_link()
         until(lambda: set(cluster.where("data", other)) - {name}, 90, "the service has moved")
         assert disk.keys() == {node: key for node, key in keys.items() if node != name}

@@ -90,7 +90,9 @@ class Site:
     """Three machines where Pacemaker runs services, and pcsx is waiting to join a cluster."""
 
     def __init__(self, lab: Lab) -> None:
-        self.lab, self.ours, self.theirs = lab, Cluster(lab), Pacemaker(lab)
+        self.lab = lab
+        self.ours = Cluster(lab)
+        self.theirs = Pacemaker(lab)
         for machine in lab.machines:
             machine.put("/etc/pcsx/nginx.conf", NGINX.encode())
             machine.put("/usr/local/bin/pcsx", COMMAND.encode(), 0o755)
@@ -199,7 +201,9 @@ def test_interrupted_takeover_is_completed_without_a_lost_node(site: Site):
 
 
 def test_dry_run_and_real_run_refuse_alike_while_pacemaker_runs(site: Site):
-    n1, n3, before = site.lab["n1"], site.lab["n3"], site.lives()
+    n1 = site.lab["n1"]
+    n3 = site.lab["n3"]
+    before = site.lives()
 
     def refused(text: str, options: str = "") -> None:
         for words in ("--dry-run", "--yes"):
@@ -229,7 +233,8 @@ def test_dry_run_and_real_run_refuse_alike_while_pacemaker_runs(site: Site):
 
 
 def test_finished_takeover_is_undone_with_the_current_configuration(site: Site):
-    n2, pcsx = site.lab["n2"], site.ours.pcsx
+    n2 = site.lab["n2"]
+    pcsx = site.ours.pcsx
     pcsx("cluster takeover --yes")
     pcsx("resource delete moved")
     pcsx(f"resource update vip ip={NET}.201")
@@ -256,7 +261,8 @@ def test_finished_takeover_is_undone_with_the_current_configuration(site: Site):
 
 
 def test_way_back_leaves_maintenance_on_if_pacemaker_would_stop_a_service(site: Site):
-    n1, pcsx = site.lab["n1"], site.ours.pcsx
+    n1 = site.lab["n1"]
+    pcsx = site.ours.pcsx
     pcsx("cluster takeover --yes")
     before = site.lives()
     # Under Pacemaker, every probe of a Dummy resource disables geo. A change to the running state
@@ -277,7 +283,8 @@ def test_way_back_leaves_maintenance_on_if_pacemaker_would_stop_a_service(site: 
 
 
 def test_way_back_names_a_lost_node_and_its_commands_work(site: Site):
-    n3, pcsx = site.lab["n3"], site.ours.pcsx
+    n3 = site.lab["n3"]
+    pcsx = site.ours.pcsx
     pcsx("cluster takeover --yes")
     pcsx("node standby n3 --wait=60")
     pcsx("cluster stop n3")
@@ -293,7 +300,8 @@ def test_way_back_names_a_lost_node_and_its_commands_work(site: Site):
 
 
 def test_pacemaker_that_is_started_later_suspends_management(site: Site):
-    n3, pcsx = site.lab["n3"], site.ours.pcsx
+    n3 = site.lab["n3"]
+    pcsx = site.ours.pcsx
 
     def dry_run() -> str:
         return pcsx("cluster takeover --dry-run", check=False).err

@@ -39,7 +39,8 @@ class Mixed(Cluster):
 
     def __init__(self, lab: Lab, old: int, released: Path) -> None:
         super().__init__(lab)
-        self.old, self.released = old, released
+        self.old = old
+        self.released = released
 
     def before(self, machine: Machine) -> str:
         """Return the words before a command of Python that choose the machine's version."""

@@ -132,7 +132,9 @@ def test_setup_finds_and_arms_all_watchdogs_or_creates_no_cluster():
     root = "/etc/pcsx/hardware"
     with Lab(3) as lab, contextlib.ExitStack() as stack:
         lab.environment["PCSX_TEST_WATCHDOG"] = root
-        cluster, first, dogs = Cluster(lab), lab.machines[0], []
+        cluster = Cluster(lab)
+        first = lab.machines[0]
+        dogs = []
 
         def add_watchdog(machine: Machine) -> None:
             machine.put(f"{root}/sys/class/watchdog/watchdog0/identity", b"i6300ESB timer")

@@ -19,7 +19,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 LENGTH = struct.Struct(">H")
-ETHERNET, IP, UDP = 14, 20, 8
+ETHERNET = 14
+IP = 20
+UDP = 8
 HEAD = ETHERNET + IP + UDP
 
 
@@ -35,7 +37,8 @@ def capture(file: str, seconds: float) -> int:
     """Keep what passes in *file*: length and frame, one after the other."""
     listener = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3))
     listener.settimeout(0.2)
-    end, kept = time.time() + seconds, []
+    end = time.time() + seconds
+    kept = []
     while time.time() < end:
         try:
             frame, (_, _, kind, *_) = listener.recvfrom(65535)
@@ -49,7 +52,9 @@ def capture(file: str, seconds: float) -> int:
 
 def frames(file: str) -> list[bytes]:
     """Return what `capture` kept."""
-    data, at, found = Path(file).read_bytes(), 0, []
+    data = Path(file).read_bytes()
+    at = 0
+    found = []
     while at < len(data):
         (length,) = LENGTH.unpack_from(data, at)
         found.append(data[at + 2 : at + 2 + length])
@@ -84,7 +89,8 @@ def damaged(frame: bytes, chance: random.Random) -> bytes:
 def play(packets: Iterator[bytes], seconds: float, rate: float) -> int:
     """Send frames by the plug of the machine that each is for, so many a second."""
     plugs: dict[int, socket.socket] = {}
-    began, sent = time.time(), 0
+    began = time.time()
+    sent = 0
     for frame in packets:
         now = time.time()
         if now > began + seconds:
@@ -125,7 +131,8 @@ def mdns(address: str, seconds: float, rate: float) -> int:
     sender.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton(address))
     sender.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, 255)
     service = b"\x0a_pcsx-node\x04_tcp\x05local\x00"
-    began, sent = time.time(), 0
+    began = time.time()
+    sent = 0
     while time.time() < began + seconds:
         label = b"forged-%d" % sent
         name = bytes((len(label),)) + label + service
@@ -143,7 +150,9 @@ def mdns(address: str, seconds: float, rate: float) -> int:
 
 def main(words: list[str]) -> int:
     """Do what the command line says."""
-    what, where, seconds = words[0], words[1], float(words[2])
+    what = words[0]
+    where = words[1]
+    seconds = float(words[2])
     match what:
         case "capture":
             return capture(where, seconds)

@@ -25,7 +25,8 @@ class Service:
     """The resource `app`. Its check notes each attempt, and misses on a node that has a file."""
 
     def __init__(self, cluster: DemoCluster, place: Path) -> None:
-        self.cluster, self.place = cluster, place
+        self.cluster = cluster
+        self.place = place
 
     def create(self, words: str = "ocf:pcsx:dummy", *options: str) -> None:
         self.cluster.must(f"resource create app {words} --wait=60")

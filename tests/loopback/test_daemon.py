@@ -138,7 +138,8 @@ def test_an_unknown_option_is_told_and_the_exit_status_is_64(tmp_path: Path):
 
 
 def test_the_watchdog_is_the_device_that_the_settings_name(tmp_path: Path):
-    device, file = tmp_path / "device", tmp_path / "pcsx.toml"
+    device = tmp_path / "device"
+    file = tmp_path / "pcsx.toml"
     os.mkfifo(device)
     file.write_text(f'name = "n1"\nwatchdog = "{device}"\nwatchdog_timeout = 30\n')
     reader = os.open(device, os.O_RDONLY | os.O_NONBLOCK)

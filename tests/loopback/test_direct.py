@@ -26,7 +26,8 @@ def received(cluster: Town) -> int:
 
 def wait_until_direct(cluster: Town) -> None:
     """Send messages at n2 until some come back without its heart."""
-    before, began = received(cluster), time.monotonic()
+    before = received(cluster)
+    began = time.monotonic()
     with Group("g", cluster["n2"].socket) as group:
         while received(cluster) < before + 20:
             in_time(began, 60, "messages take the direct path")

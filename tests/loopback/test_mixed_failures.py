@@ -48,7 +48,8 @@ class MixedCluster(Town):
 
     def __init__(self, place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         super().__init__(4)
-        self.monkeypatch, self.dir = monkeypatch, place / "services"
+        self.monkeypatch = monkeypatch
+        self.dir = place / "services"
         self.dir.mkdir()
         self.old = unpacked(place)
         self.installed = dict.fromkeys((*NODES, "n4"), self.old)

@@ -210,7 +210,8 @@ def test_watchers_see_all_of_it_and_no_command_goes_on_without_its_lock(
     group = begun(cluster, "n1", "group", "watch", "builders", "--json")
     store = begun(cluster, "n2", "store", "watch", "view.shared.", "--json")
     try:
-        received, changed = lines_of(group), lines_of(store)
+        received = lines_of(group)
+        changed = lines_of(store)
         assert received()["reason"] == "join"
         first = changed()
         assert first["entries"] == [] and first["resync"] is False

@@ -40,7 +40,9 @@ class Author:
     """One shell, with the values that it has read last and those that it has typed since."""
 
     def __init__(self, person):
-        self.person, self.read, self.typed = person, {}, {}
+        self.person = person
+        self.read = {}
+        self.typed = {}
 
     def follow(self, committed):
         """Return the names in conflict with *committed*; without any, it is read."""
@@ -57,8 +59,12 @@ class Author:
 
 class World:
     def __init__(self, town, place, authors):
-        self.town, self.place, self.authors = town, place, authors
-        self.committed, self.is_up, self.count = {}, True, 0
+        self.town = town
+        self.place = place
+        self.authors = authors
+        self.committed = {}
+        self.is_up = True
+        self.count = 0
 
     def settle(self):
         LiveSource(60).settle(120)
@@ -160,7 +166,8 @@ def world(tmp_path, capfd, monkeypatch):
     agent.parent.mkdir(parents=True)
     agent.write_text(AGENT)
     agent.chmod(0o755)
-    start, agents = subprocess.Popen, {"PCSX_AGENTS_ROOT": str(tmp_path / "ocf")}
+    start = subprocess.Popen
+    agents = {"PCSX_AGENTS_ROOT": str(tmp_path / "ocf")}
     monkeypatch.setattr(  # a demo's daemon gets no PCSX_ variable from its caller
         "subprocess.Popen",
         lambda words, env=os.environ, **more: start(words, env=env | agents, **more),
@@ -185,7 +192,9 @@ def world(tmp_path, capfd, monkeypatch):
 def test_nothing_typed_is_lost_and_the_plan_is_what_happens(world, seed):
     chance = Random(seed)
     for step in range(60 if seed else 36):
-        author, name, draw = chance.choice(world.authors), chance.choice("abc"), chance.random()
+        author = chance.choice(world.authors)
+        name = chance.choice("abc")
+        draw = chance.random()
         if step % 30 in (15, 20):
             world.switch()
         elif draw < 0.55:

@@ -21,7 +21,8 @@ class Stand:
     """A witness's daemon at an address of the town's net."""
 
     def __init__(self, place: Path, address: str) -> None:
-        self.place, self.address = place, address
+        self.place = place
+        self.address = address
         self.process: subprocess.Popen[bytes] | None = None
 
     def words(self, *words: str) -> list[str]:

@@ -138,7 +138,8 @@ class Cluster:
             "printf '127.0.0.1 localhost\\n127.0.1.1 %s\\n' $(hostname) >/etc/hosts; "
             "rm -f /etc/resolv.conf"
         )
-        shown, accepted = "", []
+        shown = ""
+        accepted = []
         with ThreadPoolExecutor() as threads:
             for where, line in commands:
                 if where == "each":

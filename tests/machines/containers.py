@@ -68,7 +68,8 @@ _spec.loader.exec_module(rig)
 
 def start(node: str) -> None:
     """Switch a machine on; its disk is as it was, or new."""
-    home, number = rig.DIR / node, node.removeprefix("n")
+    home = rig.DIR / node
+    number = node.removeprefix("n")
     for name in ("root", "written", "work", "groups"):
         (home / name).mkdir(parents=True, exist_ok=True)
     with (rig.DIR / "rig.json").open() as file:
@@ -129,5 +130,6 @@ def _first_process(outer: int) -> str:
 if __name__ == "__main__":
     for program in ("unshare", "ip"):
         assert shutil.which(program), f"needs {program}"
-    rig.start, rig.kill = start, kill
+    rig.start = start
+    rig.kill = kill
     rig.main()

@@ -74,13 +74,15 @@ class EmulatedCluster:
     """Copies of the Debian in *root*. A machine that is reset stays off; a kernel panic hangs."""
 
     def __init__(self, root: Path, place: Path) -> None:
-        self._place, self.shared_output = place, place / "shared-output"
+        self._place = place
+        self.shared_output = place / "shared-output"
         self.machines: dict[int, emulated.EmulatedMachine] = {}
         self.isolated: set[int] = set()
         """The hub drops the frames from and to these machines."""
         self._processes: dict[int, subprocess.Popen] = {}
         self._cables: dict[int, socket.socket] = {}
-        self._sockets, self._send_lock = contextlib.ExitStack(), threading.Lock()
+        self._sockets = contextlib.ExitStack()
+        self._send_lock = threading.Lock()
         self._kernel, modules = kernel()
         emulated.prepare_root(root)
         emulated.write_initrd(place, modules)
@@ -97,7 +99,8 @@ class EmulatedCluster:
     def power_on(self, number: int, *, has_watchdog: bool = True) -> None:
         """Boot a machine. Its enabled services start too."""
         watchdog = ["-device", "i6300esb"] if has_watchdog else []
-        (port, guest_port), (cable, guest_cable) = socket.socketpair(), socket.socketpair()
+        port, guest_port = socket.socketpair()
+        cable, guest_cable = socket.socketpair()
         self._sockets.enter_context(port).settimeout(emulated.TIMEOUT_S)
         place = self._place
         with guest_port, guest_cable:

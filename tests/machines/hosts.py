@@ -93,7 +93,8 @@ class HypervisorHosts:
     """The guests on *machines*, seen from outside."""
 
     def __init__(self, machines: Machines) -> None:
-        self.machines, self.shared = machines, machines.place / ".shared"
+        self.machines = machines
+        self.shared = machines.place / ".shared"
 
     def prepare(self, *, stand_in: bool = False) -> None:
         """Give the hosts a bridge, and either the guests' image or the stand-in for libvirt."""
@@ -182,7 +183,8 @@ def main(verb: str = "", *words: str) -> int:
             os.environ["PCSX_TEST_KEEP"] = "1"
             if machines.place.exists():
                 sys.exit(f"the hosts exist already in {machines.place}")
-            stand_in, directory = "--stand-in" in options, Path(tempfile.mkdtemp())
+            stand_in = "--stand-in" in options
+            directory = Path(tempfile.mkdtemp())
             with hypervisor_cluster(package(directory), name, stand_in=stand_in):
                 if not stand_in and "--bare" not in options:
                     hosts.start_libvirt()

@@ -78,7 +78,8 @@ def image(release: int = RELEASE, packages: str = "") -> Path:
             (PACKAGES, *files),
             lambda root: _run(rig / "machines.py", "image", root, *words),
         )
-    base, names = image(release), sorted(packages.split())
+    base = image(release)
+    names = sorted(packages.split())
 
     def extend(root: Path) -> None:
         _run("cp", "--archive", "--reflink=auto", base, root)

@@ -43,7 +43,9 @@ class PacemakerSite:
     """Commands run on n1. A two-node cluster is n1 and n3, and has n2 for its quorum device."""
 
     def __init__(self, machines: Machines) -> None:
-        self.machines, self.nodes, self._conf = machines, (), ""
+        self.machines = machines
+        self.nodes = ()
+        self._conf = ""
         for name in ("pcsx", "contrib", "completions", "man"):
             shutil.copytree(ROOT / name, machines.place / ".shared" / name, dirs_exist_ok=True)
         machines.everywhere("echo /shared >/usr/lib/python3/dist-packages/pcsx.pth")
@@ -69,7 +71,8 @@ class PacemakerSite:
             self.machines.power_on("n3")
             until(lambda: self.run("echo on", "n3", check=False) == "on\n", 120, "n3 is on")
         if conf != self._conf:
-            self.nodes, self._conf = tuple(re.findall(r"\nname: (\w+)", conf)), conf
+            self.nodes = tuple(re.findall(r"\nname: (\w+)", conf))
+            self._conf = conf
             self._reset()
         units = "pacemaker corosync-qdevice" if QDEVICE in conf else "pacemaker"
         self.run("systemctl start corosync-qnetd", "n2")

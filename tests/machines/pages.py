@@ -74,7 +74,8 @@ def follow(cluster: Cluster, commands: list[tuple[str, str]]) -> str:
     The machines reach no mirror. So `apt install` only proves that the image has the packages, and
     enables and starts their units, as Debian does.
     """
-    machines, output = cluster.machines, ""
+    machines = cluster.machines
+    output = ""
     for where, line in commands:
         named = {"": machines.nodes[:1], "each": machines.nodes, "others": machines.nodes[1:]}
         packages = re.fullmatch(r"sudo apt install ([^#]*).*", line)
@@ -96,7 +97,8 @@ class Visitor:
     def __init__(self, attempt: Callable[[], object], pause_s: float = 0.1) -> None:
         self.successes: list[float] = []
         """The time of each success."""
-        self._attempt, self._pause_s = attempt, pause_s
+        self._attempt = attempt
+        self._pause_s = pause_s
         self._ends, self._thread = threading.Event(), threading.Thread(target=self._visit)
 
     def __enter__(self) -> Visitor:

@@ -24,7 +24,8 @@ class Database:
     """The recipe's database `db` on a cluster of machines."""
 
     def __init__(self, cluster: Cluster) -> None:
-        self.cluster, self.machines = cluster, cluster.machines
+        self.cluster = cluster
+        self.machines = cluster.machines
 
     def sql(self, node: str, text: str, database: str = "app") -> str:
         """Run SQL on one server as the superuser; return the output, or nothing if it fails."""
@@ -80,7 +81,8 @@ class Writer:
         pause_s: float = 0.05,
         retry_s: float = 0.5,
     ) -> None:
-        self._pause_s, self._retry_s = pause_s, retry_s
+        self._pause_s = pause_s
+        self._retry_s = retry_s
         self.acknowledged: dict[int, float] = {}
         """When each row was acknowledged."""
         self.last_acknowledged = 0.0
@@ -174,7 +176,8 @@ class SingleSession:
 
     def _write(self) -> None:
         while not self._ends.wait(0.01):
-            id, began = next(_IDS), time.monotonic()
+            id = next(_IDS)
+            began = time.monotonic()
             with contextlib.suppress(BrokenPipeError):
                 self._psql.stdin.write(f"INSERT INTO seen VALUES ({id}) RETURNING id;\n")
                 self._psql.stdin.flush()

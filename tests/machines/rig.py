@@ -132,8 +132,11 @@ class Machines:
         disk: str = "0",
         memory: str = "384M",
     ) -> None:
-        self.bare, self.release = bare, release
-        self._packages, self._disk, self._memory = packages, disk, memory
+        self.bare = bare
+        self.release = release
+        self._packages = packages
+        self._disk = disk
+        self._memory = memory
         self._program = LIGHT_RIG if light else RIG
         self.nodes = [f"n{number}" for number in range(1, count + 1)]
         # Test files that run side by side may ask for machines of the same name.
@@ -306,7 +309,8 @@ class Machines:
                 ) from error
         out, has_ended, status = b"".join(parts).rpartition(b"\0")
         if not has_ended:  # the machine lost its power in the middle of the answer
-            out, status = status, b""
+            out = status
+            status = b""
         ran = Ran(int(status or 255), out.decode(errors="replace"))
         if check and ran.status:
             raise waiting.failure_of(ran.status)(f"{node}: {line}: {ran.status}: {ran.out[-3000:]}")

@@ -127,7 +127,8 @@ def test_commands_change_nothing_and_run_no_agent(site: PacemakerSite):
     site.configure(**WITH_DATABASE)
     files = "/etc /var/lib/pacemaker /var/lib/corosync /run/*.state /run/agents.log /root"
     snapshot = f"cibadmin -Q; find {files} -printf '%p %i %s %C@\\n'; pidof pacemakerd corosync"
-    dc, before = site.dc(), site.machines.everywhere(snapshot)
+    dc = site.dc()
+    before = site.machines.everywhere(snapshot)
     for words in (
         "status --check",
         "cluster check",
@@ -156,7 +157,8 @@ def test_prediction_comes_true(site: PacemakerSite, name: str):
     site.configure(**scenario.parts)
     site.run(scenario.command, scenario.node)
     site.wait_until_idle()
-    before, answer = site.services(), site.ask("cluster check")
+    before = site.services()
+    answer = site.ask("cluster check")
     print(answer["text"])
     loss = answer["data"]["losses"][-1]
     assert "n3" in before.values() and scenario.down <= before.keys()
@@ -176,7 +178,8 @@ def test_prediction_comes_true(site: PacemakerSite, name: str):
 def check_explanations(site: PacemakerSite, target: str) -> None:
     dc = site.dc()
     (other,) = {"n1", "n2"} - {dc}
-    moved, fenced = site.ask("why --moved web", dc), site.ask("why --fenced n3", dc)
+    moved = site.ask("why --moved web", dc)
+    fenced = site.ask("why --fenced n3", dc)
     print(moved["text"], fenced["text"], site.ask("history", dc)["text"], sep="\n\n")
     assert (moved["data"]["source"], moved["data"]["target"]) == (["n3"], [target])
     assert "not stored" not in moved["text"]

@@ -37,13 +37,12 @@ def is_active(cluster: Cluster, unit: str) -> bool:
 
 
 def test_postgresql_leaves_its_unit_and_returns_to_it(cluster: Cluster):
-    machines, database = cluster.machines, Database(cluster)
+    machines = cluster.machines
+    database = Database(cluster)
     version = cluster.run("ls /etc/postgresql").strip()
-    unit, data, files = (
-        f"postgresql@{version}-main",
-        f"/var/lib/postgresql/{version}/main",
-        f"/etc/postgresql/{version}/main",
-    )
+    unit = f"postgresql@{version}-main"
+    data = f"/var/lib/postgresql/{version}/main"
+    files = f"/etc/postgresql/{version}/main"
     machines.everywhere(f"printf '%s\\n' {shlex.join(ACCESS)} >>{files}/pg_hba.conf")
     machines.everywhere(f"systemctl disable --now postgresql {unit}; mv {data} {data}.old", ["n2"])
     cluster.run(f"systemctl enable postgresql && systemctl restart {unit}")
@@ -72,7 +71,9 @@ def test_postgresql_leaves_its_unit_and_returns_to_it(cluster: Cluster):
 
 
 def test_unit_does_not_restart_an_adopted_redis(cluster: Cluster):
-    machines, unit, client = cluster.machines, "redis-server", f"redis-cli -h {NET}.85"
+    machines = cluster.machines
+    unit = "redis-server"
+    client = f"redis-cli -h {NET}.85"
     settings = shlex.join(["bind * -::*", "protected-mode no"])
     machines.everywhere(f"printf '%s\\n' {settings} >>/etc/redis/redis.conf")
     cluster.run(f"systemctl disable --now {unit}", "n2")

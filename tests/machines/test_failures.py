@@ -28,7 +28,8 @@ def whole(cluster: Cluster) -> Iterator[None]:
 
 
 def test_power_cut_of_the_leader(cluster: Cluster, figure: Figure):
-    leader, before = cluster.dc(), cluster.fenced()
+    leader = cluster.dc()
+    before = cluster.fenced()
     began = time.monotonic()
     cluster.machines.cut_power(leader)
     until(lambda: cluster.dc() not in ("", leader), PATIENCE_S, "another node leads")
@@ -38,7 +39,8 @@ def test_power_cut_of_the_leader(cluster: Cluster, figure: Figure):
 
 
 def test_power_cut_of_the_primary_loses_no_data(cluster: Cluster, figure: Figure):
-    primary, replica = cluster.place("db", "Promoted"), cluster.place("db", "Unpromoted")
+    primary = cluster.place("db", "Promoted")
+    replica = cluster.place("db", "Unpromoted")
     cluster.run("redis-cli -e set told before", primary)
     until(
         lambda: cluster.run("redis-cli get told", replica).strip() == "before",
@@ -89,7 +91,8 @@ def test_stop_of_the_daemon_moves_its_services(cluster: Cluster, figure: Figure)
 
 
 def test_restart_of_the_daemon_while_services_run(cluster: Cluster, figure: Figure):
-    active, before = cluster.place("nginx"), cluster.fenced()
+    active = cluster.place("nginx")
+    before = cluster.fenced()
     with Client(cluster.machines, WEB) as client:
         until(lambda: client.last, 60, "the service answers before the scenario")
         cluster.run("systemctl restart pcsx", active)

@@ -41,7 +41,8 @@ class Site:
     """README.md's playbook with the template and inventory of the collection's README."""
 
     def __init__(self, machines: Machines, package: Path, place: Path) -> None:
-        self.machines, self.place = machines, place
+        self.machines = machines
+        self.place = place
         text = (COLLECTION / "README.md").read_text()
         blocks = re.findall(r"^```(\w+)\n(.*?)^```", text, re.S | re.M)
         files = {name: next(b for b in blocks if b[0] == kind)[1] for name, kind in FILES.items()}

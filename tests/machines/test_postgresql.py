@@ -76,7 +76,8 @@ def test_the_recipe_is_repeated_without_a_change_and_shows_no_password(database:
 def test_a_switchover_keeps_the_former_primary_as_a_replica(
     database: Database, writer: Writer, figure: Figure
 ):
-    before, began = database.primary(), time.monotonic()
+    before = database.primary()
+    began = time.monotonic()
     target = others(database, before)[0]
     database.cluster.run(f"pcsx resource move db {target} --promoted --wait")
     writer.wait_for_a_row()
@@ -90,7 +91,8 @@ def test_a_switchover_keeps_the_former_primary_as_a_replica(
 def test_a_primary_that_lost_power_is_replaced_and_rejoins(
     database: Database, writer: Writer, figure: Figure
 ):
-    lost, began = database.primary(), time.monotonic()
+    lost = database.primary()
+    began = time.monotonic()
     with database.machines.unplugged(lost):
         writer.wait_for_a_row()
         figure("PostgreSQL", "no write after a power cut", writer.longest_gap_s(began))
@@ -98,7 +100,8 @@ def test_a_primary_that_lost_power_is_replaced_and_rejoins(
 
 
 def test_a_primary_with_rows_of_its_own_is_rewound(database: Database, writer: Writer):
-    lost, machines = database.primary(), database.machines
+    lost = database.primary()
+    machines = database.machines
     for node in others(database, lost):
         machines.run(node, "kill -STOP $(pgrep -f '[w]alreceiver')")
     machines.run(lost, "kill -STOP $(pgrep -f '[w]alsender')")
@@ -115,7 +118,8 @@ def test_a_primary_with_rows_of_its_own_is_rewound(database: Database, writer: W
 def test_a_replica_that_is_behind_fetches_the_rest_before_its_promotion(
     database: Database, writer: Writer
 ):
-    lost, machines = database.primary(), database.machines
+    lost = database.primary()
+    machines = database.machines
     behind, ahead = others(database, lost)
     database.cluster.run(
         f"pcsx constraint location db rule constraint-id=second role=Promoted score=500 "
@@ -137,7 +141,8 @@ def test_a_replica_that_is_behind_fetches_the_rest_before_its_promotion(
 def test_nobody_is_promoted_while_the_only_node_with_all_commits_is_away(
     database: Database, writer: Writer
 ):
-    alone, cluster = database.primary(), database.cluster
+    alone = database.primary()
+    cluster = database.cluster
     replicas = others(database, alone)
     cluster.run(f"pcsx node standby {' '.join(replicas)} --wait")
     until(
@@ -157,7 +162,8 @@ def test_nobody_is_promoted_while_the_only_node_with_all_commits_is_away(
 def test_a_replica_without_its_directory_is_copied_and_a_foreign_one_is_kept(
     database: Database, writer: Writer
 ):
-    node, cluster = others(database, database.primary())[0], database.cluster
+    node = others(database, database.primary())[0]
+    cluster = database.cluster
     cluster.run(f"pcsx node standby {node} --wait")
     cluster.run(f"rm -r {DATA} && cp -a /var/lib/postgresql/*/main {DATA}", node)
     cluster.run(f"pcsx node unstandby {node}")
@@ -172,7 +178,8 @@ def test_a_replica_without_its_directory_is_copied_and_a_foreign_one_is_kept(
 def test_a_replica_with_a_damaged_log_is_copied_anew_whatever_its_language(
     database: Database, writer: Writer
 ):
-    node, cluster = others(database, database.primary())[0], database.cluster
+    node = others(database, database.primary())[0]
+    cluster = database.cluster
     cluster.run(f"pcsx node standby {node} --wait")
     cluster.run("ln -sfn C.utf8 /usr/lib/locale/de_DE.utf8", node)
     cluster.run(f"echo \"lc_messages = 'de_DE.UTF-8'\" >>{DATA}/postgresql.conf", node)
@@ -184,7 +191,8 @@ def test_a_replica_with_a_damaged_log_is_copied_anew_whatever_its_language(
 
 
 def test_a_copy_that_does_not_start_is_not_made_again(database: Database, writer: Writer):
-    primary, cluster = database.primary(), database.cluster
+    primary = database.primary()
+    cluster = database.cluster
     node = others(database, primary)[0]
     cluster.run(f"pcsx node standby {node} --wait")
     cluster.run(f"echo 'shared_buffers = many' >>{DATA}/postgresql.conf", primary)
@@ -199,7 +207,8 @@ def test_a_copy_that_does_not_start_is_not_made_again(database: Database, writer
 def test_a_copy_whose_source_loses_power_goes_on_from_the_next_primary(
     database: Database, writer: Writer
 ):
-    lost, cluster = database.primary(), database.cluster
+    lost = database.primary()
+    cluster = database.cluster
     node = others(database, lost)[0]
     cluster.run(f"pcsx node standby {node} --wait")
     cluster.run("kill -STOP $(pgrep -f '[c]heckpointer')", lost)  # the copy waits for it
@@ -213,7 +222,9 @@ def test_a_copy_whose_source_loses_power_goes_on_from_the_next_primary(
 def test_a_primary_whose_disk_is_full_does_not_keep_the_others_waiting(
     database: Database, writer: Writer
 ):
-    full, cluster, log = database.primary(), database.cluster, f"{DATA}/pg_wal"
+    full = database.primary()
+    cluster = database.cluster
+    log = f"{DATA}/pg_wal"
     cluster.run("pcsx resource disable db --wait")
     size = f"$(($(du -sm {log} | cut -f1) + 8))m"
     move = f"mount -t tmpfs -o size={size} tmpfs /mnt && cp -a {log}/. /mnt"
@@ -227,7 +238,8 @@ def test_a_primary_whose_disk_is_full_does_not_keep_the_others_waiting(
 
 
 def test_a_killed_primary_and_a_loss_of_all_power_need_no_hand(database: Database, writer: Writer):
-    machines, fenced = database.machines, database.cluster.fenced()
+    machines = database.machines
+    fenced = database.cluster.fenced()
     machines.run(database.primary(), f"kill -KILL $(head -1 {DATA}/postmaster.pid)")
     until(lambda: database.cluster.status()["failures"], PATIENCE_S, "the crash is seen")
     database.wait_until_whole()
@@ -242,7 +254,8 @@ def test_a_killed_primary_and_a_loss_of_all_power_need_no_hand(database: Databas
 def test_an_async_switchover_loses_nothing_while_another_replica_is_stuck(
     database: Database, writer: Writer
 ):
-    cluster, before = database.cluster, database.primary()
+    cluster = database.cluster
+    before = database.primary()
     stuck, target = others(database, before)
     cluster.run("pcsx resource update db-server mode=async --wait")
     until(lambda: "asynchronous" in database.health()[before], PATIENCE_S, "the mode applies")
@@ -258,7 +271,8 @@ def test_an_async_switchover_loses_nothing_while_another_replica_is_stuck(
 
 
 def test_strict_writes_wait_for_a_replica_and_force_promotes_one_that_is_behind(database: Database):
-    cluster, alone = database.cluster, database.wait_until_whole()
+    cluster = database.cluster
+    alone = database.wait_until_whole()
     replicas = others(database, alone)
     cluster.run("pcsx resource update db-server mode=strict --wait")
     cluster.run(f"pcsx node standby {' '.join(replicas)} --wait")
@@ -287,7 +301,8 @@ def test_strict_writes_wait_for_a_replica_and_force_promotes_one_that_is_behind(
 
 
 def test_an_existing_database_is_adopted(database: Database):
-    cluster, machines = database.cluster, database.machines
+    cluster = database.cluster
+    machines = database.machines
     cluster.run("pcsx resource delete db-ip db --wait")
     version = cluster.run("ls /etc/postgresql").strip()
     cluster.run(f"systemctl start postgresql@{version}-main")

@@ -18,8 +18,10 @@ from tests.machines.rig import until
 
 pytestmark = pytest.mark.live
 
-MAIN, BACKUP = "services/postgresql", "services/postgresql-backup-upgrade"
-FAILOVER, SETTINGS = "services/postgresql-failover", "services/postgresql-settings"
+MAIN = "services/postgresql"
+BACKUP = "services/postgresql-backup-upgrade"
+FAILOVER = "services/postgresql-failover"
+SETTINGS = "services/postgresql-settings"
 DATA = "/var/lib/postgresql/db"
 STARTED = "SELECT pg_postmaster_start_time()"
 EXISTING = f"""set -e; cd /; bin=/usr/lib/postgresql/15/bin
@@ -100,7 +102,8 @@ def database(adopted: Database, request: pytest.FixtureRequest) -> Iterator[Data
 
 @pytest.mark.parametrize("database", ["15", "17"], indirect=True)
 def test_slots_survive_a_failover_or_status_warns(database: Database):
-    cluster, syncs = database.cluster, version_of(database) == "17"
+    cluster = database.cluster
+    syncs = version_of(database) == "17"
     slots = (
         "SELECT slot_name FROM pg_replication_slots WHERE slot_name !~ '^pcsx' AND NOT temporary"
     )
@@ -136,7 +139,8 @@ def test_slots_survive_a_failover_or_status_warns(database: Database):
 
 
 def test_limits_are_raised_and_lowered_without_a_switchover(database: Database):
-    cluster, started = database.cluster, everywhere(database, STARTED)
+    cluster = database.cluster
+    started = everywhere(database, STARTED)
     history = "pcsx history --all | grep -c 'db-ip' || :"
     events = cluster.run(history)
     refused = database.machines.run("n2", "pcsx postgresql set work_men=1MB", check=False)
@@ -176,7 +180,8 @@ def test_rules_survive_a_switchover_and_differing_files_are_reported(database: D
 
 
 def test_synchronous_standbys_are_counted_and_excluded_without_a_restart(database: Database):
-    cluster, started = database.cluster, everywhere(database, STARTED)
+    cluster = database.cluster
+    started = everywhere(database, STARTED)
     two, exclude = section(FAILOVER, "Synchronous standbys")
     follow(cluster, [two])
     wait_for_health(database, "n1", "synchronous to n2, n3 (any 2)")
@@ -218,7 +223,8 @@ def test_point_in_time_recovery_across_a_switchover(database: Database):
     run_section(database, BACKUP, "Take a backup")
     promote(database, "n2")
     database.sql("n2", "INSERT INTO seen VALUES (-8)")
-    rows, target = database.rows("n2"), database.sql("n2", "SELECT clock_timestamp()")
+    rows = database.rows("n2")
+    target = database.sql("n2", "SELECT clock_timestamp()")
     database.sql("n2", "TRUNCATE seen")
     run_section(database, BACKUP, "Point-in-time recovery", **{"2026-03-01 14:30:00+00": target})
     assert database.wait_until_whole() == "n1"

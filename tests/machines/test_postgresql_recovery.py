@@ -15,7 +15,8 @@ pytestmark = pytest.mark.live
 def test_replica_promoted_by_hand_is_kept_until_it_is_told_to_rejoin(
     database: Database, writer: Writer
 ):
-    primary, cluster = database.primary(), database.cluster
+    primary = database.primary()
+    cluster = database.cluster
     node = others(database, primary)[0]
     promote = "psql -d app -c 'SELECT pg_promote()' -c 'INSERT INTO seen VALUES (-4)'"
     cluster.run(f"cd /; runuser -u postgres -- {promote}", node)
@@ -29,7 +30,8 @@ def test_replica_promoted_by_hand_is_kept_until_it_is_told_to_rejoin(
 def test_reinit_keeps_the_old_directory_with_its_tablespace_and_wal(
     database: Database, writer: Writer
 ):
-    primary, cluster = database.primary(), database.cluster
+    primary = database.primary()
+    cluster = database.cluster
     node = others(database, primary)[0]
     cluster.machines.everywhere("install -d -o postgres /srv/space /srv/wal")
     database.sql(primary, "CREATE TABLESPACE space LOCATION '/srv/space'")
@@ -78,7 +80,9 @@ def test_database_returns_from_a_blackout_amid_subtransactions(database: Databas
 
 
 def test_standby_that_cannot_open_is_promoted_by_the_manual(database: Database):
-    cluster, machines, lost = database.cluster, database.machines, database.wait_until_whole()
+    cluster = database.cluster
+    machines = database.machines
+    lost = database.wait_until_whole()
     first, second = others(database, lost)
     rows = database.rows(lost)
     crash_amid_subtransactions(database, lost)
@@ -89,7 +93,8 @@ def test_standby_that_cannot_open_is_promoted_by_the_manual(database: Database):
     def output(command: str) -> str:
         return machines.run(first, command, check=False).out
 
-    status, promote = "pcsx postgresql status", f"pcsx postgresql promote {first}"
+    status = "pcsx postgresql status"
+    promote = f"pcsx postgresql promote {first}"
     until(
         lambda: output(status).count("cannot accept connections") == 2,
         PATIENCE_S,
@@ -106,7 +111,9 @@ def test_standby_that_cannot_open_is_promoted_by_the_manual(database: Database):
 
 
 def test_forced_promotion_shows_the_loss_and_saves_the_lost_wal(database: Database):
-    cluster, machines, alone = database.cluster, database.machines, database.wait_until_whole()
+    cluster = database.cluster
+    machines = database.machines
+    alone = database.wait_until_whole()
     first, second = others(database, alone)
     cluster.run(f"pcsx node standby {first} --wait")
     assert database.sql(alone, "INSERT INTO seen VALUES (-5) RETURNING id") == "-5"
@@ -128,7 +135,8 @@ def test_forced_promotion_shows_the_loss_and_saves_the_lost_wal(database: Databa
 
 
 def test_old_record_is_not_restored_and_promotes_nobody_if_it_is_put_back(database: Database):
-    cluster, former = database.cluster, database.wait_until_whole()
+    cluster = database.cluster
+    former = database.wait_until_whole()
     cluster.run("pcsx config backup /root/old")
     old = cluster.run("pcsx configure get-property db-server-record").strip()
     cluster.run(f"pcsx node standby {former} --wait")

@@ -55,7 +55,8 @@ def is_sound(web: Cluster) -> bool:
 
 
 def test_a_sound_cluster_shows_no_warning_through_checks_and_a_drill(web: Cluster):
-    seen, began = [], time.monotonic()
+    seen = []
+    began = time.monotonic()
     minutes = float(os.environ.get("PCSX_TEST_CALM_MINUTES", "2"))
     with repeated(lambda: seen.extend(web.status()["problems"]), 1):
         assert "move website to" in web.run(of_manual("--dry-run"))
@@ -68,7 +69,8 @@ def test_a_sound_cluster_shows_no_warning_through_checks_and_a_drill(web: Cluste
 
 
 def test_a_broken_configuration_on_the_other_nodes_fails_the_drill(web: Cluster):
-    home, drill = web.place("nginx"), of_manual("--json")
+    home = web.place("nginx")
+    drill = of_manual("--json")
     others = [node for node in web.machines.nodes if node != home]
     sound_steps = json.loads(web.run(drill))["data"]["steps"]
 
@@ -97,7 +99,8 @@ def test_a_broken_configuration_on_the_other_nodes_fails_the_drill(web: Cluster)
 
 
 def test_a_drill_fences_the_other_nodes(web: Cluster):
-    home, before = web.place("nginx"), len(web.fenced())
+    home = web.place("nginx")
+    before = len(web.fenced())
     at = next(node for node in web.machines.nodes if node != home)
     print(shown := web.run(of_manual("--fence --yes"), at))
     assert f"pcsx drill --fence --node={at}" in shown and "The drill passed" in shown
@@ -105,7 +108,8 @@ def test_a_drill_fences_the_other_nodes(web: Cluster):
 
 
 def test_a_rolling_reboot_typed_on_all_nodes_never_has_two_away(web: Cluster):
-    machines, away = web.machines, []
+    machines = web.machines
+    away = []
 
     def look() -> None:
         nodes = web.status()["nodes"]

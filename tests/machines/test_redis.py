@@ -135,7 +135,9 @@ def test_a_planned_move_loses_nothing(cluster: Cluster, writer: NumberWriter, fi
 def test_a_primary_that_lost_power_is_replaced_and_rejoins(
     cluster: Cluster, writer: NumberWriter, figure: Figure
 ):
-    lost, began, old = primary(cluster), time.monotonic(), set(writer.acknowledged)
+    lost = primary(cluster)
+    began = time.monotonic()
+    old = set(writer.acknowledged)
     assert not lost_writes(cluster, writer)
     with cluster.machines.unplugged(lost):
         writer.wait_for_a_success()
@@ -146,7 +148,9 @@ def test_a_primary_that_lost_power_is_replaced_and_rejoins(
 def test_a_killed_primary_is_replaced_and_rejoins(
     cluster: Cluster, writer: NumberWriter, figure: Figure
 ):
-    lost, began, old = primary(cluster), time.monotonic(), set(writer.acknowledged)
+    lost = primary(cluster)
+    began = time.monotonic()
+    old = set(writer.acknowledged)
     assert not lost_writes(cluster, writer)
     cluster.run(KILL, lost)
     writer.wait_for_a_success()
@@ -177,7 +181,8 @@ def test_status_shows_a_replica_that_cannot_log_in(cluster: Cluster):
 def test_systemd_starts_neither_a_second_primary_nor_an_empty_one(
     cluster: Cluster, writer: NumberWriter
 ):
-    node, old = primary(cluster), set(writer.acknowledged)
+    node = primary(cluster)
+    old = set(writer.acknowledged)
     assert not lost_writes(cluster, writer)
     cluster.run("systemctl restart redis-server; systemctl stop redis-server", node)
     assert not lost_writes(cluster, writer) and primary(cluster) == node
@@ -237,7 +242,8 @@ def test_a_resource_with_the_stock_agent_is_switched_without_a_restart(cluster: 
     )
     recipe = section(PAGE, "Set up Redis")[-1][1]
     cluster.run(f"{recipe} agent=heartbeat")
-    node, before = wait_until_whole(cluster), run_ids()
+    node = wait_until_whole(cluster)
+    before = run_ids()
     assert '"changed": false' in cluster.run(f"{recipe} --idempotent --json")
     follow(cluster, section(PAGE, "Switch from the stock agent"))
     until(lambda: "term=1" in cluster.run("pcsx config"), PATIENCE_S, "our agent's record", 2)

@@ -49,7 +49,8 @@ def cluster() -> Iterator[Cluster]:
 
 
 def test_rpm_is_installed_upgraded_removed_and_reinstalled(cluster: Cluster, tmp_path: Path):
-    first, second = rpms.build_pcsx(tmp_path / "1"), rpms.build_pcsx(tmp_path / "2", release=2)
+    first = rpms.build_pcsx(tmp_path / "1")
+    second = rpms.build_pcsx(tmp_path / "2", release=2)
     for package in (first, second):
         shutil.copy(package, cluster.machines.folder("n1"))
     install(cluster, first)
@@ -122,7 +123,8 @@ def reinstall_with_ansible(cluster: Cluster, first: Path, second: Path, place: P
     until(lambda: cluster.place("nginx") == "alpha", PATIENCE_S, "nginx runs again", 2)
     assert site.play()[0] == {"n1": 0}
 
-    nginx, daemon = cluster.run("cat /run/nginx.pid"), main_pid(cluster, "pcsx")
+    nginx = cluster.run("cat /run/nginx.pid")
+    daemon = main_pid(cluster, "pcsx")
     cluster.run("rm /usr/bin/dnf")
     shutil.copy(second, place / "files/pcsx.rpm")
     assert site.play()[0]["n1"]

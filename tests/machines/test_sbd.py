@@ -18,7 +18,9 @@ from tests.machines.rig import Machines, until
 pytestmark = pytest.mark.live
 
 PACKAGES = "sbd fence-agents-sbd cluster-glue pacemaker pacemaker-cli-utils corosync"
-DISK, WATCHDOG, WATCHDOG_S = "/dev/ubda", "/dev/watchdog1", 20
+DISK = "/dev/ubda"
+WATCHDOG = "/dev/watchdog1"
+WATCHDOG_S = 20
 RESET_MESSAGES = (b"sysrq: Resetting", b"Initiating system reboot")
 FILES = {
     "/etc/systemd/system/softdog.service": """[Unit]
@@ -198,16 +200,20 @@ def test_the_commands_of_the_manual_set_sbd_up(cluster: Cluster):
 
 
 def test_of_two_nodes_without_a_link_one_is_reset_and_the_service_runs_once(cluster: Cluster):
-    machines, winner = cluster.machines, cluster.dc()
+    machines = cluster.machines
+    winner = cluster.dc()
     (loser,) = set(machines.nodes) - {winner}
     # On a loaded host, the leader's lead of 5 s does not decide the duel.
     cluster.run(f"pcsx stonith update pill pcmk_delay_base={winner}:60s")
-    earlier, is_there = starts(machines), cluster.place("beat") == loser
+    earlier = starts(machines)
+    is_there = cluster.place("beat") == loser
     cluster.run(f"pcsx constraint location beat prefers {loser}=100 --wait=300")
     # The service notes its start some seconds after systemd has reported it.
     until(lambda: is_there or starts(machines) != earlier, 300, "it runs on the other node", 1)
     assert cluster.place("beat") == loser
-    started, boot, count = starts(machines), boot_of(cluster, winner), resets(cluster, loser)
+    started = starts(machines)
+    boot = boot_of(cluster, winner)
+    count = resets(cluster, loser)
     machines.cut_cable(loser)
     until(lambda: starts(machines) != started, 300, "the service starts again", 1)
     assert sorted(starts(machines)) == sorted([*started, winner])
@@ -227,7 +233,8 @@ def test_of_two_nodes_without_a_link_one_is_reset_and_the_service_runs_once(clus
 def test_the_plugin_of_cluster_glue_fences_too(cluster: Cluster):
     cluster.run("pcsx stonith sbd enable SBD_STARTMODE=always SBD_DELAY_START=5")
     cluster.run("pcsx stonith create plugin external/sbd && pcsx stonith delete pill")
-    count, fenced = resets(cluster, "n2"), cluster.fenced()
+    count = resets(cluster, "n2")
+    fenced = cluster.fenced()
     cluster.run("pcsx stonith fence n2")
     until(lambda: len(cluster.online()) == 2, 300, "the node is back", 3)
     assert resets(cluster, "n2") == count + 1

@@ -119,7 +119,8 @@ def set_up_pgsql(services: Cluster) -> None:
 def test_pgsql_loses_no_row_and_its_former_primaries_come_back_by_the_page(
     services: Cluster, figure: Figure
 ):
-    machines, database = services.machines, Database(services)
+    machines = services.machines
+    database = Database(services)
     if "db-server" not in services.run("pcsx status --full || :"):
         set_up_pgsql(services)
 
@@ -142,7 +143,8 @@ def test_pgsql_loses_no_row_and_its_former_primaries_come_back_by_the_page(
         writer.wait_for_a_row()
         figure("pgsql", "no write in a switchover", writer.longest_gap_s(began))
         bring_back("n1")
-        lost, began = database.primary(), time.monotonic()
+        lost = database.primary()
+        began = time.monotonic()
         assert lost != "n1"
         machines.run(lost, "kill -STOP $(pgrep -f '[w]alsender')")
         database.sql(lost, "SET synchronous_commit = local; INSERT INTO seen VALUES (-1)")

@@ -60,7 +60,8 @@ def test_program_moves_with_its_ipv6_address(cluster: Cluster):
         cluster.run(f"echo {node} >/var/www/html/node", node)
     command = """'/usr/sbin/nginx -g "daemon off;"'"""
     cluster.run(f"pcsx recipe app shop command={command} ip={address} port=80 --wait")
-    source, fetch = cluster.place("shop-ip"), f"curl -sSg -m 10 http://[{address}]/node"
+    source = cluster.place("shop-ip")
+    fetch = f"curl -sSg -m 10 http://[{address}]/node"
     target, client = sorted({*cluster.machines.nodes} - {source})
     assert cluster.run(fetch, client).strip() == source
     cluster.run(f"pcsx resource move shop {target} --wait")
@@ -87,8 +88,10 @@ def test_other_users_can_run_the_installation_but_not_change_it(cluster: Cluster
 
 
 def test_upgrade_keeps_the_database_running(cluster: Cluster, binary: Path):
-    database, content = Database(cluster), another_build(binary.read_bytes())
-    node, query = database.wait_until_whole(), "SELECT pg_postmaster_start_time()"
+    database = Database(cluster)
+    content = another_build(binary.read_bytes())
+    node = database.wait_until_whole()
+    query = "SELECT pg_postmaster_start_time()"
     started = database.sql(node, query, "postgres")
     download(cluster.machines, node, content)
     assert "kept running" in cluster.run(f"{DOWNLOAD} install-unit", node)

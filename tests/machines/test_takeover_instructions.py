@@ -28,7 +28,8 @@ def follow_instructions(site: PacemakerSite, alternative: int = 0) -> None:
         "pcsx install-unit"
     )
     site.machines.everywhere("systemctl enable --now pcsx", site.nodes)
-    printed, output = site.run("! pcsx cluster takeover --dry-run"), ""
+    printed = site.run("! pcsx cluster takeover --dry-run")
+    output = ""
     print(printed)
     for place, command in re.findall(
         r"(?m)^  On (.+?): (.+)", printed.split("\nOr, ")[alternative]

@@ -85,7 +85,8 @@ def test_upgrade_restarts_no_service_and_a_power_cut_is_recovered_afterwards(
 
 def upgrade(cluster: Cluster, deb: Path, figure: Figure) -> None:
     """Install our package on one machine after the other."""
-    machines, active = cluster.machines, cluster.place("nginx")
+    machines = cluster.machines
+    active = cluster.place("nginx")
     server = cluster.run("cat /run/nginx.pid", active)
     with Client(machines, WEB) as client:
         for node in machines.nodes:
@@ -108,9 +109,11 @@ def test_upgrade_of_postgresql_under_load_restarts_no_service_and_fails_no_write
     at_once: bool, deb: Path, figure: Figure
 ):
     scenario = f"upgrade from {RELEASED_VERSION}" + ", all nodes at once" * at_once
-    released, packages = released_package(), "postgresql iputils-ping strace"
+    released = released_package()
+    packages = "postgresql iputils-ping strace"
     with fenced_cluster(released, "upgrade-postgresql", light=True, packages=packages) as cluster:
-        database, machines = start_database(cluster), cluster.machines
+        database = start_database(cluster)
+        machines = cluster.machines
         primary = database.primary()
         replica = next(node for node in machines.nodes if node != primary)
         cluster.run(f"pcsx resource failcount set db-ip {replica} 2")

@@ -28,7 +28,9 @@ class Site:
     """The cluster, its hosts, and the boot id that each guest must keep."""
 
     def __init__(self, cluster: Cluster, hosts: HypervisorHosts) -> None:
-        self.cluster, self.hosts, self.machines = cluster, hosts, cluster.machines
+        self.cluster = cluster
+        self.hosts = hosts
+        self.machines = cluster.machines
         self.identities: dict[str, str] = {}
 
     def remember(self, *guests: str) -> None:
@@ -53,7 +55,8 @@ class Site:
 
     def wait_for_reboot(self, guest: str) -> None:
         """Wait until *guest* has booted exactly once more."""
-        number, before = GUESTS[guest], self.identities[guest]
+        number = GUESTS[guest]
+        before = self.identities[guest]
         until(lambda: self.hosts.ask(number) not in ("", before), PATIENCE_S, "it reboots", 1)
         self.remember(guest)
         assert int(self.identities[guest].split()[1]) == int(before.split()[1]) + 1
@@ -217,7 +220,8 @@ def test_guest_that_reboots_itself_survives_a_strict_health_check(site: Site):
 
 
 def test_guest_that_crashes_after_a_snapshot_boots_the_overlay(site: Site):
-    host, overlay = site.host_of("vm3"), "/shared/vm3.overlay"
+    host = site.host_of("vm3")
+    overlay = "/shared/vm3.overlay"
     site.cluster.run("pcsx resource update vm3 op monitor interval=1h --wait=300")
     site.cluster.run("virsh snapshot-create-as vm3 overlay --disk-only --no-metadata", host)
     until(lambda: overlay in site.cluster.run("pcsx vm show vm3"), PATIENCE_S, "it is stored", 0.1)
@@ -232,7 +236,8 @@ def test_guest_that_crashes_after_a_snapshot_boots_the_overlay(site: Site):
 
 def test_hung_guest_is_destroyed_without_the_wait_for_a_shutdown(site: Site):
     follow(site.cluster, section(PAGE, "Failures"))
-    host, query = site.host_of("vm1"), CHECK_RESULT
+    host = site.host_of("vm1")
+    query = CHECK_RESULT
     until(lambda: "holds" in site.cluster.run(query, host), PATIENCE_S, "the check passes", 1)
     # The test would time out if the stop waited for this timeout.
     site.cluster.run("pcsx resource update vm1 op stop timeout=1h --wait=300")
@@ -241,7 +246,8 @@ def test_hung_guest_is_destroyed_without_the_wait_for_a_shutdown(site: Site):
 
 
 def test_guest_runs_exactly_once_after_a_power_cut(site: Site):
-    host, counts = site.host_of("vm2"), set()
+    host = site.host_of("vm2")
+    counts = set()
     victims = [guest for guest in GUESTS if site.host_of(guest) == host]
     with repeated(lambda: counts.update(len(site.hosts.hosts_of(g)) for g in victims), 0.1):
         with site.machines.unplugged(host):

@@ -22,7 +22,8 @@ class Client:
     """
 
     def __init__(self, machines: Machines, address: str) -> None:
-        self._machines, self._address = machines, address
+        self._machines = machines
+        self._address = address
         self._ended = threading.Event()
         self._thread = threading.Thread(target=self._ask)
         self.longest_s = 0.0

@@ -15,7 +15,8 @@ class NumberWriter(Visitor):
     def __init__(self, write: Callable[[int], bool], pause_s: float = 0.1) -> None:
         super().__init__(self._write_next, pause_s)
         self.acknowledged: set[int] = set()
-        self._write, self._numbers = write, count(time.time_ns() // 1000)
+        self._write = write
+        self._numbers = count(time.time_ns() // 1000)
 
     def _write_next(self) -> bool:
         number = next(self._numbers)

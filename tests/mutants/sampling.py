@@ -64,7 +64,8 @@ def _can_mutate(node: NodeOrLeaf) -> bool:
 
 
 def _apply(mutation: _Mutation) -> Mutant:
-    node, parent = mutation.node, mutation.node.parent
+    node = mutation.node
+    parent = mutation.node.parent
     # The operator changes the node in place, and the other mutations need the original.
     changed = mutation.operator.mutate(copy.deepcopy(node, {id(parent): parent}), mutation.index)
     siblings = parent.children

@@ -104,7 +104,8 @@ def test_downgrade_is_refused_but_an_exposed_binary_is_not_asked(tmp_path: Path,
 
 def test_only_unused_runtimes_are_removed(tmp_path: Path):
     current, used, unused = (digit * 32 for digit in "abc")
-    runtimes, kept = tmp_path / standalone.RUNTIMES, {current, used, ".unpacking-now", "notes"}
+    runtimes = tmp_path / standalone.RUNTIMES
+    kept = {current, used, ".unpacking-now", "notes"}
     for name in (*kept, unused):
         (runtimes / name).mkdir(parents=True)
     daemon = [f"{runtimes}/{used}/bin/python3", "-c", "echo; read line"]

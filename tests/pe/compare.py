@@ -19,7 +19,8 @@ class Transition:
 
     def __init__(self, xml_text, strict=False):
         """Read the graph in *xml_text*; *strict* adds pseudo actions, routing, instances."""
-        action_of, inputs_of = {}, {}
+        action_of = {}
+        inputs_of = {}
         for synapse in ET.fromstring(xml_text).iter("synapse"):
             inputs = [action.get("id") for action in synapse.iterfind("inputs/trigger/*")]
             for action in synapse.iterfind("action_set/*"):
@@ -43,7 +44,8 @@ class Transition:
 
         Unless *strict*, the instance number of an anonymous clone is left out.
         """
-        key, resource = action.get("operation_key", ""), action.find("primitive")
+        key = action.get("operation_key", "")
+        resource = action.find("primitive")
         instance = resource.get("long-id") if resource is not None else None
         if instance and not strict and key.startswith(instance + "_"):
             key = resource.get("id") + key[len(instance) :]

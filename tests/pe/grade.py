@@ -123,7 +123,8 @@ def forms(grade: str, case: dict[str, Any], text: str) -> tuple[list[str], list[
 def judge(case: dict[str, Any]) -> tuple[str, list[str], str]:
     """Return the name, the grades that failed, and the differences as text."""
     given = outputs(case)
-    failed, text = [], []
+    failed = []
+    text = []
     for grade in GRADES:
         expected, got = forms(grade, case, given[grade])
         if expected != got:

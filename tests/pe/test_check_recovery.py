@@ -27,7 +27,8 @@ def checked(attributes, resources=WEB, running="a", **given):
 
 
 def is_recovered(cib, *, has_passed=False, exhausted=()) -> bool:
-    work, (check,) = working_set(cib, NOON), configured(cib)
+    work = working_set(cib, NOON)
+    (check,) = configured(cib)
     node = work.node_of("a")
     known = {*exhausted, *exhausted_nodes(work, check, node)}
     return can_recovery_help(cib, work, check, node, has_passed=has_passed, exhausted=known)

@@ -45,9 +45,11 @@ def layout(shape: str, kind: str, size: int, without: slice) -> Cib:
 @pytest.mark.parametrize("kind", ["Mandatory", "Optional"])
 @pytest.mark.parametrize("shape", ["groups", "clones", "", "allow-migrate=true"])
 def test_deletion_adds_a_few_orders_for_each_resource(shape, kind, deleted, monkeypatch):
-    size, orders = 40, []
+    size = 40
+    orders = []
     monkeypatch.setattr(former_orders, "order", lambda *words, **_: orders.append(words))
-    before, after = layout(shape, kind, size, slice(0)), layout(shape, kind, size, deleted)
+    before = layout(shape, kind, size, slice(0))
+    after = layout(shape, kind, size, deleted)
     changed(before, after)
     assert len(removal_of(before, after).orders) < size
     assert 0 < len(orders) < 6 * size
@@ -78,7 +80,8 @@ def test_dropped_order_between_groups_holds_for_all_members(kind):
 def test_stop_time_follows_an_order_past_a_stopped_member():
     storage = group("storage", primitive("fs"), primitive("idle"))
     constraint = order("storage", "app", kind="Optional")
-    before, after = cluster(storage + primitive("app"), constraints=constraint), cluster(storage)
+    before = cluster(storage + primitive("app"), constraints=constraint)
+    after = cluster(storage)
     rules = with_removed(stop_rules_of(after), [removal_of(before, after)])
     times = dict.fromkeys(["app", "fs"], DEFAULT_STOP_MS)
     assert rules.chain_ms(times, parallel=8) == 2 * DEFAULT_STOP_MS

@@ -62,7 +62,8 @@ def test_of_an_unmanaged_resource_only_monitors_enter(work: WorkingSet) -> None:
 
 
 def pair(work: WorkingSet, kind: int) -> tuple[Action, Action]:
-    first, then = stop_of(work, "x"), stop_of(work, "y")
+    first = stop_of(work, "x")
+    then = stop_of(work, "y")
     new_link(first, then, kind)
     return first, then
 

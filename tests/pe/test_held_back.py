@@ -136,7 +136,8 @@ def test_new_name_waits_for_a_start_that_the_history_does_not_show():
 
 
 def test_the_next_plan_after_one_with_busy_resources_is_whole():
-    cib, replanner = cluster(TWO), Replanner()
+    cib = cluster(TWO)
+    replanner = Replanner()
     replanner.plan(cib, NOON, changed=None)
     assert replanner.plan(cib, NOON, changed=frozenset(), busy=(("a", "a"),)) == schedule(
         cib, NOON, (("a", "a"),)
@@ -145,7 +146,9 @@ def test_the_next_plan_after_one_with_busy_resources_is_whole():
 
 
 def test_plan_around_a_busy_resource_is_incremental():
-    ids, busy, replanner = "abcdef", (("a", "a"),), Replanner()
+    ids = "abcdef"
+    busy = (("a", "a"),)
+    replanner = Replanner()
     running = {"a": "".join(map(started, ids[1:4])), "b": "".join(map(started, ids[4:]))}
     wishes = "".join(prefer(id, "a" if id < "e" else "b") for id in ids)
     cib = cluster("".join(map(primitive, ids)), histories=running, constraints=wishes)

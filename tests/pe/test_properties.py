@@ -90,7 +90,9 @@ def test_what_runs_somewhere_is_ended_there_before_it_starts() -> None:
     judged = 0
     for seed in (*range(300), *range(RICH, RICH + 60)):
         cib = made(seed)
-        plan, work, copied = schedule(cib, NOON), working_set(cib, NOON), _copied(cib)
+        plan = schedule(cib, NOON)
+        work = working_set(cib, NOON)
+        copied = _copied(cib)
         for start in _starts(plan):
             rsc = work.by_id.get(start.resource or "")
             if not isinstance(rsc, Primitive) or rsc.id in copied:

@@ -26,7 +26,9 @@ from tests.pe.small import NOON
 def _follow(cib: Cib, seed: int, edits: int) -> int:
     """Let *edits* things happen to *cib*, compare every decision, return how many were local."""
     rng = random.Random(seed)
-    replanner, wall, local = Replanner(), NOON, 0
+    replanner = Replanner()
+    wall = NOON
+    local = 0
     replanner.plan(cib, wall, changed=None)
     for step in range(edits):
         if rng.random() < 0.5:  # in place, as a worker does, or another document
@@ -78,7 +80,8 @@ def test_resource_that_stops_on_a_node_in_maintenance_is_reported_as_managed_aga
     (node,) = cib.tree.xpath("//node[@uname='a']")
     block = etree.SubElement(node, "instance_attributes", id="repair")
     etree.SubElement(block, "nvpair", id="repair-on", name="maintenance", value="true")
-    cib, replanner = _settled(Cib(cib.tree)), Replanner()
+    cib = _settled(Cib(cib.tree))
+    replanner = Replanner()
     replanner.plan(cib, NOON, changed=None)
     scope = min(scope for scope in replanner.unmanaged if scope.startswith("r"))
     tree = deepcopy(cib.tree)

@@ -10,7 +10,8 @@ import pytest
 from pcsx.common.health import ReplicaState
 from tests.pe.small import clone, cluster, decided, history, operation, primitive, started
 
-CURRENT, STALE = ReplicaState(is_current=True), ReplicaState(is_current=False)
+CURRENT = ReplicaState(is_current=True)
+STALE = ReplicaState(is_current=False)
 WITH_PRIMARY = (
     '<rsc_colocation id="c" rsc="vip" with-rsc="dbs" with-rsc-role="Promoted" score="INFINITY"/>'
 )
@@ -18,7 +19,8 @@ WITH_PRIMARY = (
 
 def actions(states: dict[str, ReplicaState | None], promoted: str = "", count: int = 1, **more):
     """Return the actions if the nodes *promoted* have a primary, and all have the same score."""
-    histories, attributes = {}, {}
+    histories = {}
+    attributes = {}
     for node, state in states.items():
         last = operation("db", "promote" if node in promoted else "start", 2)
         histories[node] = history("db", last) + (started("vip") if node == "a" else "")

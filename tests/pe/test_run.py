@@ -85,8 +85,10 @@ def test_no_more_migrates_from_a_node_at_once_than_may():
 
 @pytest.mark.parametrize("limit", ["migration_limit", "batch_limit"])
 def test_runs_share_their_limits(limit: str):
-    transition, load = Transition((action(1, task="migrate_to"),), **{limit: 1}), ClusterLoad()
-    first, second = TransitionRun(transition, load), TransitionRun(transition, load)
+    transition = Transition((action(1, task="migrate_to"),), **{limit: 1})
+    load = ClusterLoad()
+    first = TransitionRun(transition, load)
+    second = TransitionRun(transition, load)
     assert begun(first.step(RunBegins(), NOW)) == [1]
     assert second.step(RunBegins(), NOW) == []
     first.step(ActionConfirmed(1), NOW)

@@ -470,7 +470,8 @@ def test_a_lost_node_is_fenced_for_a_reason() -> None:
 @pytest.mark.slow
 @needs_scheduler_cases
 def test_every_resource_of_every_golden_case_is_explained() -> None:
-    silent, asked = [], 0
+    silent = []
+    asked = 0
     for case in grade.cases():
         cib = Cib.from_bytes((SCHEDULER_CASES / "xml" / f"{case['name']}.xml").read_bytes())
         explanation = CibExplanation(
@@ -559,10 +560,8 @@ def test_what_is_no_longer_configured_says_so_on_every_node() -> None:
 
 
 def test_member_of_a_group_names_the_nodes_that_could_take_over():
-    shop, running = (
-        group("shop", primitive("vip"), primitive("web")),
-        started("vip") + started("web"),
-    )
+    shop = group("shop", primitive("vip"), primitive("web"))
+    running = started("vip") + started("web")
     ban = '<rsc_location id="l" rsc="web" node="c" score="-INFINITY"/>'
     cib = cluster(shop, nodes="a b c d", histories={"a": running}, constraints=ban)
     assert "only node" not in why(cib, "web")

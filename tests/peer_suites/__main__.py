@@ -59,7 +59,8 @@ def report(line):
 
 def run_suite(name, run, *, is_quiet, records):
     """Run one suite and print its score; return whether it passed."""
-    score, failures = Counter(), 0
+    score = Counter()
+    failures = 0
     for case in SUITES[name].cases(run):
         score[case.verdict] += 1
         print(json.dumps({"suite": name, **case._asdict()}), file=records, flush=True)

@@ -40,7 +40,8 @@ def commands_in(text):
         if line == ".":
             level = session = None
         elif not session and word in ("show", "showxml", "session", "filesession"):
-            session, level = word, "configure" if word.startswith("show") else None
+            session = word
+            level = "configure" if word.startswith("show") else None
             if level:
                 yield from ((level, "erase"), (level, "erase nodes"))
         elif session and line in ("up", "end", "cd"):
@@ -75,7 +76,8 @@ class Oracle:
         script = "".join(f"{line}\nsave xml step{step}\n" for step, line in enumerate(lines))
         header = "options check-frequency on-verify\nconfigure\n"
         answer = self._call(header + script, files, ONE_STREAM="1")
-        outputs, saved = answer["out"].split("\n.INP: "), answer["files"]
+        outputs = answer["out"].split("\n.INP: ")
+        saved = answer["files"]
         others = {name: text for name, text in saved.items() if not name.startswith("step")}
         for step in range(len(lines)):
             printed = "".join(outputs[2 * step + 2 :][:1]).splitlines()[1:]

@@ -41,7 +41,10 @@ LOG_LINE = re.compile(
     r"|^Set '|^Deleted "
 )
 READ_ONLY_GROUPS = ("dates", "error_codes", "crm_mon", "rules")
-SHADOW, SHADOW_DIR, FILE, USER = "CIB_shadow", "CIB_shadow_dir", "CIB_file", "CIB_user"
+SHADOW = "CIB_shadow"
+SHADOW_DIR = "CIB_shadow_dir"
+FILE = "CIB_file"
+USER = "CIB_user"
 
 
 def load_script(checkout):
@@ -65,7 +68,8 @@ class Commands:
     """Replaces `subprocess` in the script, and finds the CIB that its commands work on."""
 
     def __init__(self, pcsx):
-        self._pcsx, self._shadows = pcsx, {}
+        self._pcsx = pcsx
+        self._shadows = {}
 
     def __getattr__(self, name):
         return getattr(subprocess, name)
@@ -101,7 +105,9 @@ class GroupRun:
 
     def __init__(self, run, script, group):
         self.cases = []
-        self._run, self._script, self._group = run, script, group
+        self._run = run
+        self._script = script
+        self._group = group
         self._commands = script.subprocess
         self._records = RECORD.findall(
             (run.checkout / f"cts/cli/regression.{group}.exp").read_text()
@@ -137,10 +143,12 @@ class GroupRun:
 
     def _call(self, test, *, peer_fails):
         """Run *test* with its setup and teardown; return the CIB before it, and the answer."""
-        script, commands = self._script, self._commands
+        script = self._script
+        commands = self._commands
         with script.environ(test._env):
             stdin = self._set_up(test)
-            before, path = commands.cib(), commands.cib_path()
+            before = commands.cib()
+            path = commands.cib_path()
             answer = commands.answer(test.cmd, stdin)
             answer["files"] = {"cib": commands.cib()}
             if peer_fails and not answer["status"] and before:
@@ -150,7 +158,8 @@ class GroupRun:
 
     def _set_up(self, test):
         """Run the setup of *test*, and return its standard input."""
-        script, stdin = self._script, test._stdin
+        script = self._script
+        stdin = test._stdin
         if isinstance(test, script.AclTest):  # root edits a copy, which the user then sends
             stdin = Path("/run/tmp/draft")
             stdin.write_text(self._commands.cib())

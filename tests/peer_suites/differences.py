@@ -146,7 +146,8 @@ def describe(element, *, has_id):
 
 def xml_lines(parent, parent_path, *, constraint_ids):
     """Return a line with the path and the attributes of each element below *parent*."""
-    lines, positions = [], Counter()
+    lines = []
+    positions = Counter()
     for child in (child for child in parent if child.tag not in PROSE):
         has_id = child.tag not in GENERATED_IDS and (constraint_ids or parent.tag != "constraints")
         key, attributes = describe(child, has_id=has_id)

@@ -82,7 +82,8 @@ def become_program(kind, streams, argv, env, cwd):
     os.environ.clear()
     os.environ.update(env)
     os.chdir(cwd)
-    sys.argv, sys.stdin = argv, os.fdopen(0, closefd=False)
+    sys.stdin = os.fdopen(0, closefd=False)
+    sys.argv = argv
     if os.environ.get("ONE_STREAM"):  # errors stay between the lines that caused them
         os.dup2(1, 2)
         sys.stdout.reconfigure(line_buffering=True)

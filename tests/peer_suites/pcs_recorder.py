@@ -54,14 +54,16 @@ class Recorder:
 
     def __init__(self, checkout, program, cache):
         self.keys = []
-        self._checkout, self._cache = checkout, cache
+        self._checkout = checkout
+        self._cache = cache
         self._pcs = Programs(os.path.dirname(program), ForkServer(program, "pcs"))
         self._displays = set()
         """Arguments that printed prose and changed nothing. They are not run again."""
 
     def _with_neutral_names(self, words):
         """Return the arguments with the tests' paths replaced, and the new name of each path."""
-        argv, names = ["pcs"], {}
+        argv = ["pcs"]
+        names = {}
         for word in words[1:]:
             option, equals, path = word.rpartition("=")
             is_file = path.startswith(self._checkout) and not os.path.isdir(path)

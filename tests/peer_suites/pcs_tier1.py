@@ -46,7 +46,9 @@ def cases(run):
 
 
 def replay(run, name, call):
-    argv, files, peer = call["argv"], call["files"], call["peer"]
+    argv = call["argv"]
+    files = call["files"]
+    peer = call["peer"]
     line = shlex.join(argv)
     if "uuid" in argv and "--force" in argv:
         return Case(name, line, Verdict.NOT_APPLICABLE, ["the result is random"])

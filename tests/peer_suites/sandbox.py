@@ -29,7 +29,8 @@ def enter_sandbox(cache: Path, checkouts) -> Path:
     mount("-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run")  # hides the sockets of real daemons
     mount("-t", "tmpfs", "tmpfs", "/dev/shm")
     for number, folder in enumerate(["/etc", "/var/lib", "/var/log", "/var/cache", *checkouts]):
-        upper, work = Path(f"/run/layers/{number}/upper"), Path(f"/run/layers/{number}/work")
+        upper = Path(f"/run/layers/{number}/upper")
+        work = Path(f"/run/layers/{number}/work")
         upper.mkdir(parents=True)
         work.mkdir()
         layers = f"lowerdir={folder},upperdir={upper},workdir={work}"

@@ -8,12 +8,16 @@ import sys
 import time
 from ctypes import CDLL, CFUNCTYPE, POINTER, byref, c_char_p, c_int, c_uint32, c_void_p, cast
 
-kind, seconds, label = sys.argv[1], float(sys.argv[2]), sys.argv[3]
-common, n = CDLL("libcrmcommon.so.34"), 0
+kind = sys.argv[1]
+seconds = float(sys.argv[2])
+label = sys.argv[3]
+common = CDLL("libcrmcommon.so.34")
+n = 0
 if kind == "cib":
     lib = CDLL("libcib.so.27")
     lib.cib_new.restype = c_void_p
-    common.string2xml.restype, common.string2xml.argtypes = c_void_p, [c_char_p]
+    common.string2xml.restype = c_void_p
+    common.string2xml.argtypes = [c_char_p]
     common.free_xml.argtypes = [c_void_p]
     cib = lib.cib_new()
     cmds = cast(cib + 56, POINTER(c_void_p))[0]

@@ -46,7 +46,9 @@ def busy(span=0.5):
         f = [int(x) for x in Path("/proc/stat").read_text().split()[1:9]]
         return sum(f), f[3] + f[4]
 
-    (a, i), _, (b, j) = read(), time.sleep(span), read()
+    a, i = read()
+    _ = time.sleep(span)
+    b, j = read()
     return 1 - (j - i) / max(1, b - a)
 
 
@@ -124,7 +126,9 @@ def last_of_each(xs, count):
 
 
 def formation(n, runs, setting="default"):
-    n, r, again = int(n), Runs(), Runs()
+    n = int(n)
+    r = Runs()
+    again = Runs()
     for _ in range(int(runs)):
         with Lab(n, LAB_NAME) as lab:
             p = Peer(lab, TUNING[setting])
@@ -162,7 +166,8 @@ def holder(p):
 
 def place(p, role):
     """Sees that the group's node is (role dc) or is not (role other) the DC."""
-    dc, h = p.dc(), holder(p)
+    dc = p.dc()
+    h = holder(p)
     if (h is dc) != (role == "dc"):
         to = dc if role == "dc" else next(n for n in p.nodes if n is not dc)
         p.live().sh(["crm_resource", "-M", "-r", "g", "-N", to.name])
@@ -173,7 +178,8 @@ def place(p, role):
 
 
 def failover(n, runs, setting="default", role="other"):
-    n, r = int(n), Runs()
+    n = int(n)
+    r = Runs()
     lab, p, _ = cluster(n, setting)
     try:
         for _ in range(int(runs)):
@@ -259,7 +265,9 @@ def stable(setting, seconds):
 
 
 def partition(n, runs, setting="default", fencing="yes"):
-    n, r, fencing = int(n), Runs(), fencing == "yes"
+    n = int(n)
+    r = Runs()
+    fencing = fencing == "yes"
     lab, p, _ = cluster(n, setting, fencing=fencing)
     try:
         for _ in range(int(runs)):
@@ -268,7 +276,9 @@ def partition(n, runs, setting="default", fencing="yes"):
             probe = lab.probe("10.77.0.200")
             time.sleep(2 + random.random() * 2)
             lab.power_log.clear()
-            state, up, gone = DUM.format("dum"), [], []
+            state = DUM.format("dum")
+            up = []
+            gone = []
             t = time.time()
             v.link(False)
 
@@ -333,7 +343,8 @@ def crash(runs):
         for _ in range(int(runs)):
             h = holder(p)
             time.sleep(random.random() * 10)
-            f, t = h.path(DUM.format("dum")), time.time()
+            f = h.path(DUM.format("dum"))
+            t = time.time()
             os.unlink(f)
             _, up = wait_for(lambda: os.path.exists(f) or holder(p), 40, 0.004)
             time.sleep(1)
@@ -364,7 +375,8 @@ def anywhere(p, rsc, want=True):
 def live(runs):
     """From the start of a command until the resource's agent has started it (or moved it)."""
     lab, p, _ = cluster(3)
-    n1, r = lab.nodes[0], Runs()
+    n1 = lab.nodes[0]
+    r = Runs()
     how = {
         "pcs create": "pcs resource create {} ocf:pacemaker:Dummy",
         "crm primitive": "crm configure primitive {} ocf:pacemaker:Dummy",
@@ -423,7 +435,8 @@ def dummies(n, prefix="r", monitor="60s"):
 
 def cli(runs):
     lab, p, _ = cluster(3)
-    n1, r = lab.nodes[0], Runs()
+    n1 = lab.nodes[0]
+    r = Runs()
     try:
         p.cib(dummies(20), "resources")
         p.settled()
@@ -478,7 +491,8 @@ def cli(runs):
 
 def idle(n, seconds):
     """Footprint of an idle cluster with the basics (one group, fencing); monitors each 10 s."""
-    n, s = int(n), float(seconds)
+    n = int(n)
+    s = float(seconds)
     lab, p, _f = cluster(n)
     try:
         time.sleep(10)
@@ -501,13 +515,13 @@ def idle(n, seconds):
             },
         )
         p.dc()
-        c0, (p0, b0), t0 = [x.cpu_seconds() for x in lab.nodes], lab.ring_counters(), time.time()
+        c0 = [x.cpu_seconds() for x in lab.nodes]
+        p0, b0 = lab.ring_counters()
+        t0 = time.time()
         time.sleep(s)
-        c1, (p1, b1), dt = (
-            [x.cpu_seconds() for x in lab.nodes],
-            lab.ring_counters(),
-            time.time() - t0,
-        )
+        c1 = [x.cpu_seconds() for x in lab.nodes]
+        p1, b1 = lab.ring_counters()
+        dt = time.time() - t0
         rec(
             "idle",
             f"{n} nodes, {s:.0f} s",
@@ -659,7 +673,8 @@ def rate(seconds):
 
 def big(count):
     """COUNT Dummies on 3 nodes: enable all, then lose a node that has a third."""
-    count, r = int(count), Runs()
+    count = int(count)
+    r = Runs()
     monitor = "60s" if count <= 500 else None  # above: neither probes nor monitors, see anchors.md
     lab, p, _ = cluster(3, vip=False)
     n1 = lab.nodes[0]

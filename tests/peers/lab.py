@@ -52,7 +52,9 @@ def wait_for(fn, timeout, step=0.05, what=""):
 
 class Node:
     def __init__(self, lab, k):
-        self.lab, self.k, self.name = lab, k, f"n{k}"
+        self.lab = lab
+        self.k = k
+        self.name = f"n{k}"
         self.ns = f"{lab.name}-n{k}"
         self.dir = os.path.join(lab.dir, self.name)
         self.init = None  # pid 1 of the node, as this machine sees it
@@ -63,7 +65,8 @@ class Node:
 
     # -- power ---------------------------------------------------------------
     def power_on(self):
-        lab, sw = self.lab, self.lab.sw
+        lab = self.lab
+        sw = self.lab.sw
         sh(["ip", "netns", "add", self.ns])
         b = []
         for net in range(lab.nets):
@@ -173,7 +176,8 @@ class Node:
     # -- footprint ------------------------------------------------------------------
     def pids(self):
         """{pid: command} of the node's processes, without its init."""
-        ns, out = os.readlink(f"/proc/{self.init}/ns/pid"), {}
+        ns = os.readlink(f"/proc/{self.init}/ns/pid")
+        out = {}
         for p in filter(str.isdigit, os.listdir("/proc")):
             try:
                 if int(p) != self.init and os.readlink(f"/proc/{p}/ns/pid") == ns:
@@ -214,9 +218,12 @@ class Node:
 
 class Lab:
     def __init__(self, n, name="lab", nets=1):
-        self.name, self.n, self.nets = name, n, nets
+        self.name = name
+        self.n = n
+        self.nets = nets
         self.dir = os.path.join(ROOT, name)
-        self.sw, self.pr = f"{name}-sw", f"{name}-pr"
+        self.sw = f"{name}-sw"
+        self.pr = f"{name}-pr"
         self.lock = threading.RLock()
         self.nodes = [Node(self, k) for k in range(1, n + 1)]
         self.power_log = []  # (time asked, time done, action, node) by the fence agent
@@ -274,7 +281,8 @@ class Lab:
                 except OSError:
                     return
                 with c:
-                    t, w = time.time(), c.recv(200).decode().split()
+                    t = time.time()
+                    w = c.recv(200).decode().split()
                     node = next((n for n in self.nodes if len(w) > 1 and n.name == w[1]), None)
                     if w[:1] == ["list"]:
                         a = "".join(n.name + "\n" for n in self.nodes)
@@ -333,7 +341,8 @@ class Lab:
         p = b = 0
         for link in json.loads(sh(["ip", "-n", self.sw, "-s", "-j", "link"]).stdout):
             if re.match(r"v\d+-\d+", link["ifname"]):
-                p, b = p + link["stats64"]["rx"]["packets"], b + link["stats64"]["rx"]["bytes"]
+                p = p + link["stats64"]["rx"]["packets"]
+                b = b + link["stats64"]["rx"]["bytes"]
         return p, b
 
     def probe(self, ip, step=0.01):
@@ -368,7 +377,9 @@ class Probe:
 
     @staticmethod
     def outages(samples, at_least=0.03):
-        out, start, last = [], None, None
+        out = []
+        start = None
+        last = None
         for t, ok in samples:
             if ok:
                 if start is not None and t - start >= at_least:

@@ -33,7 +33,8 @@ PATTERNS = {
 
 
 def add(first, second):
-    (x1, y1), (x2, y2) = first, second
+    x1, y1 = first
+    x2, y2 = second
     rise, run = (3 * x1 * x1 - 3, 2 * y1) if first == second else (y2 - y1, x2 - x1)
     slope = rise * pow(run, -1, PRIME)
     x = (slope * slope - x1 - x2) % PRIME
@@ -90,7 +91,8 @@ def transcript(name):
             rs=key_pair(2 - side).public if "KK" in name else None,
             psks=(bytes([5]) * 32,) if "psk" in name else None,
         )
-    (writer, reader), ciphers = ends, None
+    writer, reader = ends
+    ciphers = None
     while ciphers is None:
         message = bytearray()
         ciphers = writer.write_message(b"hello", message)

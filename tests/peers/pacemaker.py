@@ -28,7 +28,8 @@ START = "corosync && exec pacemakerd"  # corosync's parent returns when it serve
 
 class Peer:
     def __init__(self, lab, totem="", quorum=""):
-        self.lab, self.nodes = lab, lab.nodes
+        self.lab = lab
+        self.nodes = lab.nodes
         key = os.urandom(256)
         nl = "".join(
             f"  node {{\n    name: {n.name}\n    nodeid: {n.k}\n"
@@ -153,7 +154,8 @@ nodelist {{
     # -- what happened, by the logs -----------------------------------------------
     def log(self, node, which, since, pattern):
         """[(time, node, line)] of a node's corosync or pacemaker log."""
-        out, rx = [], re.compile(pattern)
+        out = []
+        rx = re.compile(pattern)
         path = f"{node.dir}/root/var/log/{which}/{which}.log"
         if not os.path.exists(path):
             return out

@@ -12,10 +12,13 @@ import struct
 import sys
 import time
 
-ip, step = sys.argv[1], float(sys.argv[2])
+ip = sys.argv[1]
+step = float(sys.argv[2])
 s = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP)
 s.setblocking(False)
-ident, sent, stop = os.getpid() & 0xFFFF, [], []
+ident = os.getpid() & 0xFFFF
+sent = []
+stop = []
 signal.signal(signal.SIGTERM, lambda *a: stop.append(1))
 
 

@@ -27,7 +27,8 @@ def evidence(bmc: str = "", pdu: str = "", *, reason: str = "", **fields) -> Tar
 
 def fencing(n1: TargetEvidence | None = None, bmc=BMC, **fields) -> FencingFacts:
     """Return the facts about n2, which n1 would fence with the device `bmc`."""
-    reports, devices = {"n1": n1} if n1 else {}, {"bmc": bmc, "pdu": BMC}
+    reports = {"n1": n1} if n1 else {}
+    devices = {"bmc": bmc, "pdu": BMC}
     facts = FencingFacts("n2", ["n1"], [("bmc",)], devices, False, False, False, reports, "b2", [])
     return facts._replace(**fields)
 

@@ -11,7 +11,9 @@ from pcsx.ring.transport.links import Link
 
 def verdicts(losses=(), sizes=()) -> list[bool]:
     """Return whether a fault is reported after each look: by lost heartbeats, or by sizes."""
-    quality, received, reported = LinkQuality(), 0, []
+    quality = LinkQuality()
+    received = 0
+    reported = []
     for look, (lost, (size, route_size)) in enumerate(
         zip(losses or [0] * len(sizes), sizes or [(1432, 1472)] * len(losses), strict=True)
     ):

@@ -151,7 +151,8 @@ def test_bad_path_matters_if_both_ends_survive_or_could_fence_each_other(kind: s
 
 
 def test_path_is_bad_only_if_every_link_that_both_ends_have_is():
-    first, second = {1: {"links": [FaultyLink("n2", 0)]}}, {2: {"lossy": [FaultyLink("n1", 1)]}}
+    first = {1: {"links": [FaultyLink("n2", 0)]}}
+    second = {2: {"lossy": [FaultyLink("n1", 1)]}}
     assert doubted_losses(with_links(2, 2, 2), first) == []
     assert doubted_losses(with_links(2, 2, 2), first | second) == [3]
     assert doubted_losses(with_links(2, 1, 2), first) == [3]

@@ -43,7 +43,8 @@ def normalized(result: dict) -> tuple:
 @pytest.mark.parametrize("seed", range(3))
 def test_partial_forecast_equals_the_full_one(seed: int):
     random = Random(seed)
-    homes, kept = [random.choice("abc") for _ in IDS], None
+    homes = [random.choice("abc") for _ in IDS]
+    kept = None
     constraints = [random_constraint(random, f"c{number}") for number in range(7)]
     for _ in range(6):
         number = random.randrange(len(constraints))

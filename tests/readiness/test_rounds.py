@@ -8,7 +8,8 @@ from tests.sim.reporting.test_reached_services import Machine
 
 def test_a_file_system_is_examined_again_once_its_mirror_has_started():
     check = StartCheck("fs", ("ocf", "heartbeat", "Filesystem"), storage=("drbd",))
-    cache, examined = CheckCache(), []
+    cache = CheckCache()
+    examined = []
 
     class Standby(Machine):
         def examine(self):

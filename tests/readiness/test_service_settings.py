@@ -10,7 +10,8 @@ from tests.shell.commands import test_disk_recipes as disks
 from tests.shell.crm import test_replicated_recipes as replicated
 from tests.shell.crm.test_replicated_recipes import CONFIG, GALERA, PROVIDER, REDIS, SETTINGS
 
-ENABLED, DATA = "UnitFileState=enabled", "/var/lib/postgresql/17/main"
+ENABLED = "UnitFileState=enabled"
+DATA = "/var/lib/postgresql/17/main"
 PROTOCOL_A = '<section name="net"><option name="protocol" value="A"/></section>'
 PGSQL = {
     "pg_ctl": "",

@@ -89,7 +89,8 @@ def _fault(world: World) -> None:
                 all_there = len(lives) == len(nodes) > 2 and not world.cut
                 sound = all(other.disk.damage is Damage.CLEAN for other in world.sites.values())
                 if all_there and sound and chance.random() < 0.2:
-                    site.disk.entries, site.disk.damage = [], Damage.AMNESIAC
+                    site.disk.entries = []
+                    site.disk.damage = Damage.AMNESIAC
         case "start":
             for site in world.sites.values():
                 if site.machine is None and chance.random() < 0.7:

@@ -161,7 +161,8 @@ class Network:
         *,
         behind: bool = False,
     ) -> None:
-        site, text = self.sites[node], config.to_bytes()
+        site = self.sites[node]
+        text = config.to_bytes()
         frame = ConfigureHeart(node, site.boot, text, site.private, psks, behind=behind)
         self.tell(node, frame)
 

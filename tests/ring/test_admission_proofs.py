@@ -63,7 +63,8 @@ def test_next_admission_drops_the_proofs_of_nodes_that_are_up_to_date():
 
 
 def test_damaged_or_oversized_chain_is_rejected():
-    chain, random = chain_for(admit(FIRST, 3, by=1), ABSENT, key(3)), Random(1)
+    chain = chain_for(admit(FIRST, 3, by=1), ABSENT, key(3))
+    random = Random(1)
     damaged = [chain[:size] for size in range(len(chain))] + [chain + chain[1:] * 64]
     for at in range(2, len(chain)):  # the receiver's id only sorts the stored proofs
         damaged.append(

@@ -268,7 +268,9 @@ def test_messages_that_cannot_be_sent_are_counted() -> None:
 
 def test_queue_size_counts_only_waiting_fragments() -> None:
     target = Target()
-    big, now_ms, most = Transmit((1,), bytes(MESSAGE_MAX)), target.network.now, QUEUE_MAX
+    big = Transmit((1,), bytes(MESSAGE_MAX))
+    now_ms = target.network.now
+    most = QUEUE_MAX
     target.heart.step(FromBrain((big,) * (most // MESSAGE_MAX)), now_at(now_ms))
     parts = len(target.heart.ring.messages.parts)
     while 2 * len(target.heart.ring.messages.parts) > parts:
@@ -286,7 +288,8 @@ def test_queue_size_counts_only_waiting_fragments() -> None:
 def test_message_to_a_node_removed_in_the_same_step_is_dropped(size: int) -> None:
     network = Network(ring_of(3))
     network.run(3000)
-    site, smaller = network.sites[1], replace(network.config, nodes=network.config.nodes[:2])
+    site = network.sites[1]
+    smaller = replace(network.config, nodes=network.config.nodes[:2])
     configure = ConfigureHeart(1, site.boot, smaller.to_bytes(), site.private, (PSK,))
     network.tell(1, Transmit((2, 3), b"x" * size), configure)
     network.run(100)
@@ -304,7 +307,8 @@ def test_answer_to_an_earlier_call_is_dropped() -> None:
     network.heal()
     answers = [d for s, t, _, d in network.wire if (s, t) == (2, 1) and d[1] == RESPONSE]
     assert len(answers) > 1
-    heart, source = network.sites[1].heart, network.config.node(2).addresses[0]
+    heart = network.sites[1].heart
+    source = network.config.node(2).addresses[0]
     for answer in (answers[-1], answers[0]):
         heart.step(Datagram(0, source, answer), now_at(network.now))
     out = heart.step(FromBrain((AskStats(),)), now_at(network.now))

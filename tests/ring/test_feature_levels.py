@@ -65,7 +65,8 @@ def test_level_cannot_be_set_by_hand() -> None:
 
 
 def test_program_without_the_level_never_leads_and_ends() -> None:
-    config, old = replace(CONFIG, level=2), partial(Ring, features=(1, 1))
+    config = replace(CONFIG, level=2)
+    old = partial(Ring, features=(1, 1))
     world = World(3, 3, config=config, machine=old, keep_effects=True)
     world.start()
     world.run(10_000)

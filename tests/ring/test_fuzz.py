@@ -97,7 +97,8 @@ def test_random_text_is_no_token(text: str) -> None:
 
 def test_damaged_token_is_refused_or_reads_as_the_original() -> None:
     token = Token("ab" * 16, b"f" * 16, b"s" * 16, ("10.0.0.1 5450",))
-    chance, accepted = random.Random(1), []
+    chance = random.Random(1)
+    accepted = []
     for _ in range(200):
         with suppress(ValueError):
             text = damaged(token.to_text().encode(), chance).decode("latin-1")
@@ -117,7 +118,8 @@ def test_trust_fact_survives_encoding() -> None:
 
 
 def test_damaged_packets_beside_the_real_ones_change_nothing_but_counters() -> None:
-    calm, stormy = Network(ring_of(3), seed=3), Network(ring_of(3), seed=3)
+    calm = Network(ring_of(3), seed=3)
+    stormy = Network(ring_of(3), seed=3)
     chance = random.Random(7)
 
     def tamper(effect: SendDatagram, _source: int, _target: int) -> Iterator[bytes]:
@@ -150,7 +152,8 @@ def test_replayed_packets_of_an_earlier_boot_are_refused() -> None:
 
     for _ in range(2):
         for source, _, link, data in capture:
-            site, address = network.sites[1], network.config.node(source).addresses[link]
+            site = network.sites[1]
+            address = network.config.node(source).addresses[link]
             for effect in site.heart.step(Datagram(link, address, data), now_at(network.now)):
                 network._perform(site, effect)
     network.run(3000)

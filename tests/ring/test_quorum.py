@@ -52,7 +52,8 @@ def test_any_two_quorums_share_a_node(
 def test_a_joint_quorum_shares_a_node_with_every_quorum_of_either_side(
     votes: list[int], later: list[int], options: tuple[tuple[str, str], ...]
 ) -> None:
-    old, new = with_votes(votes), with_votes(later[: len(votes)], *options)
+    old = with_votes(votes)
+    new = with_votes(later[: len(votes)], *options)
     joint = Voters(old, new)
     for nodes in subsets(len(votes)):
         if joint.have_quorum(nodes):
@@ -182,7 +183,8 @@ def test_only_two_equal_voters_that_need_each_other_are_a_pair() -> None:
 
 
 def test_voters_list_the_nodes_of_both_configurations_in_their_newer_form() -> None:
-    old, new = config_of(3), with_votes([2, 0])
+    old = config_of(3)
+    new = with_votes([2, 0])
     assert Voters(old).nodes == old.nodes
     assert Voters(old, new).nodes == (*new.nodes, old.nodes[2])
     assert Voters(config_of(1), old).nodes == old.nodes

@@ -307,7 +307,8 @@ def test_flapping_node_is_held_out_longer_each_time() -> None:
         world.cut |= links
         world.run(world.timers.down_ms + 2000)
         world.cut.clear()
-        began_ms, noted = world.now_ms, len(world.sites[leader].notes)
+        began_ms = world.now_ms
+        noted = len(world.sites[leader].notes)
         assert world.run(60_000, together), "it never came back"
         waits.append(world.now_ms - began_ms)
         held_out = [
@@ -336,7 +337,8 @@ def test_node_needed_for_quorum_is_never_held_out() -> None:
 
 def test_idle_cluster_sends_only_rounds_and_answers() -> None:
     world = settled(3)
-    steps, messages = world.steps, world.messages
+    steps = world.steps
+    messages = world.messages
     world.run(30_000)
     rounds = 30_000 / max(world.timers.beat_ms, world.timers.down_ms // 10)
     assert world.messages - messages <= 4 * rounds + 8
@@ -475,7 +477,8 @@ def test_voter_without_a_log_fetches_it_before_voting() -> None:
     lost = others(world, leader)[0]
     world.crash(lost)
     disk = world.sites[lost].disk
-    disk.entries, disk.damage = [], Damage.AMNESIAC
+    disk.entries = []
+    disk.damage = Damage.AMNESIAC
     world.start(lost)
     world.run(1000)
     world.settle()
@@ -675,7 +678,8 @@ def test_proposals_are_batched_while_more_events_are_queued() -> None:
     world = settled(3)
     leader = world.leader()
     assert leader is not None
-    machine, now = world.machine(leader), world.now(world.sites[leader])
+    machine = world.machine(leader)
+    now = world.now(world.sites[leader])
     machine.out.batching = True
     for ticket in range(901, 906):
         asked = machine.step(Propose(ticket, b"%d" % ticket), now)
@@ -702,7 +706,8 @@ class Diarist(World):
         super().__init__(*args, **options)  # type: ignore[arg-type]
 
     def _perform(self, site: Site, effect: MachineEffect) -> None:
-        notes, at_ms = self.noted[site.id], self.now(site).ms
+        notes = self.noted[site.id]
+        at_ms = self.now(site).ms
         match effect:
             case Persist(entries=(*_, entry)):
                 notes.append(("asks", entry.index, at_ms))
@@ -734,7 +739,9 @@ def test_a_follower_answers_before_it_applies_but_not_for_a_slow_disk(
     when = {(what, index): at_ms for what, index, at_ms in world.noted[follower]}
     order = list(when)
     first = next(index for what, index in order if what == "gives out")
-    asked, answered, given = ("asks", first + 1), ("answers", first + 1), ("gives out", first)
+    asked = ("asks", first + 1)
+    answered = ("answers", first + 1)
+    given = ("gives out", first)
     assert order.index(asked) < order.index(given)
     if disk_ms == 1:
         assert order.index(answered) < order.index(given)

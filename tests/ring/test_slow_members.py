@@ -49,7 +49,8 @@ def test_a_slow_member_keeps_its_place_when_a_node_joins(slow: int, kind, lag_ms
     world.run(1000)
     seen = [site.view.nodes for site in world.lives()]
     assert seen == [(1, 2), (1, 2)], world.story()
-    world.slow, world.lag_ms = slow, lag_ms
+    world.slow = slow
+    world.lag_ms = lag_ms
     world.start(3)
     views = set()
     for _ in range(200):

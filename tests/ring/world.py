@@ -113,7 +113,8 @@ class Disk:
             assert persist.hard.view_epoch >= self.hard.view_epoch, "an epoch fell"
             if persist.hard.term == self.hard.term and self.hard.voted_for:
                 assert persist.hard.voted_for == self.hard.voted_for, "a vote changed"
-            self.hard, self.decided = persist.hard, (persist.decided, self.decided[1])
+            self.hard = persist.hard
+            self.decided = (persist.decided, self.decided[1])
 
     def perform(self, persist: Persist) -> None:
         """Make *persist* durable."""
@@ -127,7 +128,8 @@ class Disk:
             self.snapshot = persist.snapshot
             self.entries = [e for e in self.entries if e.index > persist.snapshot.index]
             if persist.truncate_from == 1:
-                self.damage, self.decided = Damage.CLEAN, ((0, 0), (0, 0))
+                self.damage = Damage.CLEAN
+                self.decided = ((0, 0), (0, 0))
         expected = self.snapshot.index + 1
         for entry in self.entries:
             assert entry.index == expected, f"a gap on the disk at {expected}"
@@ -195,8 +197,10 @@ class World:
         self.random = Random(seed)
         self.config = config or config_of(count)
         self.timers = self.config.timers
-        self.loss, self.duplicate = loss, duplicate
-        self.delay_ms, self.disk_ms = delay_ms, disk_ms
+        self.loss = loss
+        self.duplicate = duplicate
+        self.delay_ms = delay_ms
+        self.disk_ms = disk_ms
         self.now_ms = 1_000_000
         self.make = machine
         self.keep_effects = keep_effects
@@ -263,10 +267,16 @@ class World:
             site.machine = self.make(
                 node, site.boot, site.disk.recovered(), Random(self.random.getrandbits(32))
             )
-            site.last_heard, site.peers, site.rows = {}, {}, {}
-            site.view, site.transitional = None, False
+            site.last_heard = {}
+            site.peers = {}
+            site.rows = {}
+            site.view = None
+            site.transitional = False
             site.witness_here = False
-            site.state, site.applied, site.sent, site.got = b"", 0, [], []
+            site.state = b""
+            site.applied = 0
+            site.sent = []
+            site.got = []
             site.tick_at = None
             site.recalls = True
             self.step(site, Tick())
@@ -275,7 +285,8 @@ class World:
     def crash(self, node: int, *, will: bool = False, keep_tail: bool = False) -> None:
         """End the life of *node*: what was not on the disk is lost, or a part of it is not."""
         site = self.sites[node]
-        queue, site.disk.queue = site.disk.queue, []
+        queue = site.disk.queue
+        site.disk.queue = []
         if keep_tail:
             kept = self.random.randrange(len(queue) + 1)
             for persist in queue[:kept]:
@@ -350,7 +361,9 @@ class World:
             self.step(site, WitnessReach(here))
 
     def _ask_witness(self, site: Site, payload: bytes) -> None:
-        life, machine, boot = self._witness_lives, site.machine, site.boot
+        life = self._witness_lives
+        machine = site.machine
+        boot = site.boot
 
         def reachable() -> bool:
             alive = self.witness is not None and self._witness_lives == life
@@ -473,7 +486,8 @@ class World:
             case ValidateSnapshot(snapshot):
                 self._at(1, self._delivery(site, SnapshotFetched(snapshot.index, snapshot)))
             case Restore(index=index, state=state):
-                site.state, site.applied = state, index
+                site.state = state
+                site.applied = index
             case Committed():
                 self._on_committed(site, effect)
             case Deliver():
@@ -515,7 +529,8 @@ class World:
             if message.granted:
                 key = (sender.id, message.term)
                 assert self.votes.setdefault(key, receiver.id) == receiver.id, "voted twice"
-        machine, boot = receiver.machine, sender.boot
+        machine = receiver.machine
+        boot = sender.boot
         copies = 1 + (self.random.random() < self.duplicate)
         for _ in range(copies):
             if self.random.random() < self.loss:
@@ -533,7 +548,8 @@ class World:
 
     def _spin(self, site: Site) -> None:
         """Let the disk do the next thing that it was asked for."""
-        disk, machine = site.disk, site.machine
+        disk = site.disk
+        machine = site.machine
         if disk.busy or disk.hangs or not disk.queue:
             return
         disk.busy = True
@@ -679,4 +695,5 @@ class World:
             count = len(site.delivered.get(site.view.id, []))
             assert self.moves.setdefault(key, count) == count, "E2"
         assert any(m.node == site.id and m.boot == site.boot for m in new.members)
-        site.view, site.transitional = new, False
+        site.view = new
+        site.transitional = False

@@ -69,7 +69,8 @@ class NodeB:
 
     def __init__(self, disks: list[str], *, kernel_boot: bytes = BOOT, **settings: bool) -> None:
         self.ended: list[DiskMessage] = []
-        self.daemon_link, self.watchdog = DaemonLink(), CountingWatchdog()
+        self.daemon_link = DaemonLink()
+        self.watchdog = CountingWatchdog()
         self.lost: set[str] = set()
         self.reader = SbdReader(
             SbdSettings(tuple(disks), "b", **settings),
@@ -82,7 +83,8 @@ class NodeB:
 
     def _read(self, mailbox) -> None:
         if mailbox.path in self.lost:
-            mailbox.read_s, mailbox.fault = float("-inf"), "lost"
+            mailbox.read_s = float("-inf")
+            mailbox.fault = "lost"
             return
         with SbdDisk(mailbox.path) as disk:
             mailbox.read(disk, disk.slot_of("B"))

@@ -31,7 +31,9 @@ class Clock:
 
 @pytest.fixture
 def rig(tmp_path: Path, monkeypatch):
-    program, clock, popen = tmp_path / "sbd", Clock(), fence.subprocess.Popen
+    program = tmp_path / "sbd"
+    clock = Clock()
+    popen = fence.subprocess.Popen
     program.write_text(SBD)
     program.chmod(0o755)
 

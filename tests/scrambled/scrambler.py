@@ -58,7 +58,8 @@ def scramble(text: str, place: str) -> str:
     def scramble_word(match: re.Match[str]) -> str:
         if match[0].startswith("{"):
             return match[0]
-        bits, letters = zlib.crc32(f"{place}:{match.start()}".encode()), ["X"]
+        bits = zlib.crc32(f"{place}:{match.start()}".encode())
+        letters = ["X"]
         for index, letter in enumerate(match[0]):
             # Two lower-case letters in a row could still match a short fragment.
             is_upper = letters[-1].islower() or bits >> index & 1
@@ -105,7 +106,8 @@ def _constants_of(module: str) -> dict[str, str]:
 
 class _Scrambler:
     def __init__(self, module: str) -> None:
-        self._module, self._constants = module, _constants_of(module)
+        self._module = module
+        self._constants = _constants_of(module)
 
     def visit(self, node: ast.AST) -> ast.AST:
         kind = type(node)

@@ -23,14 +23,16 @@ def transcripts(*options: str) -> dict[str, list[str]]:
 
 def test_scrambled_sentence_matches_no_other_copy_and_no_fragment():
     text = "{node} has failed to stop"
-    here, there = scramble(text, "here"), scramble(text, "there")
+    here = scramble(text, "here")
+    there = scramble(text, "there")
     assert here.lower() == there.lower() == text and here != there
     assert "{node}" in here and "fail" not in here
 
 
 @pytest.mark.gate
 def test_decisions_exit_statuses_and_json_do_not_depend_on_sentences():
-    plain, scrambled = transcripts(), transcripts("--scramble")
+    plain = transcripts()
+    scrambled = transcripts("--scramble")
     for name, lines in plain.items():
         assert not any("internal-error" in line for line in lines), name
         assert lines != scrambled[name], f"nothing was scrambled in {name}"

@@ -30,7 +30,8 @@ class Screen:
     """Rows of letters and a cursor."""
 
     def __init__(self, rows: int, columns: int) -> None:
-        self.rows, self.columns = rows, columns
+        self.rows = rows
+        self.columns = columns
         self.lines = [[" "] * columns for _ in range(rows)]
         self.looks: dict[tuple[int, int], frozenset[str]] = {}
         self.pen = _PLAIN
@@ -38,7 +39,8 @@ class Screen:
         self.rest = ""
 
     def feed(self, text: str) -> None:
-        text, at = self.rest + text, 0
+        text = self.rest + text
+        at = 0
         self.rest = ""
         while at < len(text):
             if text[at] == "\x1b":

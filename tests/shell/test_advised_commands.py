@@ -73,7 +73,8 @@ def wrong_with(words: list[str]) -> str:
     if words == ["--version"]:
         return ""
     found = TREE.find((), words)
-    command, rest = found.command, list(found.rest)
+    command = found.command
+    rest = list(found.rest)
     if isinstance(command, CommandGroup) and command.default and "".join(rest[:1])[:1] in ("", "-"):
         command = command.commands[command.default]
     if isinstance(command, CommandGroup) and not rest:

@@ -58,7 +58,8 @@ def edited(cib: Cib, old: str, new: str) -> Cib:
     return Cib.from_bytes(text.replace(old, new).encode())
 
 
-N1, N2 = '<node id="1" uname="n1"/>', '<node id="2" uname="n2"/>'
+N1 = '<node id="1" uname="n1"/>'
+N2 = '<node id="2" uname="n2"/>'
 
 
 @pytest.mark.parametrize(

@@ -67,7 +67,8 @@ def test_agent_suspends_the_health_checks_of_its_guest(attributes: str):
 
 @pytest.mark.parametrize(("options", "status"), [((), UNSAFE), (("--force",), OK)])
 def test_cibadmin_needs_force_to_load_an_earlier_disk_image(options, status):
-    cib, saved = cluster(definition()), section_bytes(cluster(definition("/base")), "resources")
+    cib = cluster(definition())
+    saved = section_bytes(cluster(definition("/base")), "resources")
     facts = ToolFacts("a", (), True, cib, lambda: cib, tuple)
     words = ("--replace", "--xml-text", saved.decode(), *options)
     assert answer(ToolCall("cibadmin", words, {}, facts)).status == status

@@ -73,7 +73,8 @@ def test_import_refuses_and_says_what_to_do(shell: Shell, tmp_path: Path, name: 
     (tmp_path / "old.xml").write_text(text)
     (tmp_path / "c.conf").write_text(NODES + conf)
     command = f"cluster import {tmp_path / 'old.xml'} --corosync_conf {tmp_path / 'c.conf'}"
-    before, ran = shell.path.read_text(), shell(command)
+    before = shell.path.read_text()
+    ran = shell(command)
     assert (ran.status, shell.path.read_text()) == (1, before) and advice in ran.err, ran.err
     assert not [line for line in ran.out.splitlines() if line.split()[1:3] == ["d", "kept"]]
     assert shell(f"{command} --force").status == 0

@@ -116,7 +116,8 @@ def test_code_blocks_are_closed():
 
 
 def test_links_are_not_broken():
-    project, broken = DOCS.parent, []
+    project = DOCS.parent
+    broken = []
     for page in [*DOCS.rglob("*.md"), *project.glob("*.md"), *project.glob("contrib/**/*.md")]:
         for target, anchor in re.findall(r"\]\(([^)#:]*)(?:#([\w-]+))?\)", page.read_text()):
             path = (page.parent / target if target else page).resolve()

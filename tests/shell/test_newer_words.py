@@ -224,7 +224,9 @@ def test_the_prompt_of_crm_has_its_words_too(pcs, monkeypatch, tmp_path):
     ],
 )
 def test_option_has_the_same_effect_in_every_position(pcs, arguments, options):
-    words, before, results = arguments.split(), pcs.path.read_bytes(), set()
+    words = arguments.split()
+    before = pcs.path.read_bytes()
+    results = set()
     lines = [[*words[:at], *options, *words[at:]] for at in range(len(words) + 1)]
     for line in (*lines, [*options, "--", *words]):
         pcs.path.write_bytes(before)

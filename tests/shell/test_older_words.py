@@ -48,7 +48,8 @@ def test_a_rule_may_be_one_argument(two: Shell):
 
 
 def test_options_may_stand_before_the_file(two: Shell, tmp_path: Path):
-    old, new = tmp_path / "old.xml", tmp_path / "new.xml"
+    old = tmp_path / "old.xml"
+    new = tmp_path / "new.xml"
     two.must(f"cluster cib {old}", "resource delete b", f"cluster cib {new}")
     two.must(f"cluster cib-push --config {old}", f"cluster cib-push diff-against={old} {new}")
     assert two.ids("primitive") == ["a"]

@@ -161,7 +161,8 @@ def test_a_text_without_definitions_deletes_nothing(
     shell: Shell, tmp_path: Path, text: str, way: str
 ):
     """A failed export or template leaves such a file."""
-    full, file = tmp_path / "full.crm", tmp_path / "empty.crm"
+    full = tmp_path / "full.crm"
+    file = tmp_path / "empty.crm"
     full.write_text("primitive a ocf:test:Newer\n")
     shell.must(f"apply --yes {full}")
     file.write_text(text)

@@ -11,7 +11,8 @@ from pcsx.shell.takeover.failover import check_failover
 from pcsx.shell.takeover.prediction import as_probed
 from tests.shell.pacemaker.cibs import WEB, corosync_conf, device, running, service
 
-PAIR, UNFENCED = ("n1", "n3"), "stonith-enabled=false"
+PAIR = ("n1", "n3")
+UNFENCED = "stonith-enabled=false"
 CASES = {
     "fenced": ([], {}),
     "fenced-pair": ([], {"nodes": PAIR}),

@@ -125,7 +125,8 @@ def test_actions_are_named_and_force_does_not_allow_them(option, maintenance, se
 
 
 def test_only_differences_on_online_nodes_are_written():
-    pingd, score = NodeValue("n1", "pingd", "-5"), NodeValue("n1", "master-db", "10")
+    pingd = NodeValue("n1", "pingd", "-5")
+    score = NodeValue("n1", "master-db", "10")
     wanted = RunningState(attributes=(pingd, score, NodeValue("n3", "pingd", "1")))
     (command,) = carry.commands_to_set(wanted, RunningState(attributes=(score,)), NODES)
     assert command.words == ("--node=n1", "--name=pingd", "--lifetime=reboot", "--update=-5")

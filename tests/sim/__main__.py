@@ -130,14 +130,16 @@ def _fill(most: int, results: Results, processes: int) -> None:
 
 
 def _summarize(results: Results, *, needs_all_pairs: bool) -> int:
-    runs, failed = results.by_name.values(), [result.job.name for result in results.failed]
+    runs = results.by_name.values()
+    failed = [result.job.name for result in results.failed]
     cpu_s = sum(result.cpu_s for result in runs) / len(runs)
     print(f"{len(runs)} runs, {cpu_s:.1f} s of processor time each, {len(failed)} failed", *failed)
     if counts := sum((Counter(result.counts) for result in runs), Counter()):
         print(", ".join(f"{number} {name}" for name, number in counts.most_common()))
     if not results.covered and not needs_all_pairs:
         return int(bool(failed))
-    missing, feasible = sorted(missing_pairs(results.covered)), len(feasible_pairs())
+    missing = sorted(missing_pairs(results.covered))
+    feasible = len(feasible_pairs())
     print(f"{feasible - len(missing)} of {feasible} feasible pairs occurred")
     if needs_all_pairs or len(missing) <= PAIRS_SHOWN:
         for pair in missing:

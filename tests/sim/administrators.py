@@ -64,7 +64,8 @@ class Administrators:
     """Administrators who change the cluster of *scene*, with their own random numbers."""
 
     def __init__(self, scene: Scene, chance: Random) -> None:
-        self.scene, self.chance = scene, chance
+        self.scene = scene
+        self.chance = chance
         self.cluster = scene.cluster
         self._asked: list[_Asked] = []
         self._olds: list[Any] = []
@@ -157,10 +158,8 @@ class Administrators:
 
     def join(self, machine: Machine | None = None) -> None:
         """Have a machine join by a new token: one that was removed, or a new one."""
-        chance, waiting = (
-            self.chance,
-            [m for m in self._waiting_machines if m.node is None or m.is_up],
-        )
+        chance = self.chance
+        waiting = [m for m in self._waiting_machines if m.node is None or m.is_up]
         if machine is None and waiting and chance.random() < 0.7:
             machine = chance.choice(waiting)
         if machine is None:
@@ -216,10 +215,12 @@ class Administrators:
 
     def _remove(self) -> None:
         """Take a node out, in good order or by force, also while it comes back."""
-        machine, config = self._node(), self.config
+        machine = self._node()
+        config = self.config
         if machine is None or config is None or len(config.nodes) < 3:
             return
-        name, way = machine.name, self.chance.randrange(4)
+        name = machine.name
+        way = self.chance.randrange(4)
         if way == 0:  # as `pcsx cluster node remove` does
             call = self.ask(NodeStop(name))
             self.then(call, lambda _: self._ask_later(NodeRemove(name), 1500))
@@ -253,7 +254,8 @@ class Administrators:
         if machine is None or self.chance.random() < 0.3:
             self.ask(ClusterRename(f"sim{self._names}"))
             return
-        old, new = machine.name, f"m{self._names}"
+        old = machine.name
+        new = f"m{self._names}"
 
         def named(_: Call) -> None:
             self.rename_machines()
@@ -269,7 +271,8 @@ class Administrators:
 
     def _link(self) -> None:
         """Add a link, move one of a node, take one away, or prefer another."""
-        config, chance = self.config, self.chance
+        config = self.config
+        chance = self.chance
         if config is None:
             return
         self._subnets += 1
@@ -297,7 +300,8 @@ class Administrators:
 
     def _vote(self) -> None:
         """Change how votes are counted, also to what cannot be."""
-        machine, chance = self._node(), self.chance
+        machine = self._node()
+        chance = self.chance
         if machine is None:
             return
         options: tuple[tuple[str, str], ...] = (
@@ -324,12 +328,14 @@ class Administrators:
         """Change the document, as it is or as it was when somebody fetched it."""
         if not (members := self._members):
             return
-        machine, chance = self.chance.choice(members), self.chance
+        machine = self.chance.choice(members)
+        chance = self.chance
         assert machine.node is not None and machine.node.member is not None
         now = machine.node.member.ledger.replica.cib
         old = chance.choice(self._olds) if self._olds and chance.random() < 0.5 else now
         self._olds.append(now)
-        name, value = f"x-{chance.randrange(3)}", str(chance.randrange(100))
+        name = f"x-{chance.randrange(3)}"
+        value = str(chance.randrange(100))
 
         def change(tree: etree._Element) -> None:
             extra = tree.find("configuration/resources/primitive[@id='extra']")
@@ -350,7 +356,8 @@ class Administrators:
         if not self._olds or not members:
             self._change()
             return
-        machine, old = self.chance.choice(members), self.chance.choice(self._olds)
+        machine = self.chance.choice(members)
+        old = self.chance.choice(self._olds)
         assert machine.node is not None and machine.node.member is not None
         now = machine.node.member.ledger.replica.cib
 
@@ -411,7 +418,8 @@ class Administrators:
 
     def _maintain(self) -> None:
         """Stop a daemon in maintenance, end the maintenance, and start the daemon later."""
-        machine, after_ms = self._node(), self.chance.randint(200, 5000)
+        machine = self._node()
+        after_ms = self.chance.randint(200, 5000)
         if machine is None or not machine.is_up:
             return
 
@@ -475,7 +483,8 @@ class Administrators:
                     self.cluster.power_off(machine.id)
                 own = identity_of(100 + machine.id)
                 snapshot = Snapshot(0, 0, self.cluster.config, b"")
-                machine.disk, machine.number = Disk(snapshot, blank=True, identity=own), 0
+                machine.disk = Disk(snapshot, blank=True, identity=own)
+                machine.number = 0
                 self.cluster.boot(machine.id)
             elif not machine.disk.blank:
                 nodes.add(machine.node_id)

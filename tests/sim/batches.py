@@ -86,7 +86,9 @@ class Results:
 
 def run_job(job: Job, *, is_verbose: bool = False) -> Result:
     """Run *job*; if *is_verbose*, print its events."""
-    result, began_s, chaos = Result(job), time.process_time(), None
+    result = Result(job)
+    began_s = time.process_time()
+    chaos = None
     try:
         if job.model:
             result.counts = dict(MODELS[job.model](job.seed, is_verbose=is_verbose))

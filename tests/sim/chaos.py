@@ -66,7 +66,8 @@ class Chaos:
             cluster.boot()
             cluster.run(self.scenario.warm_up_ms)
             return
-        faults, cluster.faults = cluster.faults, Faults()
+        faults = cluster.faults
+        cluster.faults = Faults()
         cluster.boot()
         self._await_services()
         for feature in self._features:
@@ -83,9 +84,12 @@ class Chaos:
         )
 
     def _take(self, step: Step) -> None:
-        scene, cluster, event = self.scene, self.cluster, TRAITS[step.event]
+        scene = self.scene
+        cluster = self.cluster
+        event = TRAITS[step.event]
         scene.chance = step.random(self.scenario.seed)
-        scene.target, scene.reaches_remotes = step.target, event.reaches_remotes
+        scene.target = step.target
+        scene.reaches_remotes = event.reaches_remotes
         for feature in self._features:
             if feature.before_step is not None:
                 feature.before_step(scene, step.number)
@@ -102,7 +106,8 @@ class Chaos:
         cluster.run(wait_ms if isinstance(wait_ms, int) else scene.chance.randint(*wait_ms))
 
     def _finish(self) -> None:
-        scene, judge = self.scene, self.cluster.judge
+        scene = self.scene
+        judge = self.cluster.judge
         Recovery(scene, [TRAITS[name] for name in self.scenario.traits]).run()
         if scene.is_lost:
             return

@@ -44,10 +44,12 @@ class Chronicle:
         node = machine.node
         if node is None or node.member is None:
             return
-        ring, boot = node.member.ring, _Boot()
+        ring = node.member.ring
+        boot = _Boot()
         boot.sent = [payload for _, payload in ring.views._waiting]
         self._boots[machine.node_id] = (ring, boot)
-        honest_multicast, honest_take = ring.views.multicast, ring.out.take
+        honest_multicast = ring.views.multicast
+        honest_take = ring.out.take
 
         def multicast(payload: bytes, *, safe: bool, now_ms: int) -> None:
             boot.sent.append(payload)
@@ -76,7 +78,8 @@ class Chronicle:
         shortcut = getattr(getattr(machine.node, "shortcut", None), "groups", None)
         if shortcut is None or "deliver" in vars(shortcut) or machine.node_id not in self._boots:
             return
-        (_, boot), honest_deliver = self._boots[machine.node_id], shortcut.deliver
+        _, boot = self._boots[machine.node_id]
+        honest_deliver = shortcut.deliver
 
         def deliver(first: int, items: Any) -> None:
             for place, (sender, _, _, payload) in enumerate(items, first):
@@ -94,7 +97,8 @@ class Chronicle:
             self_: MessageDispatch, sender: int, payload: bytes, place: int, now: Any
         ) -> Any:
             nonlocal last
-            view, before = self_.cluster_state.view, last
+            view = self_.cluster_state.view
+            before = last
             last = (view, place)
             if view is before[0] and place < before[1]:
                 self._fail("E1 handled in order", f"n{me}: {place} after {before[1]}")
@@ -141,7 +145,9 @@ class Chronicle:
             move = (boot.view, view, boot.together)
             if self._moves.setdefault(move, boot.place) != boot.place:
                 self._fail("E2 who moves together saw the same", f"n{me}: {move} at {boot.place}")
-        boot.view, boot.place, boot.together = view, 0, None
+        boot.view = view
+        boot.place = 0
+        boot.together = None
 
     def at_rest(self) -> None:
         """Judge, when nothing is under way, that each boot was told all that it said itself."""

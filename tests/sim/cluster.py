@@ -238,7 +238,8 @@ class Cluster(Provisioning):
 
     def _set_clocks(self) -> None:
         """Give each machine a clock as wrong as the seed's faults say."""
-        faults, chance = self.faults, Random(self.random.getrandbits(64))
+        faults = self.faults
+        chance = Random(self.random.getrandbits(64))
         for machine in self.machines.values():
             rate = 1.0 + faults.drift * chance.uniform(-1, 1) if faults.drift else 1.0
             offset_ms = chance.randrange(100_000)
@@ -301,9 +302,12 @@ class Cluster(Provisioning):
         copy = Machine(number, f"{original.name}'", original.disk.copy(), id, powered=False)
         self._sources[number] = self._sources[id]
         if elsewhere:
-            copy.number, copy.features = original.number, original.features
-            copy.disk.failing, copy.disk.failed = "", False
-            self.machines.elsewhere[number], self._receivers[number] = copy, [copy]
+            copy.number = original.number
+            copy.features = original.features
+            copy.disk.failing = ""
+            copy.disk.failed = False
+            self.machines.elsewhere[number] = copy
+            self._receivers[number] = [copy]
             self.readdress(copy)
         else:
             copy.clock = original.clock
@@ -417,7 +421,8 @@ class Cluster(Provisioning):
         self.judge.born(machine)
         if self.looks_ms and machine.node is not None and machine.node.member is not None:
             power = machine.node.member.fences.fencer.power
-            power.every_ms, power.late_ms = self.looks_ms, 1000 * (LATE_S + 1)
+            power.every_ms = self.looks_ms
+            power.late_ms = 1000 * (LATE_S + 1)
 
     def _pulse(self, machine: Machine) -> None:
         """Tell the heart that the brain lives, as the world does where it has nothing to say."""
@@ -602,7 +607,9 @@ class Cluster(Provisioning):
                 self._give(machine, 2, self._node, events.KeysWritten(keys))
             case out.WriteIdentity(identity, former, coming):
                 disk = machine.disk
-                disk.identity, disk.former, disk.coming = identity, former, coming
+                disk.identity = identity
+                disk.former = former
+                disk.coming = coming
                 self._give(machine, 2, self._node, events.IdentityWritten(coming))
             case (
                 out.DistrustLog()
@@ -683,7 +690,8 @@ class Cluster(Provisioning):
             case out.PackedReplies(client, data):
                 while data:
                     end = HEADER.size + HEADER.unpack_from(data)[0]
-                    received, data = read_reply(data[HEADER.size : end]), data[end:]
+                    received = read_reply(data[HEADER.size : end])
+                    data = data[end:]
                     self._perform_one(
                         machine, out.Reply(client, received["id"], received, "ok" in received)
                     )
@@ -801,7 +809,8 @@ class Cluster(Provisioning):
 
     def _node(self, machine: Machine, event: events.Event) -> None:
         assert machine.node is not None
-        now, before = machine.clock.now(self.now_ms), machine.node.member
+        now = machine.clock.now(self.now_ms)
+        before = machine.node.member
         effects = machine.node.step(event, now, more=self._has_more(machine))
         enters = machine.node.member is not before and machine.node.member is not None
         if before is not None and machine.node.member is not before:
@@ -949,7 +958,9 @@ class Cluster(Provisioning):
         self._later(machine, delay_ms, synced, "disk")
 
     def _begin_call(self, call: AgentCall) -> None:
-        machine, child, invocation = call.machine, call.child, call.invocation
+        machine = call.machine
+        child = call.child
+        invocation = call.invocation
         if is_engine_call(invocation):
             machine.children[child] = invocation
             if not self.containers.watch(call):
@@ -970,7 +981,8 @@ class Cluster(Provisioning):
         self, machine: Machine, child: int, invocation: Invocation, *, is_connected: bool = False
     ) -> None:
         """Begin a child: an order to the power switch, or an agent's operation."""
-        faults, chance = self.faults, self.random
+        faults = self.faults
+        chance = self.random
         if self.now_ms < machine.barren_until_ms:
             none = Exit(errno=errno.EAGAIN)
             self._later(machine, 0, lambda: self._ended(machine, child, none))
@@ -1017,7 +1029,9 @@ class Cluster(Provisioning):
             self._finish_call(call)
 
     def _finish_call(self, call: AgentCall) -> None:
-        machine, child, invocation = call.machine, call.child, call.invocation
+        machine = call.machine
+        child = call.child
+        invocation = call.invocation
         if child not in machine.children:
             return
         if is_of_switch(invocation):
@@ -1166,7 +1180,8 @@ def planned_of(
     unmanaged = unmanaged_scopes(work)
     if not transition.actions:
         return events.Planned(job, brief(transition), unmanaged=unmanaged)
-    read, decided = packed(cib.packed()), packed(transition.to_bytes())
+    read = packed(cib.packed())
+    decided = packed(transition.to_bytes())
     return events.Planned(job, brief(transition), "", read, decided, unmanaged)
 
 

@@ -23,7 +23,8 @@ class Terminal:
     """Runs commands as a person at one of the machines would."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]):
-        self._monkeypatch, self._capsys = monkeypatch, capsys
+        self._monkeypatch = monkeypatch
+        self._capsys = capsys
         self.requests: list[Request] = []
         """All requests that were sent."""
 

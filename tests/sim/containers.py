@@ -49,7 +49,8 @@ class Containers(AgentModel):
         return True
 
     def result(self, call: AgentCall) -> Exit | None:
-        machine, invocation = call.machine, call.invocation
+        machine = call.machine
+        invocation = call.invocation
         if not is_engine_call(invocation):
             return None
         words = invocation.argv[4:]

@@ -104,7 +104,8 @@ class Edits(AgentModel):
         self.cluster = Cluster(seed, 3, resources=DEVICE)
         self.cluster.agent_models.append(self)
         self.cluster.observers.append(self._end_dropped_orders)
-        self.chance, self._numbers = Random(f"edits {seed}"), count()
+        self.chance = Random(f"edits {seed}")
+        self._numbers = count()
         self.layouts = [Layout({}, (), (), {})]
         self.in_force: set[tuple[str, str]] = set()
         self._dropped: set[tuple[str, str]] = set()
@@ -154,7 +155,8 @@ class Edits(AgentModel):
 
     def apply(self, layout: Layout) -> None:
         """Commit *layout*, and wait until it is committed."""
-        names, links = set(layout.names.values()), layout.links
+        names = set(layout.names.values())
+        links = layout.links
         self.cluster.judge.exclusive |= {name for name in names if service_of(name) not in CLONED}
         self._dropped -= links
         self._dropped |= {link for link in self.in_force - links if names.issuperset(link)}

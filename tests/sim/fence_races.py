@@ -46,7 +46,8 @@ def cut_link(run: Scene) -> None:
 
 def reboot_switch(run: Scene) -> None:
     """Take the link and the fence devices away together. The link may return later than they do."""
-    cluster, outage_ms = run.cluster, run.chance.randint(2000, 70_000)
+    cluster = run.cluster
+    outage_ms = run.chance.randint(2000, 70_000)
     cluster.switch.unreachable_until_ms = cluster.now_ms + outage_ms
     cluster.partition(*((id,) for id in run.ids))
     cluster.run(outage_ms + run.chance.choice((0, 0, 3000, 30_000)))

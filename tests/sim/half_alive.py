@@ -25,7 +25,8 @@ def copy(run: Scene) -> None:
     Nothing tells a copy from a machine that has moved while its original cannot answer. So the
     copy is switched off then, unless it already knows what it is.
     """
-    cluster, original = run.cluster, run.victim
+    cluster = run.cluster
+    original = run.victim
     if original.disk.blank or original.out:
         return
     made = cluster.clone(original.id, elsewhere=True)
@@ -70,7 +71,8 @@ def _who_uses(cluster: Cluster, host: str) -> list[str]:
 
 def move(run: Scene) -> None:
     """Give one machine another address, while it runs or while it is off."""
-    cluster, machine = run.cluster, run.victim
+    cluster = run.cluster
+    machine = run.victim
     if len(cluster.hosts_of(machine.id)) > 1 or any(m.host for m in cluster.machines.values()):
         return
     if run.chance.random() < 0.5 and machine.powered:
@@ -123,7 +125,8 @@ def fail_disk(run: Scene) -> None:
 
 def hang_disk(run: Scene) -> None:
     """Let a disk hang, or all disks, as when their storage is away."""
-    machine, for_ms = run.victim, run.chance.choice((4000, 9000, 12_000, 60_000))
+    machine = run.victim
+    for_ms = run.chance.choice((4000, 9000, 12_000, 60_000))
     if run.chance.random() < 0.2:
         for id in run.ids:
             run.cluster.hang_disk(id, min(for_ms, 12_000) + run.chance.randrange(1000))
@@ -139,7 +142,9 @@ def _judge_pair(run: Scene, sick: Machine) -> None:
     member = sound.node.member if sound is not None else None
     if member is None or member.ring.log.solo.partner != sick.node_id:
         return
-    log, disturbed, began_ms = member.ring.log, cluster.disturbed, cluster.now_ms
+    log = member.ring.log
+    disturbed = cluster.disturbed
+    began_ms = cluster.now_ms
 
     def is_all_else_well() -> bool:
         held_ms = max(m.held_ms(who) for m in (sound, sick) for who in ("node", "heart"))

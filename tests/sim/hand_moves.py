@@ -50,7 +50,8 @@ def _commit(run: Scene, change: Callable[[etree._Element], None]) -> bool:
 
 def move_by_hand(run: Scene) -> bool:
     """Move `db` by hand while the cluster leaves it alone, and strike the DC right afterwards."""
-    cluster, scope = run.cluster, run.chance.choice(SCOPES)
+    cluster = run.cluster
+    scope = run.chance.choice(SCOPES)
 
     def is_whole() -> bool:
         return len(run.within()) == len(run.ids) and cluster.at_rest()

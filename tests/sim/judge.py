@@ -151,7 +151,8 @@ class Judge:
         if hard.term < term or (hard.term == term and vote and hard.voted_for != vote):
             self.fail("S5 terms and votes", f"{machine.name}: {hard} after {(term, vote)}")
         self._votes[machine.id] = (hard.term, hard.voted_for)
-        index, digest = member.ledger.index, member.ledger.replica.cib.digest
+        index = member.ledger.index
+        digest = member.ledger.replica.cib.digest
         known_digest = digest
         if machine.id not in self.tampered:
             known_digest = self._digests.setdefault(index, digest)

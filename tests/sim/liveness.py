@@ -64,7 +64,8 @@ class Liveness:
         members = [m.node.member for m in cluster.members() if m.node is not None]
         known = [member for member in members if member is not None]
         if cluster.disturbed != self._disturbed or len(known) < len(members):
-            self._disturbed, self._since_ms = cluster.disturbed, cluster.now_ms
+            self._disturbed = cluster.disturbed
+            self._since_ms = cluster.now_ms
             self._views.clear()
         if any(member.shutdown.verdict for member in known):
             self._since_ms = cluster.now_ms  # it begins anew once slow agents have stopped all
@@ -111,7 +112,8 @@ class Liveness:
         What the last fault did to anybody is seen after the first. Returns whether there was none
         meanwhile: else nothing is said, and all may have to settle again.
         """
-        down_ms, disturbed = self.cluster.config.timers.down_ms, self.cluster.disturbed
+        down_ms = self.cluster.config.timers.down_ms
+        disturbed = self.cluster.disturbed
         self.cluster.run(max(0, self._since_ms + down_ms - self.cluster.now_ms))
         before = self._standing()
         has_leader = all(leader for _, _, leader in before)
@@ -130,7 +132,8 @@ class Liveness:
 
         It may have ended since the last look.
         """
-        peers, clock = member.ring.views.peers, self.cluster.machine_of(member.me).clock
+        peers = member.ring.views.peers
+        clock = self.cluster.machine_of(member.me).clock
         waits = [record.until_ms for record in peers.damping._records.values()]
         waits += [until_ms for until_ms, _ in peers._invite_again.values()]
         return max((clock.when(until_ms) for until_ms in waits if until_ms is not None), default=0)

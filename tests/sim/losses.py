@@ -61,7 +61,8 @@ def stays_down(cluster: RandomCluster, node: str, *, is_expected: bool) -> list[
 
 def losses_of(seed: int, most: int = LOSSES_OF_A_CLUSTER) -> list[LossOutcome]:
     """Return the outcomes for the cluster of *seed*. Each loss happens in a copy of the process."""
-    cluster, outcomes = RandomCluster(seed), []
+    cluster = RandomCluster(seed)
+    outcomes = []
     for node, survives in list(forecasts(cluster).items())[:most]:
         receiver, sender = _FORK.Pipe(duplex=False)
         if (pid := os.fork()) == 0:

@@ -75,7 +75,8 @@ class Disk:
 
     def rot(self) -> None:
         """Lose the log; the checksums tell the next start."""
-        self.entries, self.damage = [], Damage.AMNESIAC
+        self.entries = []
+        self.damage = Damage.AMNESIAC
 
     def write_hard(self, order: Persist) -> None:
         """Do what comes first of what `Persist` asks."""
@@ -90,7 +91,8 @@ class Disk:
             self.snapshot = order.snapshot
             self.entries = [each for each in self.entries if each.index > order.snapshot.index]
             if order.truncate_from == 1:
-                self.damage, self.decided = Damage.CLEAN, ((0, 0), (0, 0))
+                self.damage = Damage.CLEAN
+                self.decided = ((0, 0), (0, 0))
         if order.truncate_from:
             self.entries = [each for each in self.entries if each.index < order.truncate_from]
         self.entries += order.entries
@@ -114,7 +116,8 @@ class Disk:
             tuple(self.intents),
             self.decided,
         )
-        boot, kept = Boot(self.hard.boot_counter, nonce), tuple(self.decisions.values())
+        boot = Boot(self.hard.boot_counter, nonce)
+        kept = tuple(self.decisions.values())
         return BootRecord(
             me,
             boot,
@@ -236,7 +239,8 @@ class Machine:
     def run_agent(self, invocation: Invocation) -> Exit:
         """Do what a resource agent would do here, and return how it exits."""
         env = dict(invocation.env)
-        action, resource = invocation.argv[-1], env.get("OCF_RESOURCE_INSTANCE", "")
+        action = invocation.argv[-1]
+        resource = env.get("OCF_RESOURCE_INSTANCE", "")
         state = self.services.get(resource)
         match action:
             case "start":

@@ -27,7 +27,8 @@ def begin(cluster: Cluster, machine: Machine, invocation: Invocation) -> None:
         target = _target(cluster, invocation)
         target_id = target.id if target is not None else 0
         cluster.migrating[_resource(invocation)] = (machine.id, target_id)
-        faults, chance = cluster.faults, cluster.random
+        faults = cluster.faults
+        chance = cluster.random
         fails = faults.migration_fails and chance.random() < faults.migration_fails
         failure = chance.choice(faults.migration_failures or FAILURES) if fails else ""
         cluster.migration_failures[_resource(invocation)] = failure

@@ -41,7 +41,8 @@ class Network:
 
     def parts(self, one: int, other: int) -> bool:
         """Return whether no answer can come from *other* to *one*, on their first link."""
-        there, back = (one, other), (other, one)
+        there = (one, other)
+        back = (other, one)
         return not self.whole and (
             self._is_closed(there, 0, bytes(LARGE + 1)) or self._is_closed(back, 0, b"")
         )

@@ -60,7 +60,8 @@ class FaultyCluster(RandomCluster):
 def draw_operation(cluster: RandomCluster, random: Random) -> str:
     """Return a command that an administrator might run on purpose."""
     plan = cluster.configuration
-    service, other = random.choice(list(plan.kinds)), random.choice(list(plan.kinds))
+    service = random.choice(list(plan.kinds))
+    other = random.choice(list(plan.kinds))
     primitive = random.choice([id for id in plan.primitives if id.startswith(service)])
     node = random.choice(plan.nodes)
     host = random.choice(cluster.active(primitive) or plan.nodes)
@@ -150,7 +151,8 @@ def _is_announced(part: str, result: dict) -> bool:
 
 def judge(cluster: FaultyCluster, command: str, *, is_verbose: bool = False) -> tuple[str, str]:
     """Run *command*, and return the verdict with its details."""
-    before, places = cluster.running(), _services(cluster)
+    before = cluster.running()
+    places = _services(cluster)
     result = _run(cluster, command, is_verbose=is_verbose)
     error = result.get("error", {})
     if error.get("code") == "internal-error":

@@ -100,7 +100,8 @@ class Provisioning:
         self.until(asked, 20_000, 300)
         self.until(lambda: self.remote_id(machine.name) != 0, 5_000)
         # Its disk counts as one of the cluster's, and holds no entry of the log.
-        machine.number, machine.disk.blank = self.remote_id(machine.name), False
+        machine.number = self.remote_id(machine.name)
+        machine.disk.blank = False
         machine.disk.snapshot = self.members()[0].disk.snapshot
         return machine
 
@@ -133,7 +134,8 @@ class Provisioning:
                 1,
                 force=("*",),
             )
-            call, boots = self.ask(machine.id, wish), machine.boots
+            call = self.ask(machine.id, wish)
+            boots = machine.boots
             self.until(lambda: call.done or machine.boots != boots, 20_000)
             return call.ok is not None
 

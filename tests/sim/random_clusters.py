@@ -23,7 +23,8 @@ class RandomConfiguration:
     """The configuration of one seed, as pieces of XML."""
 
     def __init__(self, seed: int) -> None:
-        self.random, self._ids = Random(f"configuration {seed}"), count()
+        self.random = Random(f"configuration {seed}")
+        self._ids = count()
         self.nodes = [f"n{id}" for id in range(1, self.random.choice([2, 2, 3, 3, 3, 4, 5]) + 1)]
         self.properties: dict[str, str] = {}
         self.resources: list[str] = []
@@ -99,7 +100,8 @@ class RandomConfiguration:
         self.resources.append(self.element("group" if kind == "group" else "clone", content, id=id))
 
     def _clone_options(self, id: str, kind: str) -> dict:
-        random, size = self.random, len(self.nodes)
+        random = self.random
+        size = len(self.nodes)
         options = (
             (0.6, "interleave", "true"),
             (0.25, "clone-max", random.randint(1, size)),
@@ -152,7 +154,8 @@ class RandomConfiguration:
         self.resources.append(self.element("primitive", content, id=id, **agent))
 
     def _add_fencing(self) -> None:
-        random, nodes = self.random, self.nodes
+        random = self.random
+        nodes = self.nodes
         kind = random.choice(["shared"] * 3 + ["own", "own", "partial", "levels", "levels", "off"])
         if kind == "off":
             self.properties["stonith-enabled"] = "false"
@@ -180,7 +183,8 @@ class UnfitStarts(AgentModel):
         self._cluster = cluster
 
     def result(self, call: AgentCall) -> Exit | None:
-        unfit, place = self._cluster.unfit, (call.resource, call.machine.name)
+        unfit = self._cluster.unfit
+        place = (call.resource, call.machine.name)
         if call.action != "start":
             return None
         if call.env.get("OCF_RESKEY_state") == TYPO:
@@ -241,7 +245,8 @@ class RandomCluster(Planning):
             tree.find("configuration").append(etree.fromstring(topology))
 
     def _add_faults(self) -> None:
-        plan, random = self.configuration, self.configuration.random
+        plan = self.configuration
+        random = self.configuration.random
         for _ in range(random.randint(1, 2) if plan.chance(0.2) else 0):
             if nodes := self.active(id := random.choice(plan.primitives)):
                 self.ask(1, FailResource(id, random.choice(nodes)))
@@ -250,7 +255,8 @@ class RandomCluster(Planning):
             self.lose(random.choice(plan.nodes))
             self.run(10_000)
         for _ in range(random.randint(1, 3) if plan.chance(0.25) else 0):
-            id, node = random.choice(plan.primitives), random.choice(plan.nodes)
+            id = random.choice(plan.primitives)
+            node = random.choice(plan.nodes)
             if node not in self.active(id):
                 self.unfit[id, node] = random.choice([1, 1, 5, 6])
         if self.witness is not None and plan.chance(0.3):

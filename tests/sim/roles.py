@@ -47,7 +47,8 @@ def judge_roles(cluster: Cluster) -> None:
     """Have the service judge check the role and the orders of `RESOURCES`."""
     judge = cluster.judge.services
     judge.promotable.add("store")
-    judge.runs_after, judge.needed_by = dict(RUNS_AFTER), dict(NEEDED_BY)
+    judge.runs_after = dict(RUNS_AFTER)
+    judge.needed_by = dict(NEEDED_BY)
 
 
 class RoleCluster(Cluster):

@@ -37,7 +37,9 @@ class ServiceJudge:
 
     def check_call(self, call: AgentCall) -> None:
         """Judge *call* as it begins. A service may touch its data before its start has ended."""
-        cluster, resource, here = self._cluster, call.resource, call.machine.name
+        cluster = self._cluster
+        resource = call.resource
+        here = call.machine.name
         if call.action == "start" and resource in cluster.judge.exclusive:
             self._require_one("S1 one active copy", resource, {here, *cluster.active(resource)})
         if call.action == "promote" and resource in self.promotable:
@@ -98,7 +100,8 @@ class ServiceJudge:
 
     def _check_orders(self, machine: Machine, order: ActionOrder) -> None:
         """Judge the mandatory orders among the members of the view of *machine*."""
-        operation, fail = (order.resource, order.task), self._cluster.judge.fail
+        operation = (order.resource, order.task)
+        fail = self._cluster.judge.fail
         what = f"{order.task} of {order.resource} on {machine.name}"
         state, dependent = self.needed_by.get(operation, ("", ""))
         predecessors = self.runs_after.get(operation, ())

@@ -29,7 +29,8 @@ def soaked(
     cluster.boot()
     cluster.until(cluster.at_rest, 20_000)
     cluster.story.clear()
-    chance, left_ms = Random(seed), int(hours * 3_600_000)
+    chance = Random(seed)
+    left_ms = int(hours * 3_600_000)
 
     def stall() -> None:
         machine = cluster.machines[chance.choice(list(cluster.machines))]

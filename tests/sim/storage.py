@@ -31,7 +31,9 @@ class Storage:
 
     def act(self, machine: Machine, order: Order) -> None:
         """Do what the daemon of *machine* asks for, and answer it."""
-        disk, boot_record, failure = machine.disk, None, machine.disk.failing
+        disk = machine.disk
+        boot_record = None
+        failure = machine.disk.failing
         if isinstance(order, out.RememberStopped):
             machine.out = ("ever" if order.lasting else "boots") if order.on else ""
             return
@@ -52,7 +54,8 @@ class Storage:
             case out.DiscardClusterState():
                 self._cluster.judge.forgotten(machine)
                 self._begin(machine, replace(disk.snapshot, state=b""), 0, 0, ())
-                machine.disk.blank, machine.out = True, ""
+                machine.disk.blank = True
+                machine.out = ""
             case out.StartNewBoot() if disk.blank:
                 failure = "no state of this cluster is stored here"
             case out.StartNewBoot():

@@ -65,7 +65,8 @@ class Streams:
             return
         self._next += 1
         end = (there.id, there.boots, self._next)
-        self._other[here], self._other[end] = end, here
+        self._other[here] = end
+        self._other[end] = here
         source = cluster.hosts_of(here[0])[0]
         self._later(here, end, events.StreamOpened(end[2], source, True))
         self._later(end, here, events.StreamOpened(here[2], host, False))

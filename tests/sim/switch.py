@@ -68,7 +68,8 @@ class Switch:
 
     def load(self, machine: Machine, agent: LoadAgent) -> None:
         """Have an agent wait on *machine*. It must get its options or be ended in time."""
-        key, cluster = (machine.id, machine.boots, agent.child), self._cluster
+        key = (machine.id, machine.boots, agent.child)
+        cluster = self._cluster
         if key in self._waiting or agent.child in machine.children:
             cluster.judge.fail("each child is loaded once", f"{machine.name}: {agent.child}")
         self._waiting[key] = agent
@@ -101,7 +102,8 @@ class Switch:
         self, machine: Machine, child: int, proceed: Callable[[], None], end: Callable[[Exit], None]
     ) -> None:
         """Call *proceed* once the agent has logged in, unless it was killed or has given up."""
-        cluster, boot = self._cluster, machine.boots
+        cluster = self._cluster
+        boot = machine.boots
         wait_ms = max(0, self.unreachable_until_ms - cluster.now_ms)
 
         def finish() -> None:
@@ -166,7 +168,8 @@ class Switch:
 
     def _report(self, target: Machine, side: str) -> Exit:
         """Return what the device *side* reports of the power of *target*."""
-        powered, habit = target.powered, self.habits.get(side, "true")
+        powered = target.powered
+        habit = self.habits.get(side, "true")
         if habit == "silent":
             return Exit(code=1, stderr=b"power switch does not answer", took_ms=50)
         if habit == "late":

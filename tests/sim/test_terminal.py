@@ -15,7 +15,9 @@ def test_only_one_thread_advances_the_simulator_at_a_time(typed, monkeypatch):
     cluster = Cluster(1, 1)
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)
-    real_run, inside, overlapped = Cluster.run, [], Event()
+    real_run = Cluster.run
+    inside = []
+    overlapped = Event()
 
     def run(self, *args):
         inside.append(self)

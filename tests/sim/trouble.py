@@ -38,7 +38,9 @@ class Scene:
     """A cluster in trouble: what is drawn from *chance*, and what may happen once only."""
 
     def __init__(self, cluster: Cluster, chance: Random, seed: int = 0) -> None:
-        self.cluster, self.chance, self.seed = cluster, chance, seed
+        self.cluster = cluster
+        self.chance = chance
+        self.seed = seed
         self.ids = list(cluster.machines)
         """The machines that should be cluster nodes."""
         self.remotes: list[Machine] = []
@@ -75,7 +77,8 @@ class Scene:
 
     def find(self, target: str) -> Machine | None:
         """Return the machine that is now the *target*, which is one of `TARGETS`."""
-        cluster, machines = self.cluster, self.cluster.machines.values()
+        cluster = self.cluster
+        machines = self.cluster.machines.values()
         match target:
             case "any":
                 matches = []
@@ -163,7 +166,8 @@ def flap(run: Scene) -> None:
     if len(run.ids) > 1:
         shuffled = run.chance.sample(run.ids, len(run.ids))
         cut = run.chance.randint(1, len(run.ids) - 1)
-        sides, at_ms = (tuple(shuffled[:cut]), tuple(shuffled[cut:])), 0
+        sides = (tuple(shuffled[:cut]), tuple(shuffled[cut:]))
+        at_ms = 0
         for number in range(run.chance.randint(3, 8)):
             parted = sides if number % 2 == 0 else ()
             run.cluster.at(at_ms, lambda parted=parted: run.cluster.partition(*parted))
@@ -180,7 +184,8 @@ def narrow(run: Scene) -> None:
 
 def unplug(run: Scene) -> None:
     """Take one of its two links from a machine, or the only one."""
-    one, link = run.victim.id, run.chance.randrange(2)
+    one = run.victim.id
+    link = run.chance.randrange(2)
     run.cluster.network.unplugged.add((one, link))
     run.note(f"link {link} of n{one} is dead")
 
@@ -253,28 +258,32 @@ def _hang(cluster: Cluster, machine: Machine, who: str, for_ms: int) -> None:
 
 def hang_brain(run: Scene) -> None:
     """Let a brain stand still while its heart goes on."""
-    machine, for_ms = run.victim, run.chance.choice((300, 3000, 8000, 40_000))
+    machine = run.victim
+    for_ms = run.chance.choice((300, 3000, 8000, 40_000))
     _hang(run.cluster, machine, "node", for_ms)
     run.cluster.tell(machine, "sim", f"its brain hangs for {for_ms} ms")
 
 
 def hang_heart(run: Scene) -> None:
     """Let a heart stand still while its brain goes on."""
-    machine, for_ms = run.victim, run.chance.choice((100, 900, 2500, 8000))
+    machine = run.victim
+    for_ms = run.chance.choice((100, 900, 2500, 8000))
     _hang(run.cluster, machine, "heart", for_ms)
     run.cluster.tell(machine, "sim", f"its heart hangs for {for_ms} ms")
 
 
 def wall(run: Scene) -> None:
     """Set a machine's wall clock forward or back by up to a day."""
-    machine, seconds = run.victim, run.chance.randint(-86_400, 86_400)
+    machine = run.victim
+    seconds = run.chance.randint(-86_400, 86_400)
     machine.clock.jump(seconds)
     run.cluster.tell(machine, "sim", f"its wall clock jumps by {seconds} s")
 
 
 def gather_garbage(run: Scene) -> None:
     """Let brains stand still for a moment again and again, as a storm of collections makes them."""
-    cluster, at_ms = run.cluster, 0
+    cluster = run.cluster
+    at_ms = 0
 
     def hang(machine: Machine, for_ms: int) -> None:
         _hang(cluster, machine, "node", for_ms)
@@ -288,7 +297,8 @@ def gather_garbage(run: Scene) -> None:
 
 def starve(run: Scene) -> None:
     """Let no process be begun on a machine for a while: no memory, or no descriptor, is left."""
-    machine, for_ms = run.victim, run.chance.choice((500, 3000, 15_000))
+    machine = run.victim
+    for_ms = run.chance.choice((500, 3000, 15_000))
     machine.barren_until_ms = run.cluster.now_ms + for_ms
     run.cluster.tell(machine, "sim", f"no process can be begun for {for_ms} ms")
 
@@ -324,7 +334,8 @@ def stall_between(run: Scene) -> None:
 
 def share_power(run: Scene) -> None:
     """Cut the power of a machine and that of its switch: nobody can fence it for a while."""
-    machine, dead = run.victim, run.cluster.switch.dead
+    machine = run.victim
+    dead = run.cluster.switch.dead
     if not machine.powered:
         return
     run.cluster.power_off(machine.id)
@@ -338,7 +349,8 @@ def share_power(run: Scene) -> None:
 def strike_fencer(run: Scene) -> None:
     """Cut the power of who fences, or of the DC that has it do so, between intent and done."""
     cluster = run.cluster
-    dc, after_ms = run.chance.random() < 0.5, run.chance.choice((0, 1, 10, 100))
+    dc = run.chance.random() < 0.5
+    after_ms = run.chance.choice((0, 1, 10, 100))
 
     def is_it(machine: Machine, invocation: Invocation) -> bool:
         if not _cuts(run, invocation):
@@ -387,7 +399,8 @@ def rot(run: Scene) -> None:
     """Let a log be damaged while its machine is off."""
     if run.lost_disk or len(run.ids) < 2:
         return
-    machine, run.lost_disk = run.victim, True
+    machine = run.victim
+    run.lost_disk = True
     if machine.powered:
         run.cluster.power_off(machine.id)
     machine.disk.rot()
@@ -400,7 +413,8 @@ def backup(run: Scene) -> None:
     """Keep a copy of a disk; two lives later, put it back."""
     if run.lost_disk or len(run.cluster.config.nodes) < 3:
         return  # what only one of one or two had is lost
-    machine, run.lost_disk = run.victim, True
+    machine = run.victim
+    run.lost_disk = True
     copy = machine.disk.copy()
     run.cluster.tell(machine, "sim", "a backup is made of its disk")
 
@@ -472,7 +486,8 @@ def set_standby(tree: etree._Element, node: str, value: str) -> None:
 
 def standby(run: Scene) -> None:
     """Have an operator empty a node, or give it work again."""
-    name, value = run.victim.name, run.chance.choice(("on", "on", "off"))
+    name = run.victim.name
+    value = run.chance.choice(("on", "on", "off"))
     run.note(f"operator: standby={value} of {name}")
     run.edit(lambda tree: set_standby(tree, name, value))
 
@@ -636,7 +651,8 @@ def begin_anew(run: Scene) -> None:
             if not member.cluster_state.config.has(machine.node_id):
                 run.cluster.boot(machine.id)  # it was being removed, and joins again
                 continue
-            known, hard = member.cluster_state.config.node(machine.node_id), machine.disk.hard
+            known = member.cluster_state.config.node(machine.node_id)
+            hard = machine.disk.hard
             machine.disk = replace(
                 machine.disk,
                 snapshot=snapshot,

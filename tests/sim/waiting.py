@@ -153,7 +153,8 @@ class SlowServices(AgentModel):
     # --- the agents ---
 
     def begin(self, call: AgentCall) -> None:
-        service, machine = self.services.get(call.resource.partition("-")[0]), call.machine
+        service = self.services.get(call.resource.partition("-")[0])
+        machine = call.machine
         if service is None:
             return
         self._check_call(service, call)
@@ -168,7 +169,10 @@ class SlowServices(AgentModel):
         return self.cluster.random.randint(*SLOW_MS) if is_slow else 0
 
     def _check_call(self, service: Service, call: AgentCall) -> None:
-        machine, name, task, env = call.machine, call.resource, call.task, call.env
+        machine = call.machine
+        name = call.resource
+        task = call.task
+        env = call.env
         what = f"{task} of {name} on {machine.name}"
         if task != "monitor":
             self._excuse(PATIENCE_MS, service.name)

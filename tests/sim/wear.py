@@ -51,7 +51,8 @@ class Workload:
     """A cluster of three nodes with a busy administrator."""
 
     def __init__(self) -> None:
-        self.cluster, self.rounds = started(), 0
+        self.cluster = started()
+        self.rounds = 0
         self._settle(lambda: self.cluster.active("web"))
 
     def run(self, rounds: int) -> Counter[str]:
@@ -67,7 +68,8 @@ class Workload:
     def _run_round(self) -> None:
         cluster = self.cluster
         self.rounds += 1
-        job, target = f"job{self.rounds}", f"n{self.rounds % 3 + 1}"
+        job = f"job{self.rounds}"
+        target = f"n{self.rounds % 3 + 1}"
         self._replace(
             "resources",
             job,
@@ -112,7 +114,8 @@ def main(rounds: int) -> int:
     gc.set_threshold(100_000)
     # A round adds one downtime, so 5,000 rounds would reach the real limit only at the very end.
     event_history.DOWN_MAX = min(event_history.DOWN_MAX, rounds // 2)
-    workload, fifths = Workload(), []
+    workload = Workload()
+    fifths = []
     for _ in range(5):
         fifths.append(workload.run(rounds // 5))
         print(f"{workload.rounds} rounds: {fifths[-1].total()} entries", flush=True)

@@ -20,7 +20,8 @@ class SimulatedWitness:
     """The witness's own state machine. The nodes in `cut_off` do not reach it."""
 
     def __init__(self, cluster: Cluster) -> None:
-        identity, self._cluster = identity_of(999), cluster
+        identity = identity_of(999)
+        self._cluster = cluster
         hints = (f"{WITNESS_HOST} 5451",)
         self.token = Token("0" * 32, digest_of(public_of(identity)), bytes(range(16)), hints)
         self._hub = WitnessServer(identity, Random(1).randbytes, {}, lambda _: self.token.shared, 0)

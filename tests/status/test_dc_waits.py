@@ -55,7 +55,8 @@ def test_other_members_use_the_fields_of_the_dc():
         for machine in simulated.members()
         if not machine.node.member.cluster_state.in_charge
     )
-    state, devices = member.cluster_state, member.fences.fencer.known.devices
+    state = member.cluster_state
+    devices = member.fences.fencer.known.devices
     simulated.hand(simulated.machines[state.dc], events.Load(0, 1))  # the DC's periodic report
     simulated.run(100)
     reported = state.node_table.nodes[state.dc].attributes

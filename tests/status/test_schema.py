@@ -49,7 +49,8 @@ def validated(status: object) -> Status:
 def problem_codes(simulated: Cluster) -> set[str]:
     """Validate what a member answers, and what a client builds from its data."""
     id = simulated.members()[0].id
-    state, data = simulated.ask(id, GetState()), simulated.ask(id, GetStatus())
+    state = simulated.ask(id, GetState())
+    data = simulated.ask(id, GetStatus())
     simulated.until(lambda: state.done and data.done, 1000, 1)
     if state.ok:  # a DC does not answer while it is planning
         validated(state.ok["state"])

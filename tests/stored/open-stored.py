@@ -34,7 +34,8 @@ def opened(program, number):
     subprocess.run(["tar", "-C", "/tmp", "-xJf", HERE / f"format-{number}.tar.xz"], check=True)
     demo = next(base.glob("pcsx-demo-*"))
     net = re.search(r"ip=(127\.\d+\.\d+)\.200", (base / "history.txt").read_text())[1]
-    daemons, faults = [], []
+    daemons = []
+    faults = []
     os.environ.pop("PCSX_SOCKET", None)
     try:
         for i, node in enumerate(("n1", "n2", "n3"), 1):

@@ -61,7 +61,8 @@ def main() -> int:
     given.keep.mkdir(parents=True, exist_ok=True)
     isolate()
     place = Path(tempfile.mkdtemp(prefix=f"storm-{given.seed}-", dir=given.keep)).resolve()
-    storm, began = SERVICES.get(given.service, ServicesStorm)(given, place), now()
+    storm = SERVICES.get(given.service, ServicesStorm)(given, place)
+    began = now()
     print(f"seed {given.seed}, logs in {place}", flush=True)
     threading.excepthook = lambda caught: storm.fail(
         f"the test itself: {''.join(traceback.format_exception(caught.exc_value))}"

@@ -23,7 +23,8 @@ class Administrator:
     def __init__(self, lab: Lab) -> None:
         self.counts: Counter[str] = Counter()
         self.open: dict[str, Finish] = {}
-        self._lab, self._chance = lab, random.Random()
+        self._lab = lab
+        self._chance = random.Random()
         self._tasks: dict[Callable[[Node], Finish | None], int] = {
             self.move: 6,
             self.standby: 3,
@@ -41,7 +42,8 @@ class Administrator:
 
     def work(self, chance: random.Random, seconds: float) -> None:
         """Begin and finish tasks for *seconds*."""
-        self._chance, end = chance, now() + seconds
+        end = now() + seconds
+        self._chance = chance
         while now() < end:
             (task,) = chance.choices(list(self._tasks), list(self._tasks.values()))
             name = task.__name__
@@ -145,7 +147,8 @@ class Administrator:
 
         def join() -> bool:
             nonlocal joining
-            config, member = self._config(), self._chance.choice(others)
+            config = self._config()
+            member = self._chance.choice(others)
             try:
                 is_waiting_to_join = not node.ask("info")["cluster"]
             except NOT_ANSWERED:

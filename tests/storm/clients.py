@@ -69,7 +69,8 @@ class Records:
 class _GroupWithViews(Group):
     def __init__(self, path: str) -> None:
         Stream.__init__(self, Ask("group-join", group="storm", views=True), path)  # type: ignore[arg-type]
-        self.name, self.unacknowledged = "storm", 0
+        self.name = "storm"
+        self.unacknowledged = 0
 
 
 def read(node: Node, *, fresh: bool) -> list[Access]:
@@ -108,7 +109,8 @@ class Clients:
     def __init__(self, lab: Lab, seed: int, *, one_lock: bool = True) -> None:
         self.records = Records()
         self.active: set[str] = set()
-        self._lab, self._one_lock = lab, one_lock
+        self._lab = lab
+        self._one_lock = one_lock
         self._numbers = itertools.count(1)
         self._busy: list[threading.Lock] = []
         self._written: dict[str, tuple[str, int]] = {}
@@ -152,7 +154,9 @@ class Clients:
         last = seen[-1] if is_flood else chance.choice(seen[:-1])
         old = last.value
         for _ in range(300 if is_flood else chance.choice((1, 1, 1, 6))):
-            new, began, outcome = f"{node.name}-{next(self._numbers)}", now(), "done"
+            new = f"{node.name}-{next(self._numbers)}"
+            began = now()
+            outcome = "done"
             try:
                 node.ask(
                     "commit",
@@ -175,15 +179,18 @@ class Clients:
     def _lock(self, node: Node, chance: random.Random) -> None:
         with Lock("storm" if self._one_lock else node.name, node.socket, wait_s=8) as lock:
             assert lock.token is not None
-            token, began = lock.token, now()
-            ended, end = began, began + chance.choice((0.05, 0.5, 6))
+            token = lock.token
+            began = now()
+            ended = began
+            end = began + chance.choice((0.05, 0.5, 6))
             while (moment := now()) < end and not lock.lost(0.05):
                 ended = moment
             self.records.holds.append(Hold(node.name, token, began, ended))
 
     def _messages(self, node: Node, chance: random.Random) -> None:
         with _GroupWithViews(node.socket) as group:
-            member, heard = Member(node.name), list[str]()
+            member = Member(node.name)
+            heard = list[str]()
             self.records.members.append(member)
             while "messages" in self.active:
                 if group.unacknowledged < 20 and chance.random() < 0.25:
@@ -200,7 +207,8 @@ class Clients:
                         heard.append(payload_of(line).partition(b" ")[0].decode())
 
     def _values(self, node: Node, _: random.Random) -> None:
-        key, number = f"view.node.{node.name}.storm", next(self._numbers)
+        key = f"view.node.{node.name}.storm"
+        number = next(self._numbers)
         boot, stored = _stored(node, key)
         printed = node.ask("tool", tool="attrd_updater", words=["-n", "storm", "-Q"])["stdout"]
         known = [stored, *map(int, re.findall(r'value="(\d+)"', printed) or [0])]

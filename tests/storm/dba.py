@@ -94,7 +94,9 @@ class Dba:
     """Acts on the servers behind the cluster's back, and makes the decisions that it asks for."""
 
     def __init__(self, lab: Lab, programs: Programs) -> None:
-        self._lab, self._archive, self._bindir = lab, lab.place / "archive", programs.postgresql
+        self._lab = lab
+        self._archive = lab.place / "archive"
+        self._bindir = programs.postgresql
         self._pgbackrest = (
             f"{programs.pgbackrest}/pgbackrest --config={_ARCHIVE}/pgbackrest.conf --stanza=db"
         )
@@ -128,7 +130,8 @@ class Dba:
         # On the host's disk, a backup would spend minutes in fsync.
         sh("mount", "-t", "tmpfs", "tmpfs", self._archive)
         (self._archive / "pgbackrest.conf").write_text(_PGBACKREST_SETTINGS)
-        installed, added = Path("/usr/lib/postgresql"), self._lab.place / "versions"
+        installed = Path("/usr/lib/postgresql")
+        added = self._lab.place / "versions"
         if not self._bindir.is_relative_to(installed):
             added.mkdir()
             (added / version.removesuffix("-rpm")).symlink_to(self._bindir.parent)
@@ -177,7 +180,8 @@ class Dba:
                     f"pg_ctl -w -D {DATA} -l {DATA}.by-hand.log start",
                 )
             case "older data":
-                gaps, powered_off = self._archive_gaps(), chance.choice(([anyone], self._lab.nodes))
+                gaps = self._archive_gaps()
+                powered_off = chance.choice(([anyone], self._lab.nodes))
                 if self._put_back_older_data(anyone, powered_off) and anyone is primary:
                     self._gaps_before_loss = gaps
         return kind
@@ -315,7 +319,8 @@ class Dba:
             )
 
         until(is_archived, 90)
-        restored, port = f"{_ARCHIVE}/restored", 5433
+        restored = f"{_ARCHIVE}/restored"
+        port = 5433
         options = f"-p {port} -h localhost -F --hot-standby=off --logging-collector=off"
         self.must(primary, f"{self._pgbackrest} --pg1-path={restored} --archive-mode=off restore")
         self._shell(primary, f"pg_ctl -D {restored} -l {restored}.log -o '{options}' start")

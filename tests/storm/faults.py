@@ -47,7 +47,9 @@ class Faults:
         """Strike for *seconds*, with a few kinds of faults that *chance* draws."""
         self._healing.clear()
         kinds = chance.choices(list(self._kinds), list(self._kinds.values()), k=4)
-        gap, at, began = chance.choice((2, 4, 8)), chance.uniform(0, 4), now()
+        gap = chance.choice((2, 4, 8))
+        at = chance.uniform(0, 4)
+        began = now()
         if chance.random() < 0.6:
             self._threads.append(spawn(self._dawdle, random.Random(chance.random())))
         while at < seconds:
@@ -79,7 +81,8 @@ class Faults:
     def _strike(
         self, kind: Callable[[random.Random, Node], Lasting], chance: random.Random
     ) -> None:
-        aim, victim = chance.random(), chance.choice(self._lab.machines)
+        aim = chance.random()
+        victim = chance.choice(self._lab.machines)
         dc = leader(self._lab)
         if aim < 0.4:
             victim = self._caller() or victim
@@ -155,7 +158,8 @@ class Faults:
     def _drop(
         self, kind: str, ways: list[tuple[Node, Node]], percent: int, seconds: float
     ) -> Lasting:
-        name, nodes = str(next(self._names)), list({node for way in ways for node in way})
+        name = str(next(self._names))
+        nodes = list({node for way in ways for node in way})
         with self._noted(
             kind, nodes, f"{percent}% " + " ".join(f"{a.name}>{b.name}" for a, b in ways)
         ):

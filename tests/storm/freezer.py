@@ -14,7 +14,8 @@ import socket
 import threading
 from pathlib import Path
 
-_FIFREEZE, _FITHAW = 0xC0045877, 0xC0045878
+_FIFREEZE = 0xC0045877
+_FITHAW = 0xC0045878
 _VARIABLE = "STORM_THAW_SOCKET"
 
 

@@ -88,7 +88,8 @@ class GaleraWriter:
                 client.kill()
 
     def _insert(self, client: subprocess.Popen[str]) -> bool:
-        id, limit = next(_IDS), threading.Timer(4, client.kill)
+        id = next(_IDS)
+        limit = threading.Timer(4, client.kill)
         client.stdin.write(f"INSERT INTO seen VALUES ({id}); SELECT {id};\n")
         client.stdin.flush()
         limit.start()
@@ -140,7 +141,8 @@ class GaleraStorm(WritingStorm):
 
     def _prepare_files(self) -> None:
         """Give the nodes their names and settings, in this run's own mount namespace."""
-        upper, work = self.lab.place / "etc", self.lab.place / "etc-work"
+        upper = self.lab.place / "etc"
+        work = self.lab.place / "etc-work"
         upper.mkdir()
         work.mkdir()
         options = f"lowerdir=/etc,upperdir={upper},workdir={work}"
@@ -156,7 +158,8 @@ class GaleraStorm(WritingStorm):
         Path("/var/log/mysql").symlink_to("/run/state/log")
 
     def set_up(self) -> None:
-        lab, first = self.lab, self.lab.nodes[0]
+        lab = self.lab
+        first = self.lab.nodes[0]
         self._prepare_files()
         cluster.found(lab, self.given.profile, "")
         for node in lab.nodes:
@@ -193,7 +196,8 @@ class GaleraStorm(WritingStorm):
             return "evs.suspect_timeout = PT2M" in sql(node, "SELECT @@wsrep_provider_options")
 
         assert until(lambda: is_waiting(victim) and is_waiting(survivor), 60, 1)
-        self.lab.boot_s, writer = 15, self.writers[survivor.number]
+        self.lab.boot_s = 15
+        writer = self.writers[survivor.number]
         with fault(victim):
             began = time.monotonic()
             if until(lambda: writer.last_acknowledged > began + 2, self.given.bound):
@@ -206,7 +210,8 @@ class GaleraStorm(WritingStorm):
         why = super().unsettled(waited_s)
         # The stock agent's start is not retried after it has failed, as on a full disk.
         if why and waited_s > self._cleaned_s + CLEANUP_S:
-            is_second_time, self._cleaned_s = bool(self._cleaned_s), waited_s
+            is_second_time = bool(self._cleaned_s)
+            self._cleaned_s = waited_s
             for node in self.lab.nodes:
                 if "INFINITY" in node.pcsx("resource failcount show", 15)[1]:
                     self.counts["by hand"] += 1

@@ -81,9 +81,11 @@ def ordered(lines: list[Line]) -> Iterator[str]:
                 for first, then, same in ORDERS:
                     if not same and trouble.since(line.at - UNNOTICED_S):
                         continue
-                    firsts, thens = where.get(first, set()), where.get(then, set())
+                    firsts = where.get(first, set())
+                    thens = where.get(then, set())
                     if same:
-                        firsts, thens = firsts & {line.who}, thens & {line.who}
+                        firsts = firsts & {line.who}
+                        thens = thens & {line.who}
                     thens = {node for node in thens if (then, node) not in stuck}
                     thens -= in_maintenance - {line.who}
                     starts = (service, action) == (then, "start")

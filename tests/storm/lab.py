@@ -73,7 +73,8 @@ class Ask:
     """A request of the local socket, by its name and fields."""
 
     def __init__(self, do: str, **fields: Any) -> None:
-        self.do, self._fields = do, fields
+        self.do = do
+        self._fields = fields
 
     def to_json(self) -> dict[str, Any]:
         return {"do": self.do, **self._fields}
@@ -100,7 +101,9 @@ class History:
 
     def __init__(self, path: Path) -> None:
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
-        self._reader, self._rest, self._lock = path.open(), "", threading.Lock()
+        self._reader = path.open()
+        self._rest = ""
+        self._lock = threading.Lock()
         self._lines: list[Line] = []
 
     def note(self, who: str, text: str) -> None:
@@ -120,7 +123,8 @@ class Disk:
     """A small tmpfs, or ext4 that loses what was not synced. Its user holds the node's lock."""
 
     def __init__(self, place: Path, ext4: bool, megabytes: int) -> None:
-        self.path, self._medium = place / "disk", place / "medium"
+        self.path = place / "disk"
+        self._medium = place / "medium"
         self._image = self._medium / "image" if ext4 else None
         self.is_full = False
         self._frozen: FrozenFileSystem | None = None
@@ -174,7 +178,9 @@ class Node:
     """A machine. It runs while it has mains and its power switch is on."""
 
     def __init__(self, lab: Lab, name: str, number: int, program: str, ext4: bool) -> None:
-        self.name, self.number, self.address = name, number, f"10.88.0.{number}"
+        self.name = name
+        self.number = number
+        self.address = f"10.88.0.{number}"
         self.mains = self.switch = True
         self.boots = self.init = 0
         self.place = lab.place / name
@@ -185,7 +191,8 @@ class Node:
         """All disks. The node mounts each at /run/NAME."""
         self.disks |= {name: Disk(self.place / name, ext4, lab.disk_mb) for name in lab.extra_disks}
         self.lock = threading.RLock()
-        self._lab, self._program = lab, program.split()
+        self._lab = lab
+        self._program = program.split()
         self._holder: subprocess.Popen[bytes] | None = None
 
     def power(self, why: str, *, mains: bool | None = None, switch: bool | None = None) -> None:
@@ -212,7 +219,8 @@ class Node:
                 )
             assert until(lambda: _children(holder.pid), 30, 0.01), "a node does not boot"
             self.init = _children(holder.pid)[0]
-            plug, mac = f"p{self.number}", f"02:00:00:00:00:{self.number:02}"
+            plug = f"p{self.number}"
+            mac = f"02:00:00:00:00:{self.number:02}"
             cable = f"link add {plug} type veth peer name eth0 address {mac} netns {self.init}\n"
             sh("ip", "-b", "-", text=f"{cable}link set {plug} master br0 up\n")
             assert holder.stdin is not None
@@ -228,7 +236,10 @@ class Node:
                 self.power("reset")
 
     def _cut(self, why: str) -> None:
-        holder, init, self._holder, self.init = self._holder, self.init, None, 0
+        holder = self._holder
+        init = self.init
+        self._holder = None
+        self.init = 0
         assert holder is not None
         self._lab.history.note(self.name, f"dying {why}")
         subprocess.run(["ip", "link", "del", f"p{self.number}"], capture_output=True)
@@ -325,7 +336,9 @@ class Lab:
         agents: Path = FILES / "ocf",
         extra_disks: tuple[str, ...] = (),
     ) -> None:
-        self.place, self.history, self.disk_mb = place, History(place / "history"), disk_mb
+        self.place = place
+        self.history = History(place / "history")
+        self.disk_mb = disk_mb
         self.extra_disks = extra_disks
         self.boot_s = 0.0
         """How long a node takes from power to boot."""
@@ -378,7 +391,8 @@ class Lab:
     def _obey(self, agent: socket.socket, caller: str, action: str, plug: str) -> str:
         if action in ("list", "monitor"):
             return "0 " + "\n".join(node.name for node in self.nodes)
-        node, (mode, seconds) = self[plug], self.switch_mode
+        node = self[plug]
+        mode, seconds = self.switch_mode
         seconds = max(seconds, self.switch_s)
         if action.startswith("migrate:"):
             return self._migrate(agent, action.partition(":")[2], self[caller], node)

@@ -118,7 +118,8 @@ class DatabaseStorm(WritingStorm):
             self.say(f"the restored backup has all {len(acknowledged)} acknowledged rows")
 
     def set_up(self) -> None:
-        lab, first = self.lab, self.lab.nodes[0]
+        lab = self.lab
+        first = self.lab.nodes[0]
         self._dba.prepare_machines(self.given.pg_version)
         cluster.found(lab, self.given.profile, "")
         self._dba.create_database(first)

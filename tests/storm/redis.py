@@ -17,7 +17,9 @@ from tests.storm.faults import Lasting
 from tests.storm.lab import Lab, Node, sh, spawn
 from tests.storm.writing import ServerFaults, WritingStorm
 
-ADDRESS, PASSWORD, DATA = "10.88.0.85", "storm-secret", "/run/state/redis"
+ADDRESS = "10.88.0.85"
+PASSWORD = "storm-secret"
+DATA = "/run/state/redis"
 _SETTINGS = f"""bind *
 dir {DATA}
 logfile {DATA}/log
@@ -56,7 +58,8 @@ class Appender:
     def __init__(self) -> None:
         self.acknowledged: dict[int, float] = {}
         self.last_acknowledged = 0.0
-        self._numbers, self._ends = itertools.count(1), threading.Event()
+        self._numbers = itertools.count(1)
+        self._ends = threading.Event()
 
     def __enter__(self) -> None:
         self._thread = spawn(self._keep_writing)
@@ -87,7 +90,8 @@ class RedisFaults(ServerFaults):
         """The run IDs of the servers that were frozen for long."""
 
     def stall(self, chance: random.Random, victim: Node) -> Lasting:
-        run_id, began = _read(victim)[0].get("run_id", ""), time.monotonic()
+        run_id = _read(victim)[0].get("run_id", "")
+        began = time.monotonic()
         for seconds in super().stall(chance, victim):
             yield seconds
             if time.monotonic() - began >= _OUT_OF_ELECTIONS_S:
@@ -125,7 +129,8 @@ class RedisStorm(WritingStorm):
             disk_mb=256,
             agents=Path("/usr/lib/ocf"),
         )
-        self._writer, self._faults = Appender(), RedisFaults(lab)
+        self._writer = Appender()
+        self._faults = RedisFaults(lab)
         self._required: set[int] = set()
         super().__init__(given, lab, self._faults, [self._writer])
 
@@ -152,7 +157,9 @@ class RedisStorm(WritingStorm):
         It has not survived with the rows that it has loaded at its start. An election that it
         missed may have given those up. `judge` checks the ones from before this round.
         """
-        run_id, before, loaded = "", set[int](), set[int]()
+        run_id = ""
+        before = set[int]()
+        loaded = set[int]()
         while True:
             time.sleep(0.3)
             info, rows = _read(node, with_rows=True)
@@ -164,7 +171,8 @@ class RedisStorm(WritingStorm):
             if discarded and run_id == info["run_id"] not in self._faults.frozen_servers:
                 self.lab.history.note(node.name, "has-discarded rows")
                 self.fail(f"lost: {node.name} survived with {len(discarded)} rows that are gone")
-            run_id, before = info["run_id"], rows
+            run_id = info["run_id"]
+            before = rows
 
     def round(self, chance: random.Random) -> None:
         self._run_planned_operations(chance)
@@ -173,7 +181,8 @@ class RedisStorm(WritingStorm):
 
     def _run_planned_operations(self, chance: random.Random) -> None:
         """Run commands on the healthy cluster. All that is written until then must be kept."""
-        began, at = time.monotonic(), chance.choice(self.lab.nodes)
+        began = time.monotonic()
+        at = chance.choice(self.lab.nodes)
         (primary,) = filter(is_primary, self.lab.nodes)
         other = chance.choice([node for node in self.lab.nodes if node is not primary])
         restart = "resource disable cache --force", "resource enable cache"

@@ -22,7 +22,9 @@ class Rounds:
     """The pause between two looks at a cluster that is recovering."""
 
     def __init__(self, given: argparse.Namespace, lab: Lab, faults: Faults) -> None:
-        self.given, self.lab, self.faults = given, lab, faults
+        self.given = given
+        self.lab = lab
+        self.faults = faults
         self.failures: list[str] = []
         self.counts: Counter[str] = Counter()
         self.slowest = 0.0
@@ -54,7 +56,8 @@ class Rounds:
             self.counts["rounds"] += 1
             self.lab.history.note("lab", f"round {self.counts['rounds']}")
             self.lab.switch_s = self.draw_fence_seconds()
-            struck, failures = self.faults.counts.copy(), len(self.failures)
+            struck = self.faults.counts.copy()
+            failures = len(self.failures)
             self.round(random.Random(f"{self.given.seed} {self.counts['rounds']}"))
             healed = now()
             is_well = self.recover()
@@ -88,13 +91,15 @@ class Rounds:
 
     def settle(self) -> bool:
         """Wait until all runs again; return whether it does."""
-        began, why = now(), ""
+        began = now()
+        why = ""
 
         def is_settled() -> bool:
             nonlocal why
             if now() > began + LEFT_OFF_S:
                 self.help_by_hand()
-            before, why = why, self.unsettled(now() - began)
+            before = why
+            why = self.unsettled(now() - began)
             if why and why != before:
                 self.lab.history.note("lab", f"waits {why}")
             return not why

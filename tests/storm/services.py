@@ -28,7 +28,8 @@ class ServicesStorm(Rounds):
         self.clients = Clients(lab, given.seed, one_lock=given.sabotage != "lock")
 
     def found(self) -> None:
-        given, lab = self.given, self.lab
+        given = self.given
+        lab = self.lab
         text = cluster.configuration(
             lab, given.fillers, notify=given.seed % 2 == 1, ordered=given.sabotage != "order"
         )
@@ -38,7 +39,8 @@ class ServicesStorm(Rounds):
 
     def round(self, chance: random.Random) -> None:
         self.lab.boot_s = chance.choice((0, 0, 2, 6))
-        seconds, is_quiet = chance.uniform(15, 35), chance.random() < 0.2
+        seconds = chance.uniform(15, 35)
+        is_quiet = chance.random() < 0.2
         kinds = {kind for kind in Clients.KINDS if chance.random() < 0.75}
         self.clients.active = kinds - {"registers", "values"} if is_quiet else kinds
         if self.given.sabotage:
@@ -79,7 +81,8 @@ class ServicesStorm(Rounds):
         for node in self.lab.nodes:
             node.power("sabotage", mains=False)
         for node in self.lab.nodes:
-            state, copy = node.disk.path / "pcsx", node.place / "copy"
+            state = node.disk.path / "pcsx"
+            copy = node.place / "copy"
             if copy.exists():
                 shutil.rmtree(state)
             sh("cp", "-a", *((copy, state) if copy.exists() else (state, copy)))

@@ -8,7 +8,8 @@ from tests.storm import lab
 
 
 def test_each_note_shows_the_time_of_day_at_which_it_was_written(tmp_path, monkeypatch):
-    history, expected = lab.History(tmp_path / "history"), []
+    history = lab.History(tmp_path / "history")
+    expected = []
     for wall in (1_800_000_000.5, 1_800_000_064.5):
         monkeypatch.setattr(time, "time", lambda wall=wall: wall)
         monkeypatch.setattr(lab, "now", lambda: 100.0)

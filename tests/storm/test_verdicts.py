@@ -19,7 +19,8 @@ def fake_node(name, rows=None):
 
 def storm_of(node):
     storm = writing.WritingStorm(MagicMock(), MagicMock(nodes=[node]), MagicMock(), [])
-    storm.rows_on, storm.acknowledged = dba.rows_on, lambda: {1, 2}
+    storm.rows_on = dba.rows_on
+    storm.acknowledged = lambda: {1, 2}
     storm.service_unsettled = lambda: ""
     return storm
 
@@ -41,7 +42,9 @@ def test_cluster_is_not_settled_if_a_node_was_fenced_after_its_server_answered()
 
 
 def test_no_rows_are_copied_to_a_primary_that_cannot_be_read():
-    primary, preserved, lab = fake_node("n1"), fake_node("n2", "1 2"), MagicMock()
+    primary = fake_node("n1")
+    preserved = fake_node("n2", "1 2")
+    lab = MagicMock()
     primary.run.side_effect = [(0, "n2: its data has been preserved"), (2, "no connection")]
     lab.__getitem__.return_value = preserved
     administrator = dba.Dba(lab, dba.Programs(Path(), Path()))

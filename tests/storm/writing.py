@@ -48,7 +48,9 @@ class ServerFaults(Faults):
     ) -> None:
         """Strike *program*'s processes that have one of *processes* in their command line."""
         super().__init__(lab)
-        self._program, self._processes, self._is_primary = program, processes, is_primary
+        self._program = program
+        self._processes = processes
+        self._is_primary = is_primary
         del self._kinds[self.agent]
         self._kinds |= {self.crash: 4, self.stall: 3, self.lag: 4}
 
@@ -193,7 +195,8 @@ class WritingStorm(Rounds):
         nodes = itertools.cycle(self.lab.nodes)  # in turn, because the command is expensive
         while self._is_writing:
             time.sleep(2)
-            last_write, node = max(began, self._last_write()), next(nodes)
+            last_write = max(began, self._last_write())
+            node = next(nodes)
             is_outage = time.monotonic() - last_write >= GREEN_OUTAGE_S - _RECONNECT_S
             if not is_outage or not self.is_green(node):
                 continue
@@ -235,7 +238,8 @@ class WritingStorm(Rounds):
         end = now() + seconds
         while now() + (pause_s := chance.expovariate(1 / 15)) < end:
             time.sleep(pause_s)
-            at, subject = chance.choice(self.lab.nodes), chance.choice(self.lab.nodes)
+            at = chance.choice(self.lab.nodes)
+            subject = chance.choice(self.lab.nodes)
             order, back = chance.choice(self.orders(subject))
             self._owed.append(back)
             self.counts["commands"] += not at.pcsx(order, 15)[0]

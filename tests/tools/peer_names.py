@@ -27,7 +27,9 @@ class Peer:
     """The commands of Pacemaker, pcs and crmsh on the file that `CIB_file` names."""
 
     def __init__(self, path: Path, monkeypatch, capsys) -> None:
-        self.path, self._monkeypatch, self._capsys = path, monkeypatch, capsys
+        self.path = path
+        self._monkeypatch = monkeypatch
+        self._capsys = capsys
 
     def write(self, resources="", *, constraints="", sections="", properties="", status=""):
         self.path.write_text(

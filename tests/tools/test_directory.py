@@ -37,7 +37,8 @@ def called(directory):
 
 
 def test_tools_stand_on_a_file_system_that_executes(tmp_path):
-    run, state = tmp_path / "run", tmp_path / "state"
+    run = tmp_path / "run"
+    state = tmp_path / "state"
     run.mkdir()
     state.mkdir()
     place, fault = placed_with_noexec(run, f"{run}/compat", f"{state}/compat")
@@ -55,7 +56,8 @@ def test_a_node_without_a_place_for_tools_says_why(tmp_path):
 
 def test_the_other_place_leads_to_the_tools(tmp_path, monkeypatch):
     """Services that were started with the old path in their environment still find the tools."""
-    run, state = str(tmp_path / "run" / "compat"), str(tmp_path / "state" / "compat")
+    run = str(tmp_path / "run" / "compat")
+    state = str(tmp_path / "state" / "compat")
     assert tool_directory.place((run, state), node="n1") == (run, "")
     assert called(state) == "n1"
     # The next start finds /run mounted noexec, with the tools of the last start in it.

@@ -63,7 +63,8 @@ def test_a_call_on_a_file(call: Compared, tmp_path: Path, monkeypatch, capsys):
     theirs = {"status": done.returncode, "output": plain(done.stdout), "cib": content(file)}
     file.write_text(SAMPLE)
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(SAMPLE.encode())))
-    status, output = main(name, words), capsys.readouterr().out
+    status = main(name, words)
+    output = capsys.readouterr().out
     ours = {"status": status, "output": plain(output), "cib": content(file)}
     for result in theirs:
         if result in call.differing:

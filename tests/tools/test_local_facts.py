@@ -17,7 +17,9 @@ from pcsx.tools.local.local_facts import facts_of_host
 def test_probe_of_an_ocfs2_leaves_no_block_in_the_cache(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, asker: str, fstype: str, drops: list[int]
 ):
-    blkid, device, advice = tmp_path / "blkid", tmp_path / "disk", []
+    blkid = tmp_path / "blkid"
+    device = tmp_path / "disk"
+    advice = []
     blkid.write_text(f"#!/bin/sh\necho TYPE={fstype}\n")
     blkid.chmod(0o755)
     device.touch()

@@ -200,8 +200,10 @@ def test_crm_mon_prints_what_readers_look_for(file: Shell, capsys, words: str, p
 
 SMALL_MON = {
     "--include=none,nodes": "Node List:\n  * Online: [ a b ]\n",
-    "--exclude=summary,nodes --node=b": "Active Resources:\n  * Clone Set: c [d]:\n    * Started: [ b ]\n",
-    "--exclude=summary,nodes --resource=g1": "Active Resources:\n  * Resource Group: g:\n    * g1\t(ocf:pacemaker:Dummy):\t Started a\n",
+    "--exclude=summary,nodes --node=b": "Active Resources:\n  * Clone Set: c [d]:\n"
+    "    * Started: [ b ]\n",
+    "--exclude=summary,nodes --resource=g1": "Active Resources:\n  * Resource Group: g:\n"
+    "    * g1\t(ocf:pacemaker:Dummy):\t Started a\n",
     "--exclude=summary -n -r --node=b": "Node List:\n  * Node b: online:\n    * Resources:\n"
     "      * d\t(ocf:pacemaker:Dummy):\t Started\n\n"
     "Inactive Resources:\n  * off\t(ocf:pacemaker:Dummy):\t Stopped (disabled)\n",
@@ -315,7 +317,8 @@ def test_crm_standby_sets_shows_and_deletes(file: Shell, capsys):
 
 
 def test_crm_mon_in_the_background_writes_the_state_again_and_again(file: Shell, tmp_path: Path):
-    page, pid = tmp_path / "page.html", tmp_path / "pid"
+    page = tmp_path / "page.html"
+    pid = tmp_path / "pid"
     words = ["crm_mon", "-p", str(pid), "-d", "-i", "50ms", "-r", "-h", str(page)]
     subprocess.run([sys.executable, "-m", "pcsx.tools.main", *words], check=True, timeout=60)
     try:

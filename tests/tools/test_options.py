@@ -59,7 +59,8 @@ def documented(tool: str) -> set[str]:
 
 @pytest.mark.parametrize("tool", OF_PACEMAKER)
 def test_each_option_is_known_and_compared(tool: str):
-    known, theirs = options_of(table_of(tool)), documented(tool)
+    known = options_of(table_of(tool))
+    theirs = documented(tool)
     assert "version" in theirs or tool == "crm_master"
     assert not (theirs | {*SINCE_2_1_5.get(tool, "").split()}) - known.keys()
     compared = set(COMMON | NOT_COMPARED.get(tool, set()))

@@ -180,7 +180,8 @@ class Browser:
 
     async def drag(self, selector: str, to: str) -> None:
         """Take the first element that *selector* finds to where *to* finds one."""
-        (x, y), (end_x, end_y) = await self.middle(selector), await self.middle(to)
+        x, y = await self.middle(selector)
+        end_x, end_y = await self.middle(to)
         await self.mouse("mousePressed", x, y)
         for part in (0.2, 0.6, 1.0):
             await self.mouse("mouseMoved", x + (end_x - x) * part, y + (end_y - y) * part)

@@ -35,7 +35,8 @@ def seen(resources: int, nodes: int, moved: int) -> dict:
 
 async def measure(resources: int, nodes: int) -> None:
     """Print the figures."""
-    cluster, keys = LiveCluster("/nowhere"), TabKeys()
+    cluster = LiveCluster("/nowhere")
+    keys = TabKeys()
     cluster.record_state(0, overview_of(seen(resources, nodes, -1)))
     server = PageServer(cluster, keys, Helper([], ""))
     runner, port = await start_server(server, "127.0.0.1", 0, None, any_port=False)
@@ -46,7 +47,8 @@ async def measure(resources: int, nodes: int) -> None:
         await page.until(f"document.querySelectorAll('.row').length > {resources}")
         first_ms = (time.monotonic() - begun) * 1000
         await page.send("Performance.enable", timeDomain="threadTicks")
-        before_ms, took = await busy_ms(page), []
+        before_ms = await busy_ms(page)
+        took = []
         for moved in range(TURNS):
             overview = overview_of(seen(resources, nodes, moved))
             there = next(iter(overview["rows"][f"service-{moved}"]["on"]))

@@ -74,7 +74,8 @@ async def watch(page: Browser, show: Show, link: str, place: Path) -> None:
     await show.next_event("kill")
     await page.until("headlines.includes('down')")
     summary = await show.next_event("summary")
-    victim, survivor = summary["victim"], summary["survivor"]
+    victim = summary["victim"]
+    survivor = summary["survivor"]
     await page.until("document.querySelector('.failure.over')")
     await page.until("document.querySelector('#head.good')")
     assert "web" in await page.text("[data-row=service].full")

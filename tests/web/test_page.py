@@ -30,7 +30,8 @@ def shown(test, place: Path, window: dict | None = None, **facts) -> None:
     """Run *test* with the cluster, the page in that *window*, and the way back to its link."""
 
     async def run() -> None:
-        cluster, keys = LiveCluster("/nowhere"), TabKeys()
+        cluster = LiveCluster("/nowhere")
+        keys = TabKeys()
         cluster.record_state(
             1000, overview_of(state(NODES, [service(HOSTILE, "n1"), service("web", "n2")]))
         )

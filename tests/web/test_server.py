@@ -50,7 +50,9 @@ class Visit:
     """A server on loopback, and a browser's requests to it."""
 
     def __init__(self, session, port, server):
-        self.session, self.url, self.server = session, f"http://127.0.0.1:{port}", server
+        self.session = session
+        self.url = f"http://127.0.0.1:{port}"
+        self.server = server
         self.key = ""
 
     async def ask(self, method, path, value=None, **headers):

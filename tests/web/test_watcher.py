@@ -13,7 +13,8 @@ from tests.loopback.test_client import heard, serve
 
 def test_each_change_is_seen(tmp_path: Path):
     states = [{"turn": turn, "waits": []} for turn in range(3)]
-    seen, done = [], threading.Event()
+    seen = []
+    done = threading.Event()
 
     def talk(end: socket.socket) -> None:
         revision = 0

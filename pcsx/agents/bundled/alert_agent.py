@@ -60,7 +60,8 @@ class DeliveryError(Exception):
 
     def __init__(self, reason: str, status: int = UNREACHABLE, done: Collection[str] = ()) -> None:
         super().__init__(reason)
-        self.status, self.done = status, done
+        self.status = status
+        self.done = done
 
 
 def plain_text(message: IncidentMessage) -> str:
@@ -150,7 +151,8 @@ def _send_by_sendmail(program: str, mail: EmailMessage, sender: str, addresses: 
 def _send_by_smtp(options: Options, mail: EmailMessage, sender: str, addresses: list[str]) -> None:
     server = options["server"]
     endpoint = urlsplit(f"//{server}")
-    host, is_local = endpoint.hostname or "", _is_loopback(endpoint.hostname or "")
+    host = endpoint.hostname or ""
+    is_local = _is_loopback(endpoint.hostname or "")
     tls = options.get("tls") or (
         "tls" if endpoint.port == 465 else "none" if is_local else "starttls"
     )
@@ -374,7 +376,8 @@ def post(
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
         raise DeliveryError("no URL is configured; set the secret_url or url_file option")
-    host, shown = parts.netloc.rpartition("@")[2], _shown_host(parts)
+    host = parts.netloc.rpartition("@")[2]
+    shown = _shown_host(parts)
     format_name = options.get("format") or ("slack" if host == "hooks.slack.com" else "json")
     headers = {"Content-Type": "application/json", "User-Agent": "pcsx"}
     if "token" in options:

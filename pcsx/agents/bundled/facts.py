@@ -96,10 +96,12 @@ def path(name: str) -> dict[str, object]:
     while not os.path.ismount(mount):
         mount = os.path.dirname(mount)
     kinds = {stat.S_IFREG: "file", stat.S_IFDIR: "directory", stat.S_IFBLK: "device"}
-    kind, size = "", 0
+    kind = ""
+    size = 0
     with _ignore_missing(name):
         info = os.stat(name)
-        kind, size = kinds.get(stat.S_IFMT(info.st_mode), "other"), info.st_size
+        kind = kinds.get(stat.S_IFMT(info.st_mode), "other")
+        size = info.st_size
     return {"kind": kind, "size": size, "mount": mount, "real": os.path.realpath(name)}
 
 
@@ -148,7 +150,8 @@ def backing_file(name: str) -> list[str]:
         magic, version, name_at, name_size = struct.unpack_from(">4sIQI", header)
         if magic != b"QFI\xfb" or not name_at:
             return []
-        image_format, at = b"", struct.unpack_from(">I", header, 100)[0] if version > 2 else 72
+        image_format = b""
+        at = struct.unpack_from(">I", header, 100)[0] if version > 2 else 72
         while at + 8 <= name_at:
             kind, size = struct.unpack_from(">II", header, at)
             if kind == _QCOW2_BACKING_FORMAT:

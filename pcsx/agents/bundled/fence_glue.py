@@ -32,7 +32,8 @@ def describe(command: list[str]) -> int:
 
 def run_action(command: list[str], options: dict[str, str]) -> int:
     """Carry out the action in *options*; the other options are the plugin's parameters."""
-    action, target = options.pop("action", ""), options.pop("plug", "")
+    action = options.pop("action", "")
+    target = options.pop("plug", "")
     if action == "validate-all":
         return 0
     if action in QUERY_OPTIONS:

@@ -79,7 +79,8 @@ class Connection:
 
     def __init__(self, host: str, port: int, pin: str) -> None:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
         self._https = HTTPSConnection(
             host.strip("[]"), port, timeout=RESPONSE_TIMEOUT_S, context=context
         )
@@ -127,8 +128,11 @@ class Connection:
         headers = {"Accept": "application/json", "OData-Version": "4.0", **self.login}
         data = None
         if body is not None:
-            data, headers["Content-Type"] = json.dumps(body).encode(), "application/json"
-        was_open, is_sent, is_complete = self._https.sock is not None, False, False
+            data = json.dumps(body).encode()
+            headers["Content-Type"] = "application/json"
+        was_open = self._https.sock is not None
+        is_sent = False
+        is_complete = False
         try:
             if not was_open:
                 self._connect()
@@ -173,7 +177,8 @@ class Redfish:
         port = options.get("ipport", "443")
         if not (port.isascii() and port.isdigit() and int(port) < 65536):
             raise FenceError(f"'{port}' is not a valid port")
-        self._endpoint, self._session = options["ip"], ""
+        self._endpoint = options["ip"]
+        self._session = ""
         self._bmc = Connection(options["ip"], int(port), pin)
         self._machine: Any = {}
         """The BMC's last description of the system."""
@@ -190,8 +195,10 @@ class Redfish:
 
     def _log_in(self) -> None:
         """Open a session. If the BMC does not grant one, send the password with each request."""
-        root, (user, password) = self._root, self._account
-        self._bmc.login, self._session = {}, ""
+        root = self._root
+        user, password = self._account
+        self._bmc.login = {}
+        self._session = ""
         pair = f"{user}:{password}".encode(errors="surrogateescape")
         login = {"Authorization": f"Basic {base64.b64encode(pair).decode()}"}
         if sessions := _json_get(root, "Links", "Sessions", "@odata.id") or (
@@ -258,7 +265,8 @@ class Redfish:
             wait_at_most(LOGOUT_TIMEOUT_S, self._log_out)
 
     def _log_out(self) -> None:
-        session, self._session = self._session, ""
+        session = self._session
+        self._session = ""
         try:
             self._bmc.ask("DELETE", session)
         except FenceError:  # the session will time out on the BMC

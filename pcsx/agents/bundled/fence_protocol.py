@@ -38,7 +38,9 @@ if TYPE_CHECKING:
     Open = Callable[[Mapping[str, str]], PowerSwitch]
 
 
-OK, FAILED, OFF = 0, 1, 2
+OK = 0
+FAILED = 1
+OFF = 2
 
 GOING_OFF = "going off"
 """The state of a machine that is powering off, and may still be running."""
@@ -105,8 +107,13 @@ class FenceAgent:
         libraries: tuple[str, ...] = (),
         actions: tuple[str, ...] = ("off", "on", "reboot", "status", "monitor", "list"),
     ) -> None:
-        self.name, self.short, self.long, self.open_device = name, short, long, open_device
-        self.actions, self.plug_required, self.libraries = actions, plug_required, libraries
+        self.name = name
+        self.short = short
+        self.long = long
+        self.open_device = open_device
+        self.actions = actions
+        self.plug_required = plug_required
+        self.libraries = libraries
         common = [entry for entry in COMMON if entry[0] != "plug" or plug_required]
         self.parameters = (*common, *parameters)
         self._device: PowerSwitch | None = None
@@ -159,7 +166,8 @@ class FenceAgent:
             key, equals, value = word.lstrip("-").partition("=")
             key = {"o": "action", "n": "plug"}.get(key, key.replace("-", "_"))
             if not word.startswith("-"):
-                key, value = "action", word
+                key = "action"
+                value = word
             elif not equals:
                 value = next(arguments, "")
             requested[current_names.get(key, key)] = value or "1"
@@ -219,7 +227,8 @@ class FenceAgent:
             os.execv(sys.executable, sys.orig_argv)
 
     def _log_out(self) -> None:
-        device, self._device = self._device, None
+        device = self._device
+        self._device = None
         if device is not None and hasattr(device, "close"):
             device.close()
 
@@ -296,7 +305,8 @@ def switch_and_verify(
             unanswered = str(failure)
         time.sleep(_seconds(options, "power_wait"))
     deadline = time.monotonic() + _seconds(options, "power_timeout")
-    confirmations, last_result = 0, "nothing"
+    confirmations = 0
+    last_result = "nothing"
     # A device that accepts the request may still leave the machine running. Reporting success
     # without reading the state back would let its resources start twice.
     while confirmations < _CONFIRMATIONS:
@@ -304,7 +314,8 @@ def switch_and_verify(
             last_result = device.state(plug)
             confirmations = confirmations + 1 if last_result == wanted else 0
         except FenceError as failure:
-            last_result, confirmations = str(failure), 0
+            last_result = str(failure)
+            confirmations = 0
         if confirmations < _CONFIRMATIONS:
             if time.monotonic() > deadline:
                 raise FenceError(

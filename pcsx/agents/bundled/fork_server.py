@@ -86,7 +86,8 @@ class AgentForkServer:
             _send_status(self._controls.pop(pid), status)
 
     def _start_call(self, message: bytes, control_fd: int, *descriptors: int) -> None:
-        control, (call_fd, stdout, stderr) = socket.socket(fileno=control_fd), descriptors
+        control = socket.socket(fileno=control_fd)
+        call_fd, stdout, stderr = descriptors
         try:
             code = _load_agent(*json.loads(message))
             pid = os.fork()

@@ -61,7 +61,12 @@ name.</longdesc>
 </resource-agent>
 """
 
-OK, GENERIC, ARGS, UNIMPLEMENTED, CONFIGURED, NOT_RUNNING = 0, 1, 2, 3, 6, 7
+OK = 0
+GENERIC = 1
+ARGS = 2
+UNIMPLEMENTED = 3
+CONFIGURED = 6
+NOT_RUNNING = 7
 REQUEST_MAX = 16 << 10
 CLIENTS_MAX = 128
 CLIENT_TIMEOUT_S = 10
@@ -227,10 +232,13 @@ def handle_request(settings: ServerSettings, request: bytes) -> bytes:
     line = request.split(b"\r\n", 1)[0].decode("latin-1").split(" ")
     if len(line) != 3 or not line[2].startswith("HTTP/"):
         return response("400 Bad Request", b"not a request\n")
-    method, target = line[0], line[1]
+    method = line[0]
+    target = line[1]
     if method not in ("GET", "HEAD"):
         return response("405 Method Not Allowed", b"only GET and HEAD\n")
-    status, body, kind = "200 OK", settings.body(), "text/plain"
+    status = "200 OK"
+    body = settings.body()
+    kind = "text/plain"
     if settings.webroot:
         status, body, kind = read_file(settings, target)
     return response(status, body, kind, head_only=method == "HEAD")

@@ -99,7 +99,8 @@ def _outages(outages: Sequence[Outage], rules: FindingRules) -> Iterator[Finding
         key = _Consequence(is_refused, outage.is_certain, outage.part.is_promoted, outage.cause)
         alike.setdefault(key, []).append(outage)
     for (is_refused, is_certain, loses_only_primary, cause), group in alike.items():
-        subject, names = group[0].service, [*map(_label, group)]
+        subject = group[0].service
+        names = [*map(_label, group)]
         verb = "would" if is_refused else "will" if is_certain else "might"
         effect = "be left without a primary" if loses_only_primary else "stop"
         text = f"{listed(names)} {verb} {effect}" + (f", because {cause}" if cause else "")
@@ -150,7 +151,8 @@ def _interruptions(relocations: Sequence[Relocation], moves: Severity | None) ->
         label = f"the primary of {name}" if part.is_promoted else name
         labels_by_route.setdefault((source, target), {}).setdefault(name, label)
     for (source, target), labels in labels_by_route.items():
-        who, subject = listed([*labels.values()]), next(iter(labels))
+        who = listed([*labels.values()])
+        subject = next(iter(labels))
         if source == target:
             text = f"{who} will be restarted on {listed(source)}"
             yield Finding.warning("interrupts-service", subject, text)

@@ -44,7 +44,8 @@ def check_operation(
     change: PendingChange, operation: PlannedOperation, rules: FindingRules
 ) -> GuardResult:
     """Return what *operation* would do to the services in `change.base`."""
-    faults, findings = NodeFaults(), list[Finding]()
+    faults = NodeFaults()
+    findings = list[Finding]()
     unknown: Collection[Place] = ()
     try:
         planner = ImpactPlanner(change.base, operation, change.facts.wall)

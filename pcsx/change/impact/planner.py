@@ -129,7 +129,9 @@ class ImpactPlanner:
     """Simulates one *operation* on the cluster whose CIB is *base*."""
 
     def __init__(self, base: Cib, operation: PlannedOperation, wall: datetime) -> None:
-        self._base, self._operation, self._wall = base, operation, wall
+        self._base = base
+        self._operation = operation
+        self._wall = wall
         self._now = working_set(base, wall)
         self._running = serving_nodes(self._now)
         self._instances = dict(service_parts(self._now))
@@ -162,7 +164,8 @@ class ImpactPlanner:
         # Group the parts by route, so that a service that moves as a whole is named as a whole.
         routes: dict[tuple[tuple[str, ...], ...], list[ServicePart]] = {}
         for part in parts:
-            before, nodes = otherwise[part], serving.get(self._new_name(part), set())
+            before = otherwise[part]
+            nodes = serving.get(self._new_name(part), set())
             places = ended["demote" if part.is_promoted else "stop"]
             restarted = {node for node in before & nodes if (part.primitive, node) in places}
             # A route is (sources, targets): a move or a restart. Both ends must be non-empty.
@@ -209,7 +212,8 @@ class ImpactPlanner:
 
     def _present_faults(self, faults: NodeFaults) -> dict[Place, StartFault]:
         """Return the failing starts, without those that a new definition may be to blame for."""
-        before, after = self._base, self._operation.new
+        before = self._base
+        after = self._operation.new
         return {
             (id, node): fault
             for (id, node), fault in faults.starts.items()
@@ -224,7 +228,8 @@ class ImpactPlanner:
         """Return those *promotions* that could lose writes of a single, current primary."""
         stale = []
         for id, node in sorted(promotions):
-            state, part = self._replica(id, node), ServicePart(id, is_promoted=True)
+            state = self._replica(id, node)
+            part = ServicePart(id, is_promoted=True)
             if state is None or state.get("is_current") or part not in self._running:
                 continue
             clone = self._instances[part].top
@@ -238,7 +243,8 @@ class ImpactPlanner:
     ) -> Iterator[Outage]:
         """Yield an outage for each primary in *parts* that would be left with too few copies."""
         for part in (part for part in parts if part.is_promoted):
-            id, instance = part.primitive, self._instances[part]
+            id = part.primitive
+            instance = self._instances[part]
             before = self._running[ServicePart(id)]
             states = {node: self._replica(id, node) or {} for node in before}
             usable = {node for node, state in states.items() if can_take_over(state) is not False}
@@ -246,7 +252,8 @@ class ImpactPlanner:
             remaining -= find_uncounted(states, serving.get(self._new_name(part), ()))
             if len(remaining) < (needed := count_needed(states.values())) <= len(usable):
                 cause = f"{id} needs {needed} up-to-date {'copies' if needed > 1 else 'copy'}"
-                service, is_wanted = self._service(part), requires_failover(instance.topmost)
+                service = self._service(part)
+                is_wanted = requires_failover(instance.topmost)
                 yield Outage(service, service, ServicePart(id), cause, False, True, is_wanted)
 
     def _can_disturb(self, started: Primitive) -> bool:
@@ -309,7 +316,8 @@ class ImpactPlanner:
     def _promotion_scores(self, *, is_healthy: bool) -> Iterator[str]:
         """Yield the scores that agents would set when they start, or if no replica lagged."""
         for part in (part for part in self._running if part.is_promoted):
-            name, new_name = f"master-{part.primitive}", f"master-{self._new_name(part).primitive}"
+            name = f"master-{part.primitive}"
+            new_name = f"master-{self._new_name(part).primitive}"
             if not any(name in node.attrs for node in self._now.nodes):
                 continue  # constraints alone choose the primary
             for node in (node for node in self._now.nodes if node.online):
@@ -343,7 +351,8 @@ class ImpactPlanner:
         # By `is_intended`: such an outage is explained without the faults of the nodes.
         causes = {True: _CauseFinder(healthy, NodeFaults()), False: _CauseFinder(after, faults)}
         for part, name in self._names(lost).items():
-            new_part, instance = self._new_name(part), self._instances[part]
+            new_part = self._new_name(part)
+            instance = self._instances[part]
             is_intended = new_part not in if_healthy
             yield Outage(
                 self._service(part),
@@ -360,7 +369,8 @@ class _CauseFinder:
     """Explains why parts are down at the end of a *rehearsal* with these *faults*."""
 
     def __init__(self, rehearsal: Rehearsal, faults: NodeFaults) -> None:
-        self._faults, self._explainer = faults, Explainer(rehearsal.work)
+        self._faults = faults
+        self._explainer = Explainer(rehearsal.work)
         # Reversed, so that the first instance of each part is kept.
         self._instances = dict(reversed([*service_parts(rehearsal.work)]))
         self._serving = serving_nodes(rehearsal.work)

@@ -13,7 +13,8 @@ def reported_faults(facts: ReadinessFacts | None) -> dict[Place, StartFault]:
     """Return the starts that would fail. A report on an earlier configuration is not certain."""
     if facts is None:
         return {}
-    reports, checked = facts["readiness"], facts["checked"]
+    reports = facts["readiness"]
+    checked = facts["checked"]
     return {
         (id, node): StartFault(why, is_fatal_start(reports, id, node), is_certain=node in checked)
         for (id, node), why in reasons_by_place(reports, [FAULTS]).items()

@@ -56,7 +56,8 @@ class Rehearsal:
     """A simulated cluster that starts as *cib*, and records what it does."""
 
     def __init__(self, cib: Cib, wall: datetime, faults: Mapping[Place, StartFault]) -> None:
-        self._wall, self._faults = wall, faults
+        self._wall = wall
+        self._faults = faults
         # A simulated probe finds nothing, so a repeated one would lose what is running.
         self._cib = cib.edited(lambda tree: tree.set(DUE, ""))
         self.work: WorkingSet

@@ -50,12 +50,14 @@ def find_scope(
     A resource that has failed and is down counts only if its service is named. If *named* is None,
     all other resources count.
     """
-    unchanged, changed = Rehearsal(base, wall, {}), Rehearsal(base, wall, {})
+    unchanged = Rehearsal(base, wall, {})
+    changed = Rehearsal(base, wall, {})
     changed.configure(new)
     unchanged.settle()
     changed.settle()
     ids = {id for task in _TASKS for id, _ in unchanged.places(task) ^ changed.places(task)}
-    work, (needs, _) = working_set(base, wall), dependency_relations(changed.work)
+    work = working_set(base, wall)
+    needs, _ = dependency_relations(changed.work)
     services = [
         {rsc.base_id for rsc in top.walk()} for top in (*work.resources, *changed.work.resources)
     ]

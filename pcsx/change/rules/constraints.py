@@ -21,7 +21,8 @@ def check_constraints(cib: Cib, *, is_live: bool) -> Iterator[Finding]:
     if not (constraints or levels):
         return
     nodes = {*node_names(cib), *implied_nodes(cib)}
-    clones, groups = _containers(cib, "clone", "master", "bundle"), _containers(cib, "group")
+    clones = _containers(cib, "clone", "master", "bundle")
+    groups = _containers(cib, "group")
     seen: set[tuple[object, ...]] = set()
     for constraint in constraints:
         id = constraint.get("id", "")

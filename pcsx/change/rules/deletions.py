@@ -25,7 +25,8 @@ Locations = dict[str, str]
 
 def check_deletions(change: PendingChange) -> Iterator[Finding]:
     """Yield the findings on the resources and DRBD's fences that *change* removes."""
-    base, new = change.base, change.new
+    base = change.base
+    new = change.new
     yield from _lifted_fences(base, new)
     yield from _duplicated_services(change)
     if not (deleted := set(read.resource_ids(base)).difference(read.resource_ids(new))):
@@ -65,7 +66,8 @@ def _definition(cib: Cib, id: str) -> Hashable:
 
 def _duplicated_services(change: PendingChange) -> Iterator[Finding]:
     """Yield an error for each new resource that could duplicate one that is never stopped."""
-    base, new = change.base, change.new
+    base = change.base
+    new = change.new
     if not base.holds("status") or cluster_options(new).stop_removed_resources:
         return
     from pcsx.cib.named_services import find_replacements, service_ids
@@ -130,7 +132,8 @@ def check_stranded_services(change: PendingChange) -> Iterator[Finding]:
     The node would stay connected for them, but a connection that is no longer configured is not
     recovered after a failure. The cluster would then start these services a second time.
     """
-    base, new = change.base, change.new
+    base = change.base
+    new = change.new
     nodes = {name for name, node in implied_nodes(base).items() if node.kind is not NodeKind.BUNDLE}
     if not nodes or not (removed := nodes - implied_nodes(new).keys()):
         return

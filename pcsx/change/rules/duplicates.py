@@ -15,7 +15,8 @@ def check_declarations(change: PendingChange) -> Iterator[Finding]:
         return
     from pcsx.cib.duplicable import read_declarations  # slow to load and rarely needed
 
-    before, after = read_declarations(change.base), read_declarations(change.new)
+    before = read_declarations(change.base)
+    after = read_declarations(change.new)
     for id in sorted(after.stateful - before.stateful):
         text = f"requires=nothing would let {id} run twice, which can destroy its data"
         hint = "Storage, databases and virtual machines need fencing. Remove that meta attribute."

@@ -30,12 +30,15 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
     """
     from pcsx.cib.fencing import devices_of
 
-    base, new = change.base, change.new
-    before, after = devices_of(base), devices_of(new)
+    base = change.base
+    new = change.new
+    before = devices_of(base)
+    after = devices_of(new)
     is_same = before == after and cluster_options(base) == cluster_options(new)
     if is_same or not (has_services(base) and has_services(new)):
         return
-    nodes, text = node_names(new), ""
+    nodes = node_names(new)
+    text = ""
     if _lacks_devices(after) and not _lacks_devices(before):
         text = (
             "fencing is required, but no fence device is enabled, so the cluster will not recover "
@@ -70,7 +73,8 @@ def check_watchdog_device(change: PendingChange) -> Iterator[Finding]:
 
 def check_takeover_wait(change: PendingChange) -> Iterator[Finding]:
     """Warn if *change* disables fencing, and leaves only an estimated wait in its place."""
-    before, after = cluster_options(change.base), cluster_options(change.new)
+    before = cluster_options(change.base)
+    after = cluster_options(change.new)
     if before.fencing_enabled and not after.fencing_enabled and after.unfenced_takeover == "likely":
         text = (
             "without fencing, the wait for a lost node is an estimate, so a service that stops "

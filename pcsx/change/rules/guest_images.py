@@ -16,7 +16,8 @@ def changed_definitions(base: Cib, new: Cib) -> Iterator[tuple[str, str, str]]:
         return
     before = dict(read.parameters_of_agent(base, VM_AGENT))
     for id, params in read.parameters_of_agent(new, VM_AGENT):
-        old_xml, new_xml = before.get(id, {}).get("definition"), params.get("definition")
+        old_xml = before.get(id, {}).get("definition")
+        new_xml = params.get("definition")
         if old_xml and new_xml and old_xml != new_xml:
             yield id, old_xml, new_xml
 

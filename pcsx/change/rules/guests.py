@@ -17,7 +17,9 @@ from pcsx.errors import Finding
 
 def check_guests(change: PendingChange) -> Iterator[Finding]:
     """Yield the errors in changed definitions, and warn of guests that use up the hosts' memory."""
-    base, new, wall = change.base, change.new, change.facts.wall
+    base = change.base
+    new = change.new
+    wall = change.facts.wall
     for id, old_xml, new_xml in changed_definitions(base, new):
         yield from check_images(id, old_xml, new_xml)
         yield from _check_memory(new, wall, id, old_xml, new_xml)

@@ -66,7 +66,8 @@ def _short_timeouts(cib: Cib) -> Iterator[tuple[str, str]]:
             result = "a slow stop will cause the node to be fenced"
             yield "timeout", f"with a default timeout of {timeout}, {result}"
     for pair in cib.tree.iterfind("configuration/crm_config//nvpair"):
-        name, timeout = pair.get("name", ""), pair.get("value")
+        name = pair.get("name", "")
+        timeout = pair.get("value")
         if name in ("stonith-timeout", "fencing-timeout") and is_short(timeout):
             yield name, f"no fence device can respond within {name}={timeout}, so fencing will fail"
 
@@ -107,7 +108,9 @@ def _device_faults(device: Device) -> Iterator[str]:
 def _node_flags(cib: Cib) -> Iterator[tuple[str, str]]:
     for node in cib.tree.iterfind("configuration/nodes/node"):
         for pair in node.iterfind("instance_attributes/nvpair"):
-            name, value, uname = pair.get("name"), pair.get("value", ""), node.get("uname", "")
+            name = pair.get("name")
+            value = pair.get("value", "")
+            uname = node.get("uname", "")
             if name in _NODE_FLAGS and value and parse_bool(value) is None:
                 yield (
                     uname,
@@ -126,7 +129,8 @@ def _rule_typos(cib: Cib) -> Iterator[tuple[str, str]]:
     nodes = {name.lower() for name in (*node_names(cib), *implied_nodes(cib))}
     for expression in expressions:
         id = next(expression.iterancestors("rsc_location"), expression).get("id", "")
-        name, value = expression.get("attribute", ""), expression.get("value", "")
+        name = expression.get("attribute", "")
+        value = expression.get("value", "")
         is_literal = expression.get("value-source", "literal") == "literal" and "%" not in value
         is_comparison = is_literal and expression.get("operation") in ("eq", "ne")
         if name == "#uname" and is_comparison and nodes and value.lower() not in nodes:
@@ -140,7 +144,9 @@ def _impossible_orders(cib: Cib) -> Iterator[tuple[str, str]]:
     orders = cib.tree.findall("configuration/constraints/rsc_order[@first-action='promote']")
     promotable = set(promotables(cib.tree)) if orders else set()
     for order in orders:
-        id, first, then = order.get("id", ""), order.get("first"), order.get("then")
+        id = order.get("id", "")
+        first = order.get("first")
+        then = order.get("then")
         if first not in promotable and order.get("kind", "Mandatory") == "Mandatory":
             yield id, f"{id}: {first} is not promotable, so {then} will wait for it forever"
 
@@ -148,7 +154,8 @@ def _impossible_orders(cib: Cib) -> Iterator[tuple[str, str]]:
 def _system_mounts(cib: Cib) -> Iterator[tuple[str, str]]:
     for mount in cib.tree.iterfind("configuration/resources//primitive[@type='Filesystem']"):
         for pair in mount.iterfind("instance_attributes/nvpair[@name='directory'][@value]"):
-            id, directory = mount.get("id", ""), pair.get("value", "")
+            id = mount.get("id", "")
+            directory = pair.get("value", "")
             if directory and directory.rstrip("/") in _SYSTEM_DIRECTORIES:
                 result = f"stopping {id} will cause the node to be fenced"
                 yield id, f"{directory} is a system directory, so {result}"
@@ -161,5 +168,6 @@ def _late_exports(cib: Cib) -> Iterator[tuple[str, str]]:
     is_late = f"preceding-sibling::{ip} and not(following-sibling::{ip})"
     for export in cib.tree.iterfind("configuration/resources//group/primitive[@type='exportfs']"):
         if export.xpath(is_late):
-            id, result = export.get("id", ""), "clients will get stale file handles in a failover"
+            id = export.get("id", "")
+            result = "clients will get stale file handles in a failover"
             yield id, f"{id} starts after the virtual IP, so {result}. Put it before that address"

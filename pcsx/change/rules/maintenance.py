@@ -18,7 +18,8 @@ from pcsx.values import RoleName, parse_role, parse_score
 
 def check_end_of_maintenance(change: PendingChange) -> Iterator[Finding]:
     """Refuse to end maintenance beside Pacemaker, and warn of what could start unexpectedly."""
-    base, new = change.base, change.new
+    base = change.base
+    new = change.new
     is_whole = cluster_options(base).maintenance_mode and not cluster_options(new).maintenance_mode
     if not (names := ["the cluster"] if is_whole else _managed_again(base, new)):
         return
@@ -61,7 +62,8 @@ def check_held_dependents(change: PendingChange) -> Iterator[Finding]:
     After a manual switchover, the virtual IP is still on the former primary. It cannot follow while
     it is unmanaged, so the scheduler would undo the switchover to satisfy the colocation.
     """
-    base, new = change.base, change.new
+    base = change.base
+    new = change.new
     colocations = [
         colocation
         for colocation in new.tree.iterfind("configuration/constraints/rsc_colocation[@rsc]")
@@ -76,7 +78,8 @@ def check_held_dependents(change: PendingChange) -> Iterator[Finding]:
 
     work = change.read_state()
     for colocation in colocations:
-        dependent, clone = colocation.get("rsc", ""), colocation.get("with-rsc", "")
+        dependent = colocation.get("rsc", "")
+        clone = colocation.get("with-rsc", "")
         if managed_again.isdisjoint(_ids_in(new, clone)) or unmanaged.isdisjoint(
             _ids_in(new, dependent)
         ):

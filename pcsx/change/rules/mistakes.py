@@ -28,9 +28,11 @@ def check_mistakes(change: PendingChange) -> Iterator[Finding]:
 
 def check_remote_addresses(change: PendingChange) -> Iterator[Finding]:
     """Warn of a new address for a connected remote or guest node, which nothing can test first."""
-    before, after = implied_nodes(change.base), implied_nodes(change.new)
+    before = implied_nodes(change.base)
+    after = implied_nodes(change.new)
     for name in sorted(before.keys() & after.keys()):
-        old, new = before[name].params, after[name].params
+        old = before[name].params
+        new = after[name].params
         is_moved = any(old.get(key) != new.get(key) for key in ("server", "addr", "port"))
         if is_moved and active_instances(change.read_state(), name):
             text = (
@@ -42,14 +44,17 @@ def check_remote_addresses(change: PendingChange) -> Iterator[Finding]:
 
 def check_outdated_health_checks(change: PendingChange) -> Iterator[Finding]:
     """Warn of each health check that still uses a port or an address that its service gives up."""
-    base, new = change.base, change.new
+    base = change.base
+    new = change.new
     if not change.alters_resources or not (checks := configured(new)):
         return
     known = set(configured(base))
     addresses = {vip.address for vip in virtual_ips(base)} - {v.address for v in virtual_ips(new)}
     for entry in (entry for entry in checks if entry in known and not entry.check.is_of_network):
-        id, check = entry.resource, entry.check
-        before, after = every_parameter(base, id), every_parameter(new, id)
+        id = entry.resource
+        check = entry.check
+        before = every_parameter(base, id)
+        after = every_parameter(new, id)
         if before == after and not addresses:
             continue
         used = _endpoints(check.command or [check.target.split("/")[2].rpartition("@")[2]])
@@ -102,7 +107,8 @@ def find_mistakes(cib: Cib) -> Iterator[Finding]:
             hint = f"pcsx configure rename {name} NEW"
             yield Finding.warning("named-like-node", name, text, hint=hint)
     for element in cib.tree.iterfind("configuration/constraints/rsc_colocation"):
-        id, operands = str(element.get("id")), (element.get("rsc", ""), element.get("with-rsc", ""))
+        id = str(element.get("id"))
+        operands = (element.get("rsc", ""), element.get("with-rsc", ""))
         for inner, outer in (operands, operands[::-1]):
             parents = resources[inner].iterancestors(*RESOURCES) if inner in resources else ()
             if any(parent.get("id") == outer for parent in parents):

@@ -61,7 +61,8 @@ def _check_unknown(setting: Setting) -> Iterator[Finding]:
 
     name = setting.name
     if setting.block.get("id") == BOOTSTRAP or get_close_matches(name, CLUSTER, 1, 0.85):
-        text, hint = f"{name} is not a cluster property", did_you_mean([name], CLUSTER, 1)
+        text = f"{name} is not a cluster property"
+        hint = did_you_mean([name], CLUSTER, 1)
         yield Finding.error("property-unknown", name, text, hint=hint, force="property-unknown")
 
 

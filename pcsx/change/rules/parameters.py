@@ -175,7 +175,8 @@ def check_unique_parameters(
             key, value = next(iter(values.items()))
             subject = f"Value '{value}' of option '{key}' is"
         else:
-            keys, all_values = _quoted(values), _quoted(values.values())
+            keys = _quoted(values)
+            all_values = _quoted(values.values())
             subject = f"Values {all_values} of options {keys} are"
         yield Finding.error(
             "parameter-not-unique",
@@ -197,12 +198,14 @@ def address_findings(agent_type: str, params: Mapping[str, str]) -> Iterator[Fin
         if (_DOTTED.fullmatch(address) or (is_virtual_ip and ":" in address)) and not _is_ip(
             address
         ):
-            text, hint = f"{name}={value} is not a valid IP address", ""
+            text = f"{name}={value} is not a valid IP address"
+            hint = ""
         elif slash and is_virtual_ip:
             text = f"{name}={value} must be an address without a prefix length"
             hint = f"Use {name}={address} cidr_netmask={prefix}"
         elif is_virtual_ip and name in ("ip", "ipv6addr") and _is_never_virtual(address):
-            text, hint = f"{name}={value} cannot be used as a virtual IP", ""
+            text = f"{name}={value} cannot be used as a virtual IP"
+            hint = ""
         else:
             continue
         yield Finding.error("parameter-value", name, text, hint=hint, force="parameter-value")

@@ -15,7 +15,8 @@ from pcsx.values import INFINITY, parse_score
 
 def check_groups(change: PendingChange) -> Iterator[Finding]:
     """Yield an error for each group that is split, and a warning for each lost constraint."""
-    base, new = change.base, change.new
+    base = change.base
+    new = change.new
     if splits := _splitting_colocations(new):
         for id in sorted(splits.keys() - _splitting_colocations(base).keys()):
             group = splits[id]
@@ -27,7 +28,8 @@ def check_groups(change: PendingChange) -> Iterator[Finding]:
 
 def check_uncloned_databases(change: PendingChange) -> Iterator[Finding]:
     """Yield an error for each replicated service that would no longer be in a promotable clone."""
-    base, new = change.base, change.new
+    base = change.base
+    new = change.new
     if uncloned := set(promotables(base.tree)) - set(promotables(new.tree)):
         from pcsx.cib.running_state import records_of
 
@@ -60,7 +62,8 @@ def _dropped_constraints(base: Cib, new: Cib) -> Iterator[Finding]:
     constraints = base.tree.iterfind("configuration/constraints/*")
     if not (dropped := [element for element in constraints if element.get("id") not in kept]):
         return
-    before, after = _resources(base), _resources(new)
+    before = _resources(base)
+    after = _resources(new)
     for constraint in dropped:
         names = [constraint.get(name, "") for name in CONSTRAINTS.get(str(constraint.tag), ())]
         names += [reference.get("id", "") for reference in constraint.iter("resource_ref")]

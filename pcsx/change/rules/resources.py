@@ -45,7 +45,8 @@ class _Primitive(NamedTuple):
 
 def check_changed_resources(old: Cib, new: Cib, agents: AgentCatalog) -> Iterator[Finding]:
     """Yield the findings for the primitives that *new* adds or changes."""
-    before, after = _primitives(old), _primitives(new)
+    before = _primitives(old)
+    after = _primitives(new)
     vanished = [primitive for id, primitive in before.items() if id not in after]
     for id, primitive in after.items():
         previous = before.get(id)

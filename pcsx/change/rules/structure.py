@@ -16,7 +16,9 @@ from pcsx.errors import Finding, added_findings
 
 def check_structure(change: PendingChange) -> Iterator[Finding]:
     """Yield the findings of the checks that the leader runs on every commit."""
-    base, new, is_live = change.base, change.new, change.facts.is_live
+    base = change.base
+    new = change.new
+    is_live = change.facts.is_live
     needs_schema = change.origin is not Origin.COMMAND and not change.is_checked_by_leader
     for finding in check_change(base, new, schema=needs_schema):
         # For services that exist already, `check_recovery` names the graver consequence.
@@ -37,7 +39,9 @@ def check_definitions(change: PendingChange) -> Iterator[Finding]:
         return
     from pcsx.change.rules import advice, constraints, options, resources  # commands need none
 
-    base, new, facts = change.base, change.new, change.facts
+    base = change.base
+    new = change.new
+    facts = change.facts
 
     def check_whole(cib: Cib) -> Iterator[Finding]:
         yield from options.check_duplicate_options(cib)

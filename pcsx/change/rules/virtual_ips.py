@@ -51,13 +51,17 @@ def check_node_addresses(change: PendingChange) -> Iterator[Finding]:
     """Yield the new conflicts with the nodes' addresses, and the nodes that would be cut off."""
     if not change.alters_resources:
         return
-    old, new = change.base, change.new
-    before, after = virtual_ips(old), virtual_ips(new)
-    known, kept = {vip.address for vip in before}, set(after)
+    old = change.base
+    new = change.new
+    before = virtual_ips(old)
+    after = virtual_ips(new)
+    known = {vip.address for vip in before}
+    kept = set(after)
     added = [vip for vip in after if vip.address not in known]
     stopped = [vip for vip in before if _is_stopped_by(vip, old, new, is_kept=vip in kept)]
     if added or stopped:
-        nodes, owners = change.facts.status()["nodes"], configured_owners(new)
+        nodes = change.facts.status()["nodes"]
+        owners = configured_owners(new)
         yield from _check_stopped(change, stopped, nodes)
         yield from _check_handovers(old, new, [vip for vip in before if vip not in kept], after)
         if unclaimed := [vip for vip in added if vip.address not in owners]:
@@ -89,7 +93,8 @@ def _check_added(
     change: PendingChange, vips: list[VirtualIp], nodes: list[DaemonNode]
 ) -> Iterator[Finding]:
     """Yield a finding for each new VIP whose address already belongs to a node or the witness."""
-    old, facts = change.base, change.facts
+    old = change.base
+    facts = change.facts
     witness = _without_ports(facts.witness_addresses())
     owners = _link_owners(nodes) | owners_by_address([("the witness", witness)])
     yield from (address_conflict(vip, owners[vip.address]) for vip in vips if vip.address in owners)
@@ -177,7 +182,8 @@ def _check_stopped(
     change: PendingChange, vips: list[VirtualIp], nodes: list[DaemonNode]
 ) -> Iterator[Finding]:
     """Yield an error for each of *vips* whose stop would remove a node's own address."""
-    old, new = change.base, change.new
+    old = change.base
+    new = change.new
     owners = _link_owners(nodes) | remote_owners(old)
     yield from (
         _address_removed_error(vip, owners[vip.address]) for vip in vips if vip.address in owners
@@ -219,7 +225,8 @@ def _ask_interfaces(
 ) -> tuple[list[tuple[str, InterfaceAddress]], list[Finding]]:
     """Return the online nodes' addresses, and a finding for each node that could not be queried."""
     names = [node["name"] for node in nodes if node["online"]]
-    addresses, unanswered = [], []
+    addresses = []
+    unanswered = []
     for name, interfaces in facts.ask_nodes(names, lambda node: node.interfaces()).items():
         if isinstance(interfaces, PcsxError):
             text = f"cannot check whether {name} has the address {vip.address} ({interfaces})"

@@ -164,7 +164,8 @@ def with_helpers(cib: Cib, previous: Cib) -> Cib:
     Helpers that exist in the *previous* CIB are copied from there, so that loading a file without
     them changes nothing.
     """
-    wanted, before = _required_locations(cib), tree.configuration(previous.tree)
+    wanted = _required_locations(cib)
+    before = tree.configuration(previous.tree)
 
     def change(conf: Element) -> None:
         if configured(cib):
@@ -219,7 +220,8 @@ def _restore(conf: Element, previous: Element | None) -> bool:
 
 def _required_locations(cib: Cib) -> list[_Location]:
     """Return the constraints that the network checks need. In a clone, they apply to all of it."""
-    conf, locations = tree.configuration(cib.tree), []
+    conf = tree.configuration(cib.tree)
+    locations = []
     for entry in configured(cib):
         can_move = entry.check.is_of_network and not entry.check.is_warning_only
         primitive = tree.resource(conf, entry.resource) if can_move else None
@@ -247,7 +249,8 @@ def _check_locations(conf: Element) -> Iterator[Element]:
 
 
 def _parse_location(location: Element) -> _Location:
-    rule, expression = location.find("rule"), location.find("rule/expression")
+    rule = location.find("rule")
+    expression = location.find("rule/expression")
     if rule is None or expression is None:
         return _Location("", "", "")
     role = rule.get("role", "").replace("Master", "Promoted")

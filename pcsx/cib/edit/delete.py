@@ -56,5 +56,6 @@ def _outermost_to_delete(element: Element) -> Element:
     """Return the outermost resource that would become empty, or *element*."""
     outer = parent_resource(element)
     while outer is not None and outer.tag != "bundle" and members(outer) == [element]:
-        element, outer = outer, parent_resource(outer)
+        element = outer
+        outer = parent_resource(outer)
     return element

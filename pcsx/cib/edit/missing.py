@@ -24,7 +24,8 @@ def missing(conf: etree._Element | None, kind: str, id: str, *, code: str = "") 
     elements = [] if conf is None else list(_defining_elements(conf))
     other = next((element for element in elements if _name(element) == id), None)
     if other is not None:
-        text, hint = f"'{id}' is a {WORDS.get(str(other.tag), str(other.tag))}, not a {kind}", ""
+        text = f"'{id}' is a {WORDS.get(str(other.tag), str(other.tag))}, not a {kind}"
+        hint = ""
     else:
         known = (_name(element) for element in elements if _is_of_kind(str(element.tag), kind))
         text, hint = unknown(kind, id, known)

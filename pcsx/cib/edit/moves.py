@@ -46,7 +46,8 @@ def ban(
 
     A *temporary* ban spells its score differently; `shell/change/temporary.py` explains why.
     """
-    name, score = f"cli-ban-{id}-on-{node}", f"-{INFINITY}" if temporary else "-INFINITY"
+    name = f"cli-ban-{id}-on-{node}"
+    score = f"-{INFINITY}" if temporary else "-INFINITY"
     return edited(cib, lambda conf: _put_constraint(conf, name, id, node, role, score, until))
 
 

@@ -215,7 +215,8 @@ def _rename_in_device(conf: Element, device: Element, old: str, new: str) -> Non
     # A listed node without a mapping was fenced by its old name, so map the new name to that.
     if not rename_in("pcmk_host_list", r"[\s,;]|$") or is_mapped:
         return
-    plug, mapped = f"{new}:{old}", pairs.get("pcmk_host_map")
+    plug = f"{new}:{old}"
+    mapped = pairs.get("pcmk_host_map")
     if mapped is not None:
         mapped.set("value", f"{mapped.get('value')};{plug}")
         return

@@ -279,7 +279,8 @@ def checked(operation: Pairs, *, force: bool = False) -> dict[str, str]:
 
 
 def _reject_duplicate(primitive: Element, operation: Pairs, *, force: bool) -> None:
-    name, interval = operation["name"], operation["interval"]
+    name = operation["name"]
+    interval = operation["interval"]
     same_name = [op for op in primitive.iterfind("operations/op") if op.get("name") == name]
     same_interval = [
         op for op in same_name if _milliseconds(op.get("interval", "0")) == _milliseconds(interval)

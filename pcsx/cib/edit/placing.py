@@ -20,11 +20,13 @@ def placed_like(present: Cib, desired: Cib, id: str, *, before: str = "", after:
     In a group, any position *before* or *after* the given member is accepted, so that two commands
     that name the same neighbour do not move their resources back and forth.
     """
-    current, target = by_id(present.tree, id), by_id(desired.tree, id)
+    current = by_id(present.tree, id)
+    target = by_id(desired.tree, id)
     desired_parent = None if target is None else parent_resource(target)
     if current is None or desired_parent is None:
         return present
-    current_parent, container = parent_resource(current), str(desired_parent.get("id"))
+    current_parent = parent_resource(current)
+    container = str(desired_parent.get("id"))
     if desired_parent.tag == "group":
         order = read.groups(present).get(container, [])
         if _is_in_order(order, [name for name in (after, id, before) if name]):

@@ -54,7 +54,8 @@ def _ensure_default_set(conf: Element) -> Element:
 def _remove_competing_pairs(conf: Element, target: Element, name: str, value: str) -> None:
     kept = next((pair for pair in target.iterfind("nvpair") if pair.get("name") == name), None)
     for setting in settings_under(conf):
-        option, pair = setting.option, setting.pair
+        option = setting.option
+        pair = setting.pair
         if setting.key != key_of(name) or (pair is kept and pair.get("id-ref") is None):
             continue
         is_competing = not value if option is None else setting.rule is None or option.clockless

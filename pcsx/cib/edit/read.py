@@ -117,7 +117,8 @@ def every_parameter(cib: Cib, id: str) -> dict[str, str]:
                     referenced = next(
                         (e for e in conf.iter("nvpair") if e.get("id") == shared), pair
                     )
-                    pair, name = referenced, name or referenced.get("name")
+                    pair = referenced
+                    name = name or referenced.get("name")
                 values.setdefault(name or "", pair.get("value") or "")
     return values
 

@@ -92,7 +92,8 @@ def _drop_from_set(constraint: Element, ref: Element) -> list[str]:
 
 def _drop_from_tag(conf: Element, tag: Element, id: str) -> list[str]:
     """Remove *id* from *tag*. A tag that becomes empty is deleted, with the references to it."""
-    refs, name = [ref for ref in tag.findall("obj_ref") if ref.get("id") == id], str(tag.get("id"))
+    refs = [ref for ref in tag.findall("obj_ref") if ref.get("id") == id]
+    name = str(tag.get("id"))
     if not refs:
         return []
     for ref in refs:

@@ -285,7 +285,8 @@ def set_state(cib: Cib, ids: Sequence[str], name: str, value: str, *, force: boo
         for element in _resolve_resources(conf, ids):
             outer = parent_resource(element)
             while outer is not None and outer.tag != "group":
-                element, outer = outer, parent_resource(outer)
+                element = outer
+                outer = parent_resource(outer)
             for inner in element.iter(*RESOURCES):
                 update_set(conf, inner, "meta_attributes", {name: "", **cleared})
             update_set(conf, element, "meta_attributes", {name: value})

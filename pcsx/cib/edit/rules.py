@@ -207,7 +207,8 @@ class _RuleParser:
         value = self.take_word()
         type = ""
         if value in TYPES and self.peek() not in ("", "and", "or", ")"):
-            type, value = value, self.take_word()
+            type = value
+            value = self.take_word()
         if type == "integer" and not re.fullmatch(r"[+-]?\d+", value):
             raise self.syntax_error(f"invalid integer value '{value}'")
         if type == "number" and not re.fullmatch(r"[+-]?\d+(\.\d+)?", value):
@@ -350,7 +351,8 @@ def _reserve_id(conf: Element, taken: set[str], wanted: str) -> str:
     from pcsx.cib.edit.tree import all_ids
 
     known = all_ids(conf) | taken
-    id, number = wanted, 0
+    id = wanted
+    number = 0
     while id in known:
         number += 1
         id = f"{wanted}-{number}"

@@ -122,7 +122,8 @@ def update(
         elif after:
             index = kept.index(after) + 1
         elif set(add) <= set(current):
-            kept, index = [name for name in current if name not in to_remove], len(current)
+            kept = [name for name in current if name not in to_remove]
+            index = len(current)
         names = kept if index > len(kept) else [*kept[:index], *add, *kept[index:]]
         for child in list(tag):
             tag.remove(child)

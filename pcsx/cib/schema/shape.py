@@ -112,7 +112,8 @@ def _is_valid_child(child: bytes) -> bool:
 
 def _check_attributes(element: etree._Element, shape: Shape, path: str) -> Iterator[Finding]:
     for key, text in element.items():
-        name, value = str(key), str(text)
+        name = str(key)
+        value = str(text)
         allowed = shape.attributes.get(name)
         if allowed is None:
             if name != COMMENTS:

@@ -95,8 +95,11 @@ class AlertDelivery(MemberPart):
         alert_events: AlertEvents,
         job_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
-        self._cluster_state, self._proposals = cluster_state, proposals
-        self._member_port, self._alert_events, self._job_ids = member_port, alert_events, job_ids
+        self._cluster_state = cluster_state
+        self._proposals = proposals
+        self._member_port = member_port
+        self._alert_events = alert_events
+        self._job_ids = job_ids
         self._recipients: dict[str, _Recipient] = {}
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:
@@ -152,7 +155,8 @@ class AlertDelivery(MemberPart):
             item.message: previous.get(item.message) or _Progress() for item in messages
         }
         if has_new or (recipient.retry_ms is not None and now.ms >= recipient.retry_ms):
-            recipient.is_unreachable, recipient.retry_ms = False, None
+            recipient.is_unreachable = False
+            recipient.retry_ms = None
             for progress in recipient.progress.values():
                 progress.is_deferred = False
 
@@ -176,7 +180,8 @@ class AlertDelivery(MemberPart):
             return []
         if (target := self._configured_recipients(now).get(order.recipient)) is None:
             return self._send_result(requester, order, UNREACHABLE, (), now)
-        host, message = self._alert_events.alerts.host, json.loads(order.message)
+        host = self._alert_events.alerts.host
+        message = json.loads(order.message)
         child = next(self._job_ids(partial(self._agent_exited, requester, order, target)))
         return [Spawn(child, message_invocation(target, message, host, order.addresses_done))]
 
@@ -223,7 +228,8 @@ class AlertDelivery(MemberPart):
     ) -> bool:
         """Record the result of the running attempt; return whether its message is finished."""
         assert recipient.attempt is not None
-        order, recipient.attempt = recipient.attempt[0], None
+        order = recipient.attempt[0]
+        recipient.attempt = None
         progress = recipient.progress[order.message]
         progress.addresses_done = tuple(sorted({*progress.addresses_done, *addresses_done}))
         progress.results[order.node] = status
@@ -231,13 +237,15 @@ class AlertDelivery(MemberPart):
         if status in (UNREACHABLE, REFUSED) and untried:
             recipient.sender = untried[0]
             return False
-        results, progress.results = {*progress.results.values()}, {}
+        results = {*progress.results.values()}
+        progress.results = {}
         if status in (DELIVERED, REJECTED) or results == {REFUSED}:
             progress.is_finished = True
             if not any(other.is_deferred for other in recipient.progress.values()):
                 recipient.failures = 0
             return True
-        progress.is_deferred, recipient.is_unreachable = True, results == {UNREACHABLE}
+        progress.is_deferred = True
+        recipient.is_unreachable = results == {UNREACHABLE}
         # A proxy may defer everything from one node, so the next pass begins elsewhere.
         later_senders = [node for node in self._senders if node > order.node] or self._senders
         recipient.sender = later_senders[0] if status == DEFERRED else self._cluster_state.me

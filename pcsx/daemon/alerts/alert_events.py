@@ -36,7 +36,9 @@ class AlertEvents(MemberPart):
     """Turns cluster events into the alerts that this member sends."""
 
     def __init__(self, alerts: Alerts, cluster_state: ClusterState, own_report: OwnReport) -> None:
-        self.alerts, self._cluster_state, self._own_report = alerts, cluster_state, own_report
+        self.alerts = alerts
+        self._cluster_state = cluster_state
+        self._own_report = own_report
         self._rejecting: set[str] = set()
         """The recipients that permanently rejected the last message from this node."""
 

@@ -61,9 +61,13 @@ class IncidentAlerts(MemberPart):
         delivery: AlertDelivery,
         is_idle: Callable[[], bool],
     ) -> None:
-        self._cluster_state, self._proposals = cluster_state, proposals
-        self._history_writer, self._alert_events = history_writer, alert_events
-        self._problem_events, self._delivery, self._is_idle = problem_events, delivery, is_idle
+        self._cluster_state = cluster_state
+        self._proposals = proposals
+        self._history_writer = history_writer
+        self._alert_events = alert_events
+        self._problem_events = problem_events
+        self._delivery = delivery
+        self._is_idle = is_idle
         self._check_ms = 0
         self._is_composing = False
         self._first_event = self._last_event = (0, 0)
@@ -74,7 +78,8 @@ class IncidentAlerts(MemberPart):
     @property
     def deadline_ms(self) -> int | None:
         """Return when to check again, if this node has anything to report."""
-        state, incidents = self._cluster_state, self._cluster_state.ledger.incidents
+        state = self._cluster_state
+        incidents = self._cluster_state.ledger.incidents
         if state.quorum.quorate:
             has_work = state.leading and bool(incidents.open or incidents.outbox)
         else:
@@ -101,13 +106,15 @@ class IncidentAlerts(MemberPart):
         It is reported when it is over (`QUIET_MS`), or else after `UNRESOLVED_MS`. If it only
         repeats known failures, it waits for `REPEAT_MS`, unless an outage or problem persists.
         """
-        first, last = events[0], events[-1]
+        first = events[0]
+        last = events[-1]
         # A repeated event (`times` > 1) has a new number, but must not restart the incident's age.
         if self._first_event[0] == 0 or (self._first_event[0] != first.number and first.times == 1):
             self._first_event = (first.number, now.ms)
         if self._last_event[0] != last.number:
             self._last_event = (last.number, now.ms)
-        age_ms, down = now.ms - self._first_event[1], self._cluster_state.ledger.event_history.down
+        age_ms = now.ms - self._first_event[1]
+        down = self._cluster_state.ledger.event_history.down
         if still_down(events, down):
             # the events of a flapping resource are committed late
             down = self._history_writer.history.down
@@ -117,7 +124,8 @@ class IncidentAlerts(MemberPart):
             return False
         # The incident only repeats failures that were already reported.
         if not new_failures and not self._ends_reported_outage(events):
-            keys, problems = {event.key for event in events}, self._problem_events.open_problems()
+            keys = {event.key for event in events}
+            problems = self._problem_events.open_problems()
             downtimes_ms += [
                 wall_ms(now) - problem.at_ms for problem in problems.values() if problem.key in keys
             ]
@@ -158,7 +166,8 @@ class IncidentAlerts(MemberPart):
     def _build_message(
         self, id: str, events: Sequence[HistoryEvent], problems: Sequence[Problem], now: Now
     ) -> IncidentComposed:
-        config, history = self._cluster_state.config, self._history_writer.history
+        config = self._cluster_state.config
+        history = self._history_writer.history
         shown = with_downtime(events, history)
         message = incident_message(
             f"{id}.{config.cluster}", config.name, shown, history.down, problems, wall_ms(now)
@@ -177,7 +186,9 @@ class IncidentAlerts(MemberPart):
             return []
 
         def on_proposed(_proposed: Proposed, later: Now) -> list[Effect]:
-            self._is_composing, self._first_event, self._check_ms = False, (0, 0), later.ms
+            self._is_composing = False
+            self._first_event = (0, 0)
+            self._check_ms = later.ms
             return []
 
         self._is_composing = True
@@ -185,7 +196,8 @@ class IncidentAlerts(MemberPart):
         return self._proposals.propose(fact, now, on_proposed, awaited=False)
 
     def _report_lost_quorum(self, now: Now) -> list[Effect]:
-        state, no_quorum = self._cluster_state, self._history_writer.no_quorum
+        state = self._cluster_state
+        no_quorum = self._history_writer.no_quorum
         own_state = state.node_table.nodes.get(state.me)
         if (
             no_quorum is None

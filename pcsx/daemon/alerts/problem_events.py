@@ -71,11 +71,15 @@ class ProblemEvents(MemberPart):
         is_idle: Callable[[], bool],
         live_status: Callable[[], DaemonFacts],
     ) -> None:
-        self._cluster_state, self._history_writer = cluster_state, history_writer
-        self._alert_events, self._job_ids = alert_events, job_ids
-        self._is_idle, self._live_status = is_idle, live_status
+        self._cluster_state = cluster_state
+        self._history_writer = history_writer
+        self._alert_events = alert_events
+        self._job_ids = job_ids
+        self._is_idle = is_idle
+        self._live_status = live_status
         self._check_ms = self._checked_ms = self._last_idle_ms = 0
-        self._has_changed, self._is_computing = True, False
+        self._has_changed = True
+        self._is_computing = False
         self._first_seen_ms: dict[int, int] = {}
         """The wall time at which each problem that is not recorded yet was first seen."""
 
@@ -124,7 +128,9 @@ class ProblemEvents(MemberPart):
             return []
         if not self._alert_events.incident_recipients(now):
             return []
-        self._has_changed, self._is_computing, self._checked_ms = False, True, now.ms
+        self._has_changed = False
+        self._is_computing = True
+        self._checked_ms = now.ms
 
         def on_status(status: Status | None, later: Now) -> list[Effect]:
             self._is_computing = False
@@ -144,14 +150,16 @@ class ProblemEvents(MemberPart):
 
         try:
             with reading_input():
-                document, live = self._cluster_state.document(), self._live_status()
+                document = self._cluster_state.document()
+                live = self._live_status()
         except PcsxError:  # a bug in reporting state must not crash the leader
             return callback(None, now)
         return [ComputeStatus(next(self._job_ids(on_computed)), document, live, now.wall)]
 
     def open_problems(self) -> dict[int, HistoryEvent]:
         """Return the newest event of each problem that is not resolved, by its id."""
-        history, newest = self._cluster_state.ledger.event_history, dict[int, HistoryEvent]()
+        history = self._cluster_state.ledger.event_history
+        newest = dict[int, HistoryEvent]()
         for event in chain(reversed(self._history_writer.unwritten), history.about("")):
             if event.is_about_problem:
                 newest.setdefault(event.id, event)
@@ -166,7 +174,8 @@ class ProblemEvents(MemberPart):
         if not self._is_active:
             return []
         alarms: dict[int, list[Alarm]] = {}
-        open_events, at_ms = self.open_problems(), wall_ms(now)
+        open_events = self.open_problems()
+        at_ms = wall_ms(now)
         try:
             with reading_input():
                 for alarm in alarms_of(status):
@@ -193,7 +202,8 @@ class ProblemEvents(MemberPart):
         # An ordinary failover is briefly critical. Its own message will report any remaining
         # problems.
         has_open_incident = bool(self._cluster_state.ledger.incidents.new_alarms)
-        seen_ms, self._first_seen_ms = self._first_seen_ms, {}
+        seen_ms = self._first_seen_ms
+        self._first_seen_ms = {}
         for id, group in sorted(alarms.items()):
             event = _problem_event(id, group, open_events.get(id), seen_ms.get(id, at_ms), at_ms)
             if event is not None and (is_reported or (id in seen_ms and not has_open_incident)):

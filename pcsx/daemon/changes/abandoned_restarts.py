@@ -39,8 +39,10 @@ class AbandonedRestarts(MemberPart):
         boot: Boot,
         next_change_number: Callable[[], int],
     ) -> None:
-        self._cluster_state, self._to_leader = cluster_state, to_leader
-        self._boot, self._next_change_number = boot, next_change_number
+        self._cluster_state = cluster_state
+        self._to_leader = to_leader
+        self._boot = boot
+        self._next_change_number = next_change_number
         self._check_ms: int | None = None
 
     @property

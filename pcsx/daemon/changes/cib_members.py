@@ -37,14 +37,17 @@ class CibMembers:
         boot: int,
         next_change_number: Callable[[], int],
     ) -> None:
-        self._cluster_state, self._proposals = cluster_state, proposals
-        self._boot, self._next_change_number = boot, next_change_number
+        self._cluster_state = cluster_state
+        self._proposals = proposals
+        self._boot = boot
+        self._next_change_number = next_change_number
         self._last_compared: tuple[RingConfig | None, object] = (None, None)
         """The ring's configuration and the `nodes` section that `reconcile` last saw."""
 
     def reconcile(self, now: Now) -> list[Effect]:
         """Propose a change if the CIB's members differ from those of the ring."""
-        config, tip = self._cluster_state.config, self._cluster_state.ledger.replica.tip
+        config = self._cluster_state.config
+        tip = self._cluster_state.ledger.replica.tip
         nodes = tip.sections.get("nodes")
         if self._last_compared[0] is config and self._last_compared[1] is nodes:
             return []

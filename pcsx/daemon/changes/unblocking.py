@@ -18,7 +18,8 @@ class Unblocking(MemberPart):
     """Ends the wait on this node. The next leader records the administrator."""
 
     def __init__(self, proposals: Proposals, member_port: MemberPort) -> None:
-        self._proposals, self._member_port = proposals, member_port
+        self._proposals = proposals
+        self._member_port = member_port
         self._by = ""
         """Who ended the wait. It is kept until a leader has written it to the log."""
 
@@ -35,7 +36,8 @@ class Unblocking(MemberPart):
         return self._member_port.step_ring(Unblock(unblock.by), now)
 
     def _record(self, _news: BecameLeader, now: Now) -> list[Effect]:
-        by, self._by = self._by, ""
+        by = self._by
+        self._by = ""
         return self._proposals.propose(Unblocked(by, now.wall_s), now) if by else []
 
     def _forget(self, _fact: Unblocked, _now: Now) -> list[Effect]:

@@ -53,7 +53,9 @@ class TimedUndo(MemberPart):
     def __init__(
         self, cluster_state: ClusterState, proposals: Proposals, to_leader: LeaderRequests
     ) -> None:
-        self._cluster_state, self._proposals, self._to_leader = cluster_state, proposals, to_leader
+        self._cluster_state = cluster_state
+        self._proposals = proposals
+        self._to_leader = to_leader
         self._timers = Timers()
 
     @property
@@ -122,7 +124,8 @@ class TimedUndo(MemberPart):
 
     def tick(self, now: Now) -> list[Effect]:
         """End the changes that are due."""
-        state, effects = self._cluster_state, list[Effect]()
+        state = self._cluster_state
+        effects = list[Effect]()
         # The ledger may be ahead of the last notification. A timer that has just been cancelled or
         # extended must not fire.
         self._timers.sync(state.ledger, now)

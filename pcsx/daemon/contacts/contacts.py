@@ -77,7 +77,8 @@ class Contacts:
     """Opens a member's TCP connections: for key recovery, snapshots and the witness."""
 
     def __init__(self, life_cycle: LifeCycle, ask: AskNode) -> None:
-        self._life_cycle, self._serve_request = life_cycle, ask
+        self._life_cycle = life_cycle
+        self._serve_request = ask
         # `numbers(callback)` yields ids for new streams, and routes their events to the callback.
         numbers = life_cycle.owners.numbers
         self._recovery = KeyRecovery(life_cycle.own, numbers(self._on_recovery_event))
@@ -135,7 +136,8 @@ class Contacts:
         )
         if member is None or self._is_leaving:
             return [*self.line.drop(), *self._announcer.stop()]
-        cluster_state, config = member.cluster_state, member.cluster_state.config
+        cluster_state = member.cluster_state
+        config = member.cluster_state.config
         effects = self._check_new_boot(member, now)
         if self._enrolment is not None and now.ms >= self._enrolment.until_ms:
             effects += self._apply_enrolment_results(self._enrolment.on_timeout(), now)
@@ -203,7 +205,8 @@ class Contacts:
 
     def _on_unknown_node_event(self, event: StreamEvent, now: Now) -> list[Effect]:
         """Apply the configuration of a node that is unknown here."""
-        member, effects = self._life_cycle.member, list[Effect]()
+        member = self._life_cycle.member
+        effects = list[Effect]()
         if member is None:
             return effects
         keys = unexposed(member.ring.log.voters.newest, member.keys.rotation.keys)
@@ -244,7 +247,8 @@ class Contacts:
         ((id, addresses),) = new.items()
         if member.ring.new_addresses.get(id) == addresses:
             return [], ""
-        state, name = member.cluster_state, member.cluster_state.name_of(id)
+        state = member.cluster_state
+        name = member.cluster_state.name_of(id)
         reason = explain_move_refusal(
             state,
             member.ring.log,
@@ -301,7 +305,8 @@ class Contacts:
         This applies only if the node can have quorum without any peer, so that no peer would
         notice.
         """
-        is_new, self._checked_boot = self._checked_boot != member.boot, member.boot
+        is_new = self._checked_boot != member.boot
+        self._checked_boot = member.boot
         # The first boot is no clone: a copy of its disk would start with a higher counter.
         if not is_new or member.boot.counter <= 1:
             return []
@@ -351,7 +356,8 @@ class Contacts:
         def then(missing: dict[int, Address], now: Now) -> list[Effect]:
             if member.gone:
                 return []
-            state, cluster = member.cluster_state, member.cluster_state.config.cluster
+            state = member.cluster_state
+            cluster = member.cluster_state.config.cluster
             notes: list[Effect] = [
                 Note(
                     "node",
@@ -373,7 +379,8 @@ class Contacts:
 
     def _apply_search_results(self, results: list[Effect | SearchEnded], now: Now) -> list[Effect]:
         """Stay out if the original node has replied; otherwise request the new address."""
-        member, effects = self._life_cycle.member, list[Effect]()
+        member = self._life_cycle.member
+        effects = list[Effect]()
         for result in results:
             if not isinstance(result, SearchEnded):
                 effects.append(result)
@@ -409,7 +416,8 @@ class Contacts:
             if not isinstance(result, FetchResult):
                 effects.append(result)
                 continue
-            index, size = result.order.index, len(result.snapshot.state) if result.snapshot else 0
+            index = result.order.index
+            size = len(result.snapshot.state) if result.snapshot else 0
             # Index 0 was a request for the current state, not for an offered Raft snapshot.
             if index:
                 method = f"{size >> 10} KiB over TCP" if size else f"in chunks ({result.failure})"
@@ -462,7 +470,8 @@ class Contacts:
             member.cluster_state.config,
             member.config_index,
         )
-        self._enrolment, self._on_enrolled = enrolment, done
+        self._enrolment = enrolment
+        self._on_enrolled = done
         return self._apply_enrolment_results(enrolment.begin(now), now)
 
     def _apply_enrolment_results(
@@ -471,7 +480,9 @@ class Contacts:
         effects: list[Effect] = []
         for result in results:
             if isinstance(result, Enrolled | EnrolmentRefused):
-                done, self._on_enrolled, self._enrolment = self._on_enrolled, None, None
+                done = self._on_enrolled
+                self._on_enrolled = None
+                self._enrolment = None
                 assert done is not None
                 effects += done(result, now)
             else:
@@ -495,7 +506,8 @@ def _plan_announcements(member: Member) -> tuple[RingConfig, RingNode, list[Ring
     The DC contacts all of them. Any other member contacts those that may not know it yet: the nodes
     for which the configuration holds a proof of its admission (`chain_for`).
     """
-    state, config = member.cluster_state, _addressed_config(member)
+    state = member.cluster_state
+    config = _addressed_config(member)
     me = config.node(member.me)
     absent = [
         node

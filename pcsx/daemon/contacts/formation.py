@@ -70,7 +70,9 @@ class Formation:
     def __init__(
         self, life_cycle: LifeCycle, incoming: IncomingConnections, *, discovery: bool
     ) -> None:
-        self._life_cycle, self._incoming, self._discovery = life_cycle, incoming, discovery
+        self._life_cycle = life_cycle
+        self._incoming = incoming
+        self._discovery = discovery
         self.running: SharedSetup | BaseJoiner | None = None
         self._answer: ReplyCallback | None = None
         """The client that waits for the result. While there is one, another setup is refused."""
@@ -131,7 +133,8 @@ class Formation:
 
     def join(self, request: ClusterJoin, answer: ReplyCallback, now: Now) -> list[Effect]:
         """Begin to join a cluster. *answer* receives the progress, then the result."""
-        life_cycle, name = self._life_cycle, self._life_cycle.own.me.name
+        life_cycle = self._life_cycle
+        name = self._life_cycle.own.me.name
         if self._answer is not None and self._token == request.token:
             self._answer = _answer_both(self._answer, answer)
             return []
@@ -143,7 +146,9 @@ class Formation:
             has_joined = cluster_state.quorum.quorate and cluster_state.is_online(cluster_state.me)
             # A new node gets its vote last, so one without a vote resumes its interrupted join.
             if not has_joined and not cluster_state.config.node(cluster_state.me).votes:
-                self._answer, self._token, self.running = answer, request.token, joiner
+                self._answer = answer
+                self._token = request.token
+                self.running = joiner
                 return self._apply_outcomes(joiner.resume(cluster_state.config, now), now)
         if is_same_cluster:
             text = f"{name} is already a member of cluster {life_cycle.cluster_name}"
@@ -259,7 +264,8 @@ class Formation:
     def _end_acceptance(self, result: Mapping[str, object] | PcsxError) -> list[Effect]:
         if self._acceptance is None:
             return []
-        answer, self._acceptance = self._acceptance.answer, None
+        answer = self._acceptance.answer
+        self._acceptance = None
         self._incoming.acceptor.code_tries = None
         return answer(result, True)
 
@@ -302,7 +308,8 @@ class Formation:
             )
             effects += self._end_acceptance(error)
         if self._discovery_run is not None and self._discovery_run.until_ms <= now.ms:
-            search, self._discovery_run = self._discovery_run, None
+            search = self._discovery_run
+            self._discovery_run = None
             nodes = sorted(search.nodes, key=lambda node: (node.name, node.addresses))
             # The JSON key was released under this name, and must not change.
             effects += search.answer({"lobbies": [asdict(node) for node in nodes]}, True)
@@ -332,7 +339,8 @@ class Formation:
     def _apply_outcomes(self, outcomes: list[Effect | Outcome], now: Now) -> list[Effect]:
         """Carry out the effects and results of the running setup, join or rejoin."""
         effects: list[Effect] = []
-        life_cycle, answer = self._life_cycle, self._answer
+        life_cycle = self._life_cycle
+        answer = self._answer
         assert answer is not None
         for outcome in outcomes:
             match outcome:
@@ -369,8 +377,11 @@ class Formation:
         return effects
 
     def _finish(self, result: Mapping[str, object] | PcsxError) -> list[Effect]:
-        answer, self._answer, self.running = self._answer, None, None
-        self._token, self._setup = "", None
+        answer = self._answer
+        self._answer = None
+        self.running = None
+        self._token = ""
+        self._setup = None
         assert answer is not None
         return answer(result, True)
 

@@ -74,8 +74,10 @@ class IncomingConnections:
         to_user: Callable[[ConfirmCode | HandshakeLimitReached], list[Effect]],
     ) -> None:
         """*to_user* passes a founder's code to the user who waits for it."""
-        self._life_cycle, self._contacts = life_cycle, contacts
-        self._serve_request, self._to_user = ask, to_user
+        self._life_cycle = life_cycle
+        self._contacts = contacts
+        self._serve_request = ask
+        self._to_user = to_user
         self.acceptor = ConnectionAcceptor(
             life_cycle.own, life_cycle.owners.numbers(self.step), life_cycle.cluster_name
         )
@@ -104,7 +106,8 @@ class IncomingConnections:
 
     def on_state_discarded(self, failure: str) -> list[Effect]:
         """Reply to the nodes that waited until the cluster's state was moved aside."""
-        streams, self._discard_waiters = self._discard_waiters, []
+        streams = self._discard_waiters
+        self._discard_waiters = []
         answer = {"error": failure} if failure else {"ok": True}
         return [effect for stream in streams for effect in self._send(stream, answer)]
 
@@ -113,7 +116,8 @@ class IncomingConnections:
 
     def _apply_outcomes(self, outcomes: list[Effect | Outcome], now: Now) -> list[Effect]:
         """Carry out the effects and results of the acceptor."""
-        life_cycle, effects = self._life_cycle, list[Effect]()
+        life_cycle = self._life_cycle
+        effects = list[Effect]()
         for outcome in outcomes:
             match outcome:
                 case ConfirmCode() | HandshakeLimitReached():
@@ -153,7 +157,8 @@ class IncomingConnections:
         A used token stays valid for the machine that used it: the leader compares the machine's
         key.
         """
-        member, wall_s = self._life_cycle.member, now.wall.timestamp()
+        member = self._life_cycle.member
+        wall_s = now.wall.timestamp()
         if member is None:
             return None
         if (token := member.ledger.trust.tokens.get(id)) is not None:
@@ -171,11 +176,14 @@ class IncomingConnections:
         introduction = newcomer.question
         try:
             fault = check_newcomer(introduction, now)
-            name, default_port = str(introduction["name"]), natural(introduction["port"])
+            name = str(introduction["name"])
+            default_port = natural(introduction["port"])
             hosts_given = decode(tuple[str, ...], introduction["addresses"]) or (newcomer.host,)
             addresses = tuple(split_address(text, default_port) for text in hosts_given)
         except (KeyError, TypeError, ValueError) as problem:
-            fault, name, addresses = f"the join request is invalid: {problem}", "", ()
+            fault = f"the join request is invalid: {problem}"
+            name = ""
+            addresses = ()
         if not fault and not all(address and is_numeric(address[0]) for address in addresses):
             fault = "the node's addresses must be IP addresses, not host names"
         # The suite may have changed since the node connected; its key would then be unusable.
@@ -230,7 +238,8 @@ class IncomingConnections:
 
     def _verify_admission_proofs(self, key: bytes, message: bytes, suite: CipherSuite) -> int:
         """Return the serial number under which *message* vouches for the unknown *key*, or 0."""
-        config, identity = self._life_cycle.last_config, self._life_cycle.own.me.identity
+        config = self._life_cycle.last_config
+        identity = self._life_cycle.own.me.identity
         return verify_chain(config, identity, key, message, suite) if config is not None else 0
 
     def _on_announcement(self, caller: PeerRequest, now: Now) -> list[Effect]:
@@ -241,7 +250,8 @@ class IncomingConnections:
 
     def _answer_cluster_node(self, caller: PeerRequest, now: Now) -> list[Effect]:
         """Answer a node that has authenticated with its own key."""
-        life_cycle, member = self._life_cycle, self._life_cycle.member
+        life_cycle = self._life_cycle
+        member = self._life_cycle.member
         if life_cycle.archiving_config and caller.question.get("ask") == "forgotten":
             self._discard_waiters.append(caller.stream)
             return []
@@ -272,7 +282,9 @@ class IncomingConnections:
         def send(stats: Any, _last: bool) -> list[Effect]:
             if not isinstance(stats, dict):
                 return self._send(stream, error_as_answer(stats))
-            log, me, config = member.ring.log, self._life_cycle.own.me, member.cluster_state.config
+            log = member.ring.log
+            me = self._life_cycle.own.me
+            config = member.cluster_state.config
             # A node whose disk has failed follows the log only in memory, and would restart from an
             # earlier stage.
             is_stored = log.can_vote and log.durable_index >= member.config_index
@@ -329,7 +341,8 @@ class IncomingConnections:
 
     def _answer_as_member(self, member: Member, caller: PeerRequest, now: Now) -> list[Effect]:
         """Answer a node that asks for keys, a snapshot, or to rejoin."""
-        cluster_state, stream = member.cluster_state, caller.stream
+        cluster_state = member.cluster_state
+        stream = caller.stream
         lacks_key = caller.question.get("ask") == "recall" and member.keys.is_outdated
         # With a stale state, this node would wrongly tell a newer node that it was removed.
         is_stale = cluster_state.diverged or member.ring.log.amnesiac or lacks_key

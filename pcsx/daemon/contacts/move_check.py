@@ -29,7 +29,8 @@ def explain_move_refusal(
     *nonce* identifies the requesting boot, and *moving* are the nodes that recently made such a
     request.
     """
-    name, reach = state.name_of(node), state.reach.get(node)
+    name = state.name_of(node)
+    reach = state.reach.get(node)
     if state.reaches(node) in (Reach.UP, Reach.SUSPECT):
         return f"{name} is still sending heartbeats from its current address"
     # A boot counter of 0 means that no boot of the node is known.

@@ -27,7 +27,8 @@ class Admissions:
     def __init__(
         self, cluster_state: ClusterState, has_machine_stopped: Callable[[int], bool]
     ) -> None:
-        self._cluster_state, self._has_machine_stopped = cluster_state, has_machine_stopped
+        self._cluster_state = cluster_state
+        self._has_machine_stopped = has_machine_stopped
         self._admitting: dict[int, int] = {}
         """By node, the boot whose admission is proposed and not yet committed."""
         self._ending: dict[int, int] = {}
@@ -114,7 +115,8 @@ class Admissions:
         Only the end of its boot tells a restarted cluster that nothing is running there.
         """
         state = self._cluster_state
-        nodes, name = state.node_table.nodes, state.name_of(id)
+        nodes = state.node_table.nodes
+        name = state.name_of(id)
         node = nodes[id]
         if not state.is_standalone_remote(name) or node.why is not ReachReason.HEARD:
             return False
@@ -136,12 +138,14 @@ class Admissions:
         records = [
             record for record in node_state.history.records() if record.resource in running_ids
         ]
-        by, wall_s = cluster_author(self._cluster_state.name), now.wall_s
+        by = cluster_author(self._cluster_state.name)
+        wall_s = now.wall_s
         return creation_entry(id, node_state.boot, records, by=by, wall_s=wall_s)
 
     def _clear_left_running(self, record: LeftRunning, now: Now, at_rest: bool) -> list[CommitFact]:
         """Delete *record* if its node's boot is over, or if the node is back and was probed."""
-        cluster_state, id = self._cluster_state, record.node
+        cluster_state = self._cluster_state
+        id = record.node
         is_over = cluster_state.ledger.boots.is_over(id, record.boot.counter)
         node_state = cluster_state.node_table.nodes.get(id)
         is_remote_back = (
@@ -156,5 +160,6 @@ class Admissions:
         if id in self._clearing_records:
             return []
         self._clearing_records.add(id)
-        by, wall_s = cluster_author(cluster_state.name), now.wall_s
+        by = cluster_author(cluster_state.name)
+        wall_s = now.wall_s
         return [CommitFact(deletion_entry(id, by=by, wall_s=wall_s))]

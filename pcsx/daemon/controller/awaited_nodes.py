@@ -24,7 +24,8 @@ class AwaitedNodes:
     """Computes until when scheduling must wait, and for which node."""
 
     def __init__(self, cluster_state: ClusterState, waits: UnfencedTakeover) -> None:
-        self._cluster_state, self._takeover_waits = cluster_state, waits
+        self._cluster_state = cluster_state
+        self._takeover_waits = waits
         self._fenced_since_ms: dict[int, int] = {}
         """Since when each fenced node has stayed in the view. If it stays too long, it is fenced
         again.
@@ -71,7 +72,8 @@ class AwaitedNodes:
 
         Duplicable resources need no quorum, so every reboot would otherwise start a second copy.
         """
-        state, began_ms = self._cluster_state, self._takeover_waits.began_ms
+        state = self._cluster_state
+        began_ms = self._takeover_waits.began_ms
         assert began_ms is not None
         if node.id in state.members or node.id in state.lost_ms:
             return None
@@ -83,7 +85,8 @@ class AwaitedNodes:
 
     def _wait_for_absent(self, node: RingNode, now: Now) -> tuple[int, str] | None:
         """Return the wait for a node that is unseen, was just fenced, or may rejoin at once."""
-        cluster_state, began_ms = self._cluster_state, self._takeover_waits.began_ms
+        cluster_state = self._cluster_state
+        began_ms = self._takeover_waits.began_ms
         assert began_ms is not None
         node_state = cluster_state.node_table.nodes.get(node.id)
         down_ms = cluster_state.config.timers.down_ms

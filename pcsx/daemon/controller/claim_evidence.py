@@ -31,7 +31,8 @@ class ClaimEvidence:
     """The claims that are valid now. *is_running* returns whether a run awaits an order."""
 
     def __init__(self, cluster_state: ClusterState, is_running: Callable[[OrderId], bool]) -> None:
-        self._cluster_state, self._is_running = cluster_state, is_running
+        self._cluster_state = cluster_state
+        self._is_running = is_running
         self.record = OwnershipRecord(cluster_state.ledger.claims)
         self.is_changed = False
         """Whether `record` has changed since the log last got its changes."""

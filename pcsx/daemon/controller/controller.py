@@ -206,7 +206,9 @@ class Controller:
         """Clear all state that is valid only while this node is in charge."""
         if self.takeover_waits.began_ms is None:
             return
-        self._delayed_until_ms, self.at_rest, self._has_run = 0, False, False
+        self._delayed_until_ms = 0
+        self.at_rest = False
+        self._has_run = False
         for part in (
             self._plans,
             self.runs,
@@ -228,7 +230,8 @@ class Controller:
     # --- the ownership record ---------------------------------------------------------------------
 
     def _take_evidence(self, event: ControllerEvent, now: Now) -> None:
-        state, runs = self.cluster_state, self.runs
+        state = self.cluster_state
+        runs = self.runs
         # Without quorum nothing can be committed, and only `unsafe-two-node` allows a start.
         if runs.interlock is None and state.quorum.quorate and state.config.level >= OWNERSHIP:
             runs.interlock = Interlock(state, runs.is_running, now)
@@ -341,7 +344,8 @@ class Controller:
             return []
         if self.runs.interlock is not None and self.runs.interlock.held.is_probing:
             return []
-        self._has_run, self.at_rest = False, not any(moving(self.cluster_state))
+        self.at_rest = not any(moving(self.cluster_state))
+        self._has_run = False
         if not self.at_rest:
             return []
         self._removals.record_idle()
@@ -408,7 +412,9 @@ class Controller:
         transition = with_safe_orders(with_urgent_completion(transition))
         last = self.cluster_state.last_transition
         self.number, stored = self.decisions.store_decision(event, after=last)
-        self.blocked, self.notices, self._has_run = transition.blocked, transition.notices, True
+        self.blocked = transition.blocked
+        self.notices = transition.notices
+        self._has_run = True
         self._reprobes.begin(transition, self.cluster_state.order_term, self.number)
         effects: list[ControllerEffect] = [*stored, *self.faults.record_success(transition)]
         effects += self._describe(transition)

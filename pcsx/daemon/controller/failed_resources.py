@@ -24,7 +24,8 @@ def cause_of(
     transition: Transition, target: int, cluster_state: ClusterState, now: Now
 ) -> FencingCause | None:
     """Return the failures for which *transition* fences *target*, if it is still responsive."""
-    name, node_state = cluster_state.name_of(target), cluster_state.node_table.nodes.get(target)
+    name = cluster_state.name_of(target)
+    node_state = cluster_state.node_table.nodes.get(target)
     facts = (
         reason.facts
         for reason in transition.reasons

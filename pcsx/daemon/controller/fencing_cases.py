@@ -55,7 +55,8 @@ class FencingActions:
     """
 
     def __init__(self, cluster_state: ClusterState, has_postponed: Callable[[], bool]) -> None:
-        self._cluster_state, self._has_postponed = cluster_state, has_postponed
+        self._cluster_state = cluster_state
+        self._has_postponed = has_postponed
         self.backoff = FencingBackoff()
         self._waiting: dict[int, list[tuple[TransitionRun, GraphAction]]] = {}
         """For each target, the actions that wait until it is fenced, each with its run."""
@@ -122,18 +123,21 @@ class FencingActions:
     def _propose_case(self, target: int, now: Now) -> list[CommitFact | RunStep]:
         """Commit the intent to fence *target*, unless that is done or under way."""
         run, action = self._waiting[target][0]
-        state, fence_action = self._cluster_state, _fence_action(action)
+        state = self._cluster_state
+        fence_action = _fence_action(action)
         if state.ledger.open_case(target) is not None or target in self._proposed_targets:
             return []
         cause = cause_of(run.transition, target, state, now) if fence_action != "on" else None
         # A responsive node is not fenced during another fencing, or while quorum depends on it.
         if cause is not None and must_wait(cause, state, self._proposed_targets):
             return [RunStep(run, Postpone(action.id)) for run, action in self._waiting.pop(target)]
-        node_state, boot = state.node_table.nodes.get(target), state.newest_boot(target)
+        node_state = state.node_table.nodes.get(target)
+        boot = state.newest_boot(target)
         # The limit includes a margin of 20%.
         limit_ms = (run.transition.fencing_timeout_ms + SbdReaders(state).limit_ms) * 12 // 10
         lost = node_state is None or not node_state.present
-        origin, wall_s = cluster_author(state.name), now.wall_s
+        origin = cluster_author(state.name)
+        wall_s = now.wall_s
         delay_ms = parse_duration_ms(action.meta_value("priority-fencing-delay", "")) or 0
         self._proposed_targets.add(target)
         broken = standby_failure(cause, state) if cause is not None else None
@@ -166,7 +170,8 @@ class FencingActions:
         text = f"fencing of {state.name_of(case.target)} {verdict}{reason}"
         yield Note("controller", text, code=f"fencing:{case.verdict}")
         # A case that unfences a node does not complete an action that fences it, and vice versa.
-        waiting, is_on = self._waiting.pop(case.target, []), case.action == "on"
+        waiting = self._waiting.pop(case.target, [])
+        is_on = case.action == "on"
         ended = [entry for entry in waiting if (_fence_action(entry[1]) == "on") == is_on]
         if others := [entry for entry in waiting if (_fence_action(entry[1]) == "on") != is_on]:
             self._waiting[case.target] = others
@@ -308,7 +313,9 @@ class FencingCases:
                 if not running_on and case.lost and self._is_target_back(case):
                     progress = None  # handled like a new case below, which closes it as void
                 else:
-                    progress.executor, progress.timeout_at_ms = 0, now.ms  # reassigned below
+                    # reassigned below
+                    progress.executor = 0
+                    progress.timeout_at_ms = now.ms
             if self._is_target_removed(case):
                 if progress is None or progress.timeout_at_ms <= now.ms:
                     self._cases[case.case] = _CaseProgress(0, now.ms + case.limit_ms)
@@ -336,7 +343,8 @@ class FencingCases:
                 and progress.executor not in running_on
             ):
                 # The time is up, but another member is carrying the case out, so it takes over.
-                progress.executor, progress.boot = running_on[0], self._boot_of(running_on[0])
+                progress.executor = running_on[0]
+                progress.boot = self._boot_of(running_on[0])
                 progress.timeout_at_ms = now.ms + case.limit_ms
                 effects += self._announce_executor(progress, case, running_on)
             elif progress.timeout_at_ms <= now.ms:
@@ -452,13 +460,16 @@ class FencingCases:
             progress.timeout_at_ms = now.ms + case.limit_ms
             return [self._close_case(case, "failed", reason, now)]
         if self._risks_mutual_fencing(case, untried[0]):
-            progress.executor, progress.timeout_at_ms = 0, now.ms + RECHECK_MS
+            progress.executor = 0
+            progress.timeout_at_ms = now.ms + RECHECK_MS
             return []
-        progress.executor, progress.boot = untried[0], self._boot_of(untried[0])
+        progress.executor = untried[0]
+        progress.boot = self._boot_of(untried[0])
         progress.view = self._view_id
         progress.tried.add(untried[0])
         progress.timeout_at_ms = now.ms + case.limit_ms
-        order, target = self._order(case, untried[0]), self._cluster_state.name_of(case.target)
+        order = self._order(case, untried[0])
+        target = self._cluster_state.name_of(case.target)
         executor_name = self._cluster_state.name_of(untried[0])
         note = (
             f"fencing request {case.case}: asking {executor_name} to fence {target} ({case.action})"
@@ -485,12 +496,11 @@ class FencingCases:
             return None
         if case.target in self._cluster_state.ledger.remotes.by_id:
             return None  # its watchdog does not depend on quorum
-        cluster_state, target = self._cluster_state, self._cluster_state.name_of(case.target)
+        cluster_state = self._cluster_state
+        target = self._cluster_state.name_of(case.target)
         wanted_ms = devices_of(cluster_state.ledger.replica.cib).watchdog_ms(target)
-        node_state, quorum_timeout_ms = (
-            cluster_state.node_table.nodes.get(case.target),
-            longest_keep_ms(cluster_state.config),
-        )
+        node_state = cluster_state.node_table.nodes.get(case.target)
+        quorum_timeout_ms = longest_keep_ms(cluster_state.config)
         return watchdog_wait_ms(node_state, wanted_ms=wanted_ms, keep_ms=quorum_timeout_ms)
 
     def _await_watchdog(self, case: Fencing, progress: _CaseProgress, now: Now) -> list[CaseEffect]:
@@ -499,11 +509,13 @@ class FencingCases:
             self._cluster_state.reaches(case.target) is Reach.UP
             or case.target in self._cluster_state.members
         ):
-            progress.reset_deadline_ms, progress.timeout_at_ms = 0, now.ms + case.limit_ms
+            progress.reset_deadline_ms = 0
+            progress.timeout_at_ms = now.ms + case.limit_ms
             return [self._close_case(case, "void", "the node is sending heartbeats again", now)]
         if now.ms < progress.reset_deadline_ms:
             return []
-        progress.reset_deadline_ms, progress.timeout_at_ms = 0, now.ms + case.limit_ms
+        progress.reset_deadline_ms = 0
+        progress.timeout_at_ms = now.ms + case.limit_ms
         result = FenceResult(case.case, True, "it was reset by its own watchdog", "watchdog", 0)
         return [self._close_case(case, "done", result.reason, now, result)]
 
@@ -541,7 +553,9 @@ class FencingCases:
             and progress.executor in self._cluster_state.members
         ):
             return []  # the case has been reassigned since
-        progress.executor, progress.boot, progress.view = node, self._boot_of(node), self._view_id
+        progress.boot = self._boot_of(node)
+        progress.view = self._view_id
+        progress.executor = node
         if result.ok:
             progress.timeout_at_ms = now.ms + case.limit_ms
             return [self._close_case(case, "done", result.reason, now, result)]

@@ -70,7 +70,8 @@ class HeldActions:
     """The actions of the newest transition that contradict the ownership record."""
 
     def __init__(self, cluster_state: ClusterState, evidence: ClaimEvidence) -> None:
-        self._cluster_state, self._evidence = cluster_state, evidence
+        self._cluster_state = cluster_state
+        self._evidence = evidence
         self._actions: list[tuple[GraphAction, tuple[Claim, ...]]] = []
         self._probes: dict[ClaimKey, _Probe] = {}
         self._numbers = count(FIRST_ACTION)
@@ -88,7 +89,8 @@ class HeldActions:
 
     def clear(self) -> None:
         """Forget the actions, because a new transition has those that are still wanted."""
-        self._actions, self.deadline_ms = [], 0
+        self._actions = []
+        self.deadline_ms = 0
 
     def forget_probes(self) -> None:
         """Forget the probes, whose orders may have been lost."""
@@ -98,7 +100,8 @@ class HeldActions:
         """Record that *order* has been answered, if it is one of the probes."""
         for probe in self._probes.values():
             if probe.order == order:
-                probe.order, self.deadline_ms = None, 0
+                probe.order = None
+                self.deadline_ms = 0
                 if not is_declined:
                     self._evidence.record_probe(probe.claim)
 
@@ -106,8 +109,12 @@ class HeldActions:
         """End the holds that evidence has ended. Probe the other holders, and report them."""
         if self.deadline_ms is None or now.ms < self.deadline_ms:
             return []
-        evidence, effects, holds = self._evidence, list[ControllerEffect](), list[HeldResource]()
-        actions, self._actions, self.is_probing = self._actions, [], False
+        evidence = self._evidence
+        effects = list[ControllerEffect]()
+        holds = list[HeldResource]()
+        actions = self._actions
+        self._actions = []
+        self.is_probing = False
         for action, claims in actions:
             evidence.review(claims[0].role)
             conflicts = evidence.record.conflicts(claims)
@@ -129,7 +136,9 @@ class HeldActions:
         return effects + self._publish(holds)
 
     def _probe_if_due(self, action: GraphAction, claim: Claim, now: Now) -> list[MulticastOrder]:
-        state, evidence, last = self._cluster_state, self._evidence, self._probes.get(claim.key)
+        state = self._cluster_state
+        evidence = self._evidence
+        last = self._probes.get(claim.key)
         if state.view is None or (last is not None and not last.is_due(now)):
             return []
         if not evidence.holder(claim.node).is_reachable or evidence.is_migrating(claim):

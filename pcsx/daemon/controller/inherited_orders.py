@@ -25,7 +25,8 @@ class InheritedOrders:
     """The orders without a result, except those for which *is_in_run* is true."""
 
     def __init__(self, cluster_state: ClusterState, is_in_run: Callable[[OrderId], bool]) -> None:
-        self._cluster_state, self._is_in_run = cluster_state, is_in_run
+        self._cluster_state = cluster_state
+        self._is_in_run = is_in_run
         self.operations: dict[tuple[int, OrderId], RunningOperation] = {}
         """The operations that the last plan has left alone and that still run, by node and id."""
 
@@ -36,7 +37,8 @@ class InheritedOrders:
 
     def refresh(self, now: Now) -> list[MulticastOrder]:
         """Find the running operations for a new plan, and send the notifications that are due."""
-        state, known = self._cluster_state, self.operations
+        state = self._cluster_state
+        known = self.operations
         self.operations = {}
         for open_order in state.open_orders.orders:
             order = open_order.order
@@ -62,7 +64,8 @@ class InheritedOrders:
         return [self.operations.pop(id) for id in lost]
 
     def _add(self, open_order: OpenOrder, now: Now) -> None:
-        order, node = open_order.order, self._cluster_state.name_of(open_order.node)
+        order = open_order.order
+        node = self._cluster_state.name_of(open_order.node)
         action = GraphAction(
             order.action,
             ActionKind.RSC,

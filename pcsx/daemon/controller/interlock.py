@@ -98,7 +98,9 @@ class Interlock:
             case ActionAnswered(_, term, transition, action, failure):
                 self.held.record_answer((term, transition, action), is_declined=bool(failure))
             case ClaimsCommitted():
-                self._in_flight, self._retry_ms, self.wait_until_ms = set(), None, None
+                self._in_flight = set()
+                self._retry_ms = None
+                self.wait_until_ms = None
                 evidence.is_changed = True  # the entry may be outdated by now
             case MembershipChanged():
                 evidence.inherit_starts()
@@ -130,7 +132,8 @@ class Interlock:
 
     def check(self, action: GraphAction, transition: int, now: Now) -> Clearance:
         """Return whether *action* may be ordered now. If so, its claims take effect."""
-        evidence, claims = self._evidence, self._claims_for(action, transition)
+        evidence = self._evidence
+        claims = self._claims_for(action, transition)
         if action.task == "start" and action.resource:
             # The start's record replaces the stop or probe that shows the end of a promotion.
             evidence.review(role_of(action.resource, promoted=True))
@@ -161,7 +164,8 @@ class Interlock:
         """Return the claims that *action* needs: for its node, and for a migration's target."""
         if action.task not in ("start", "promote", "migrate_to"):
             return ()
-        state, resource = self._cluster_state, action.resource or ""
+        state = self._cluster_state
+        resource = action.resource or ""
         promoted = action.task == "promote"
         is_exclusive = self._evidence.exclusive.must_run_once(resource, promoted=promoted)
         if action.kind is not ActionKind.RSC or not is_exclusive:
@@ -192,7 +196,8 @@ class Interlock:
             self._review()
         effects = self.held.advance(now)
         if self._retry_ms is not None and self._retry_ms <= now.ms:
-            self._retry_ms, self._is_commit_needed = None, True
+            self._retry_ms = None
+            self._is_commit_needed = True
         if self._retry_ms is not None:
             return effects
         if self._is_commit_needed or (evidence.is_changed and (is_idle or is_review_due)):
@@ -202,7 +207,8 @@ class Interlock:
         return effects
 
     def _review(self) -> None:
-        evidence, self._review_ms = self._evidence, None
+        evidence = self._evidence
+        self._review_ms = None
         if self._adopted_for is not evidence.exclusive:
             self._adopted_for = evidence.exclusive
             evidence.adopt_all()
@@ -218,7 +224,8 @@ class Interlock:
                     wanted.add(claim)
         change = self._cluster_state.ledger.claims.changes_to(wanted)
         if change is None:
-            self._in_flight, self.wait_until_ms = set(), None
+            self._in_flight = set()
+            self.wait_until_ms = None
             return []
         self._in_flight |= {claim.key for claim in (*change.added, *change.released)}
         self._retry_ms = now.ms + RETRY_MS

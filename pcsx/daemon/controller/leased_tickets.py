@@ -25,12 +25,14 @@ def revocations(cluster_state: ClusterState, now: Now) -> list[TicketDecided]:
     There are none if a member is admitted already, because then the site has kept running. If a
     daemon left its resources running, as for an upgrade, only expired leases are revoked.
     """
-    ledger, view = cluster_state.ledger, cluster_state.view
+    ledger = cluster_state.ledger
+    view = cluster_state.view
     if view is None or any(ledger.boots.is_admitted(m.node, m.boot.counter) for m in view.members):
         return []
     # The record of such resources is stored as a ticket with a reserved name.
     has_left_running = any(map(is_record, ledger.tickets))
-    by, wall_s = cluster_author(cluster_state.name), now.wall_s
+    by = cluster_author(cluster_state.name)
+    wall_s = now.wall_s
     return [
         TicketDecided(name, WORDS["revoke"], dropped=LEASE, forgotten=False, by=by, wall_s=wall_s)
         for name, state in sorted(ledger.tickets.items())

@@ -24,7 +24,8 @@ class LeavingNodes:
     """The nodes that are *released* (allowed to leave), or are about to be."""
 
     def __init__(self, cluster_state: ClusterState, admissions: Admissions) -> None:
-        self._cluster_state, self._admissions = cluster_state, admissions
+        self._cluster_state = cluster_state
+        self._admissions = admissions
         self._leaving: dict[int, tuple[TransitionRun, int, int]] = {}
         """For each node, the run and the action of its shutdown, and its boot."""
         self._unreleased: dict[int, TicketDecided | None] = {}
@@ -68,7 +69,8 @@ class LeavingNodes:
     @property
     def _is_stopping_with_remotes(self) -> bool:
         """Return whether all members are leaving, and the boot of a remote node has yet to end."""
-        state, nodes = self._cluster_state, self._cluster_state.node_table.nodes
+        state = self._cluster_state
+        nodes = self._cluster_state.node_table.nodes
         if not all(SHUTDOWN in nodes[id].attributes for id in state.members if id in nodes):
             return False
         return any(

@@ -47,10 +47,13 @@ class LossPlanner(MemberPart):
         """Request the plan if a node has gone silent, or the state is the same as last time."""
         cluster_state = self._cluster_state
         if not (node := self._node_to_plan()):
-            self._last_input, self._due_ms, self._was_silent = None, None, False
+            self._last_input = None
+            self._due_ms = None
+            self._was_silent = False
             return []
         is_silent = cluster_state.reaches(node) is not Reach.UP
-        fell_silent, self._was_silent = is_silent and not self._was_silent, is_silent
+        fell_silent = is_silent and not self._was_silent
+        self._was_silent = is_silent
         if self._due_ms is None:
             self._due_ms = now.ms + CHECK_INTERVAL_MS
         if now.ms < self._due_ms and not fell_silent:
@@ -63,7 +66,8 @@ class LossPlanner(MemberPart):
         attributes = {**dict(situation.attributes), "dc_uuid": str(cluster_state.me)}
         situation = replace(situation, attributes=tuple(attributes.items()))
         # An input is planned once: when two checks in a row find it, or if the node is silent.
-        is_same, self._last_input = self._last_input == (node, situation), (node, situation)
+        is_same = self._last_input == (node, situation)
+        self._last_input = (node, situation)
         if is_same and self._is_prepared:
             return []
         self._is_prepared = is_same or is_silent

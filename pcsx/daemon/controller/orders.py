@@ -55,7 +55,8 @@ def failure_deletions(
     action: GraphAction, node: int, cluster_state: ClusterState
 ) -> Iterator[AttributesChanged | CleanupRequested]:
     """Yield the messages for the `clear_failcount` *action* on *node*."""
-    node_state, id = cluster_state.node_table.nodes[node], action.resource or ""
+    node_state = cluster_state.node_table.nodes[node]
+    id = action.resource or ""
     operation = f"{id}#{action.meta_value(CLEARED_TASK)}"
     prefixes = (f"fail-count-{operation}", f"last-failure-{operation}")
     names = sorted(name for name in node_state.attributes if name.startswith(prefixes))

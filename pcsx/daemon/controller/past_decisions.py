@@ -138,7 +138,8 @@ class Decisions:
         return []
 
     def _store(self, planned: Planned, outcome: str) -> list[WriteDecision]:
-        wall, transition = self._job_times.pop(planned.job, None), planned.transition
+        wall = self._job_times.pop(planned.job, None)
+        transition = planned.transition
         if wall is None or (transition is not None and not transition.actions):
             return []
         decision = Decision(self._number, wall, planned.read, outcome=outcome)

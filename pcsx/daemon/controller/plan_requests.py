@@ -79,12 +79,16 @@ class PlanRequests:
     def begin(self, now: Now) -> None:
         """Record that the scheduler begins a job, which serves all requests so far."""
         self.is_needed = self.is_outdated = self.has_view_changed = self._is_paced = False
-        self.is_planning, self.job = True, self.job + 1
-        self.began_ms, self._next_plan_ms = now.ms, now.ms + PLAN_GAP_MS
+        self.is_planning = True
+        self.job = self.job + 1
+        self.began_ms = now.ms
+        self._next_plan_ms = now.ms + PLAN_GAP_MS
 
     def record_failure(self, now: Now, retry_ms: int) -> None:
         """Record that the job has failed. A change is then planned at once."""
-        self.is_planning, self.recheck_ms, self._next_plan_ms = False, now.ms + retry_ms, now.ms
+        self.is_planning = False
+        self.recheck_ms = now.ms + retry_ms
+        self._next_plan_ms = now.ms
 
     def accept(self, transition: Transition, now: Now) -> bool:
         """Record that the job has produced *transition*; return whether that may run."""

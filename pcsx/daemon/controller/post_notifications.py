@@ -55,8 +55,10 @@ def _reported_operations(
     notification: GraphAction, actions: Mapping[int, GraphAction]
 ) -> list[GraphAction]:
     """Return the operations that *notification* reports. Only pseudo actions lie between."""
-    task, seen = notification.meta_value("notify_operation"), set(notification.inputs)
-    operations, stack = [], list(notification.inputs)
+    task = notification.meta_value("notify_operation")
+    seen = set(notification.inputs)
+    operations = []
+    stack = list(notification.inputs)
     while stack:
         action = actions[stack.pop()]
         if action.kind is ActionKind.PSEUDO:

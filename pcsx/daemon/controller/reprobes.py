@@ -52,7 +52,8 @@ class Reprobes:
         """Forget the progress, because this node is no longer the DC. The next DC probes again."""
         self._due.clear()
         self._unverified.clear()
-        self._seen, self._configured = frozenset(), (None, frozenset())
+        self._seen = frozenset()
+        self._configured = (None, frozenset())
         self._stored.clear()
 
     def nodes_changed(self) -> None:
@@ -63,7 +64,8 @@ class Reprobes:
         """Track changes of the unmanaged scopes, and store the scopes on all nodes."""
         # Plans alone would miss a maintenance that begins and ends between two of them.
         seen = self._configured_scopes(now) | self._transient_scopes()
-        changed, self._seen = seen ^ self._seen, seen
+        changed = seen ^ self._seen
+        self._seen = seen
         self._unverified |= changed
         self._due -= changed
         nodes = self._present_nodes()

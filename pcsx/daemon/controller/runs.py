@@ -79,7 +79,9 @@ class Runs:
         admissions: Admissions,
         takeover_waits: UnfencedTakeover,
     ) -> None:
-        self._cluster_state, self._decisions, self._plans = cluster_state, decisions, plans
+        self._cluster_state = cluster_state
+        self._decisions = decisions
+        self._plans = plans
         self._takeover_waits = takeover_waits
         self._runs: dict[int, _Run] = {}
         """The runs by their number."""
@@ -141,7 +143,8 @@ class Runs:
             run.over = True
             self._forget_ended_actions(run)
         self._runs.clear()
-        self._load, self._inherited_migrations = ClusterLoad(), []
+        self._load = ClusterLoad()
+        self._inherited_migrations = []
         self.fencing.clear()
         self.interlock = None
 
@@ -194,7 +197,8 @@ class Runs:
             return []
         effects: list[ControllerEffect] = []
         for run in [run for run in self._runs.values() if run.uncommitted]:
-            actions, run.uncommitted = run.uncommitted, []
+            actions = run.uncommitted
+            run.uncommitted = []
             effects += self._advance_all(run, [*map(Retry, actions)], now)
         return effects
 
@@ -233,7 +237,8 @@ class Runs:
 
     def on_answer(self, id: OrderId, failure: str, now: Now) -> list[ControllerEffect]:
         """Confirm the running action *id*, or fail it if its node has declined it."""
-        run, action = self._runs[id[1]], id[2]
+        run = self._runs[id[1]]
+        action = id[2]
         if failure == "STALE" and not self._cluster_state.quorum.quorate:
             return self._advance(run, Postpone(action), now)  # a new plan would be declined too
         if failure == "STALE":
@@ -298,7 +303,8 @@ class Runs:
     ) -> list[ControllerEffect | RunStep]:
         """Begin *action*: add it to its node's *orders*, or return what else it takes."""
         state = self._cluster_state
-        member, target = member_of(action, state.config), target_of(action, state)
+        member = member_of(action, state.config)
+        target = target_of(action, state)
         text = "fence" if action.task == "stonith" else f"{action.task} {action.resource or ''} on"
         progress = RunProgress(f"{text} {action.node}", run.done_count, run.total_count)
         confirmed = RunStep(run, ActionConfirmed(action.id))

@@ -46,7 +46,8 @@ class SchedulerFaults:
 
     def clear(self) -> None:
         """Forget the failures, because another node is in charge."""
-        self.failure, self._failures = "", 0
+        self.failure = ""
+        self._failures = 0
 
     def record_start(self) -> None:
         """Record that a scheduler run for the current configuration begins."""
@@ -65,7 +66,8 @@ class SchedulerFaults:
 
     def record_failure(self, failure: str) -> list[MulticastOrder | Note]:
         """Record that a scheduler run failed."""
-        self.failure, self._failures = failure, self._failures + 1
+        self.failure = failure
+        self._failures = self._failures + 1
         return self._report(SCHEDULER_CRASHED + failure)
 
     def record_success(self, transition: Transition) -> list[MulticastOrder | Note]:

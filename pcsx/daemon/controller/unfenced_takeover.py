@@ -96,7 +96,8 @@ class UnfencedTakeover:
         a node that has reported no result at all; otherwise no new resource could ever start. A
         connection never waits, because its remote node would stop its services meanwhile.
         """
-        state, wait = self._cluster_state, self.wait_of(id)
+        state = self._cluster_state
+        wait = self.wait_of(id)
         if wait is None or state.is_unseen(id) or resource in state.implied:
             return False
         if state.is_duplicable(resource or ""):

@@ -56,7 +56,8 @@ class Attributes:
                 delay_ms = self._delays.get(name, 0)
                 held = self._held.setdefault(name, _DampenedValues(now.ms, {}))
                 # A monitor that repeats its value within the delay must not hold it back forever.
-                is_repeated, due_ms = held.values.get(node) == (value or ""), now.ms + delay_ms
+                is_repeated = held.values.get(node) == (value or "")
+                due_ms = now.ms + delay_ms
                 held.values[node] = value or ""
                 held.due_ms = min(held.due_ms, due_ms) if is_repeated else due_ms
             case Delay(name, delay_ms):

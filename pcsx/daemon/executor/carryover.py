@@ -43,7 +43,8 @@ class Carryover:
         self._saved_ms = 0
         self.origin = 0
         """The run that the inherited attributes come from; 0 once they are known to be valid."""
-        self._cluster, self._run = "", 0
+        self._cluster = ""
+        self._run = 0
         self._is_origin_drained = False
         self._inherited: set[str] = set()
         """The names of the inherited attributes that this run has not set itself."""
@@ -55,7 +56,8 @@ class Carryover:
 
     def restore(self, text: str, cluster: str, run: int, now: Now) -> Pairs:
         """Begin the daemon's *run* in *cluster*; return the valid attributes of the file *text*."""
-        self._cluster, self._run = cluster, run
+        self._cluster = cluster
+        self._run = run
         saved = SavedAttributes.from_text(text)
         if saved is None or saved.cluster != cluster:
             return ()
@@ -63,7 +65,8 @@ class Carryover:
         # A run in between, such as one of an older release, may have changed any attribute.
         if saved.run != run - 1:
             return ()
-        self.origin, self._is_origin_drained = saved.origin or run - 1, saved.is_drained
+        self.origin = saved.origin or run - 1
+        self._is_origin_drained = saved.is_drained
         self._stale_scores = dict(saved.stale_scores)
         self.inherited_containers = {container.node: container for container in saved.containers}
         return self.inherit(saved.attributes, age_ms)
@@ -123,7 +126,9 @@ class Carryover:
         if is_fenced:
             self._stale_scores.clear()
             self.inherited_containers.clear()
-        self.origin, self._is_origin_drained, self.is_changed = 0, False, True
+        self.origin = 0
+        self._is_origin_drained = False
+        self.is_changed = True
         self._inherited.clear()
         return deletions
 
@@ -135,7 +140,8 @@ class Carryover:
         self, attributes: Mapping[str, str], now: Now, *, is_drained: bool = False
     ) -> SaveAttributes:
         """Return the effect that saves *attributes*. *is_drained* is set by a clean, empty exit."""
-        self.is_changed, self._saved_ms = False, now.ms
+        self.is_changed = False
+        self._saved_ms = now.ms
         containers = self.inherited_containers | {
             node: ContainerAttributes(node, now.ms, carried(values.items()))
             for node, values in self.containers.items()

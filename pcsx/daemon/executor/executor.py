@@ -436,7 +436,9 @@ class Executor:
                         recurring.order, OrderRefused(recurring.order, "replaced")
                     )
                 )
-            recurring.order, recurring.call, recurring.reported = order, self._calls, None
+            recurring.order = order
+            recurring.call = self._calls
+            recurring.reported = None
             if recurring.due_ms is None:
                 return effects  # it is queued, or it is running and will be run again afterwards
         recurring.due_ms = None
@@ -600,7 +602,8 @@ class Executor:
         self, resource: _Resource, operation: _Operation, now: Now
     ) -> list[ExecutorEffect]:
         if operation.recurring is not None:
-            operation.order, operation.call = operation.recurring.order, operation.recurring.call
+            operation.order = operation.recurring.order
+            operation.call = operation.recurring.call
         order = operation.order
         operation.began_ms = now.ms
         if order.task == "delete":
@@ -772,7 +775,8 @@ class Executor:
         assert operation is not None and operation.child == child, f"child {child} of {name}"
         if operation.cancelled and operation.recurring is not None:
             self._mark_idle(name, resource)
-            orders, resource.cancels = resource.cancels, []
+            orders = resource.cancels
+            resource.cancels = []
             return [self._remember_answer(order, Cancelled(order)) for order in orders]
         if (next_call := self._next_call(operation, exit, now)) is not None:
             return [self._spawn(operation, next_call)]
@@ -903,7 +907,8 @@ class Executor:
         """
         effects: list[ExecutorEffect] = []
         for recurring_key, recurring in list(resource.recurring.items()):
-            expected, last = recurring.order.target_rc or OK, recurring.reported
+            expected = recurring.order.target_rc or OK
+            last = recurring.reported
             if plain(probed.rc) != expected or (last is not None and plain(last[0]) != expected):
                 effects += self._drop_recurring(resource, resource.recurring.pop(recurring_key))
         return effects
@@ -934,7 +939,8 @@ class Executor:
         result = (outcome.rc, int(outcome.status))
         if result == recurring.reported:
             return []
-        recurring.reported, recurring.changed_s = result, now.wall_s
+        recurring.reported = result
+        recurring.changed_s = now.wall_s
         record = self._record(operation, outcome, took_ms, recurring.changed_s)
         return [self._remember_answer(order, OperationReport(record))]
 
@@ -974,7 +980,8 @@ class Executor:
 
     def _update_known_state(self, order: ActionOrder, outcome: Outcome) -> None:
         """Update the resources that may run here, and the fence devices that are started."""
-        name, has_succeeded = order.resource, outcome.rc == OK
+        name = order.resource
+        has_succeeded = outcome.rc == OK
         started = self._started.get(name)
         if order.task != "notify" and not order.interval_ms:
             self.unprobed.pop(name, None)
@@ -1046,7 +1053,9 @@ class Executor:
     # --- stopping without a DC ---
 
     def _end_role(self, event: EndRole, now: Now) -> list[ExecutorEffect]:
-        name, task, started = event.resource, event.task, self._started[event.resource]
+        name = event.resource
+        task = event.task
+        started = self._started[event.resource]
         order = self._active.get(name) or own_probe(name, started.agent, started.params)
         meta = {**dict(order.meta), "timeout": str(event.timeout_ms)}
         order = replace(order, params=started.params, meta=tuple(meta.items()))
@@ -1105,7 +1114,8 @@ class Executor:
             # The stops are already running or done. If they are done, `AllStopped` is sent again.
             first = self._stopping.event
             self._stopping.event = replace(first, spared=first.spared & event.spared)
-            was_finished, self._stopping.is_finished = self._stopping.is_finished, False
+            was_finished = self._stopping.is_finished
+            self._stopping.is_finished = False
             return (
                 [Note("executor", f"stopping all resources: {event.why}")] if was_finished else []
             )

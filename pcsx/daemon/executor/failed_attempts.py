@@ -28,7 +28,8 @@ class FailedAttempts:
 
     def update(self, record: OpRecord) -> Pairs:
         """Return the attributes that change because of *record*."""
-        id, name = record.resource, START_FAILURES + record.resource
+        id = record.resource
+        name = START_FAILURES + record.resource
         is_probe = record.task == "monitor" and not record.interval_ms
         if record.status == PENDING or is_probe or record.task == "stop":
             return ()

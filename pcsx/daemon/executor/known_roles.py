@@ -48,7 +48,9 @@ class KnownRoles:
 
         For a stop of an instance that may be promoted, its reason says so.
         """
-        name, task, code = order.resource, order.task, plain(outcome.rc)
+        name = order.resource
+        task = order.task
+        code = plain(outcome.rc)
         if outcome.status == OperationStatus.DONE and (task, code) in _PROMOTED:
             self._promoted.add(name)
         elif task in ("start", "stop", "promote", "demote", "monitor"):

@@ -177,7 +177,8 @@ class LocalNode:
 
     def status_records(self, now: Now) -> tuple[OpRecord, ...]:
         """Return the records for a status, with placeholders for unprobed resources."""
-        recorded, wall_s = set(self.history.resources), now.wall_s
+        recorded = set(self.history.resources)
+        wall_s = now.wall_s
         unknown = [item for item in self.executor.unprobed.items() if item[0] not in recorded]
         return (
             *self.history.records(),
@@ -223,7 +224,8 @@ class LocalNode:
 
     def _apply_reprobe(self, probe: OpRecord) -> list[LocalEffect]:
         """Correct the history with the *probe* of a resource that is managed again."""
-        id, effects = probe.resource, list[LocalEffect]()
+        id = probe.resource
+        effects = list[LocalEffect]()
         obsolete_keys = list(self._ended_monitors(id))
         saved = self._saved_failures.pop(id, None)
         is_repaired = not self.history.may_run(id) and reprobes.extra_role(self.history, probe)
@@ -243,7 +245,8 @@ class LocalNode:
 
     def _ended_monitors(self, id: str) -> dict[str, OpRecord]:
         """Return the records of the recurring operations of *id* that have ended, by key."""
-        live, slots = self.executor.recurring_keys(id), self.history.slots(id)
+        live = self.executor.recurring_keys(id)
+        slots = self.history.slots(id)
         recurring = {key: old for key, old in slots.items() if old.interval_ms and key == old.key}
         return {key: old for key, old in recurring.items() if key not in live}
 

@@ -35,8 +35,10 @@ class NeverStarted:
 
     def update(self, record: OpRecord, attributes: Mapping[str, str]) -> Pairs:
         """Return the change that *record* makes to this node's *attributes*."""
-        id, name = record.resource, NEVER_STARTED + record.resource
-        has_ended, mark = record.status != PENDING, attributes.get(name, "")
+        id = record.resource
+        name = NEVER_STARTED + record.resource
+        has_ended = record.status != PENDING
+        mark = attributes.get(name, "")
         if record.task in STARTS:
             self._started.add(id)
         elif record.interval_ms:

@@ -50,7 +50,8 @@ class OwnStops:
     """Enforces the deadlines for the resources of *local*."""
 
     def __init__(self, local: LocalNode, settings: Callable[[], StopSettings]) -> None:
-        self._local, self._settings = local, settings
+        self._local = local
+        self._settings = settings
         self._deadlines: list[StopDeadline] = []
         self._counted_from_ms = 0
         self._overdue_since_ms: dict[str, int] = {}
@@ -60,7 +61,8 @@ class OwnStops:
 
     def set_deadlines(self, deadlines: Iterable[StopDeadline], from_ms: int) -> None:
         """Replace all deadlines by those that count from *from_ms*."""
-        self._deadlines, self._counted_from_ms = list(deadlines), from_ms
+        self._deadlines = list(deadlines)
+        self._counted_from_ms = from_ms
         if self._deadlines and self.deadline_ms is None:
             self.deadline_ms = from_ms
 
@@ -83,13 +85,15 @@ class OwnStops:
 
     def _find_overdue(self, now: Now) -> dict[str, str]:
         """Return the resources that are running or promoted past a deadline, with the reason."""
-        executor, overdue = self._local.executor, dict[str, str]()
+        executor = self._local.executor
+        overdue = dict[str, str]()
         if parse_bool(self._local.attributes.get("maintenance", "")):
             return overdue
         for left_ms, why, resources in self._deadlines:
             if now.ms < self._counted_from_ms + left_ms:
                 continue
-            stopped, demoted = set(resources.stopped), set(resources.demoted)
+            stopped = set(resources.stopped)
+            demoted = set(resources.demoted)
             for name in executor.started:
                 ids = configured_ids(name)
                 if ids & stopped or (ids & demoted and executor.may_be_promoted(name)):
@@ -98,7 +102,8 @@ class OwnStops:
 
     def _has_dependent(self, name: str, waiting: Collection[str]) -> bool:
         """Return whether one of *waiting* must stop before *name*. Loops are ignored."""
-        before, ids = self._settings().before, configured_ids(name)
+        before = self._settings().before
+        ids = configured_ids(name)
         earlier = reachable(ids, ((then, first) for first, then in before)) - reachable(ids, before)
         return any(configured_ids(other) & earlier for other in waiting)
 

@@ -44,9 +44,11 @@ class PartingProbes:
 
     def advance(self, cib: Cib, now: Now) -> list[LocalEffect] | None:
         """Begin or continue the probes and return the effects; None once the node may leave."""
-        local, executor = self._local, self._local.executor
+        local = self._local
+        executor = self._local.executor
         if self._orders is None:
-            self._orders, self._until_ms = list(self._probes(cib)), now.ms + LIMIT_MS
+            self._orders = list(self._probes(cib))
+            self._until_ms = now.ms + LIMIT_MS
         if not self._orders:
             return [] if now.ms < self._reported_ms else None
         missing = [order for order in self._orders if order.resource not in local.parting_results]
@@ -83,7 +85,8 @@ class PartingProbes:
 
     def _unmanaged(self, cib: Cib, ids: list[str]) -> list[str]:
         """Return those of *ids* that are unmanaged, or were and have not been probed since."""
-        attributes, name = self._local.attributes, self._local.executor.host.node
+        attributes = self._local.attributes
+        name = self._local.executor.host.node
         unverified = set(attributes.get(scopes.UNVERIFIED, "").split())
         if (
             not unverified.isdisjoint((scopes.CLUSTER, scopes.node_scope(name)))
@@ -95,14 +98,16 @@ class PartingProbes:
         return sorted(instances_of(names, ids) | names.intersection(ids))
 
     def _report(self, order: ActionOrder, now: Now) -> list[LocalEffect]:
-        local, id = self._local, order.resource
+        local = self._local
+        id = order.resource
         result = local.parting_results.get(id)
         if local.history.may_run(id):
             return []  # the cluster has started or found it meanwhile
         if result is not None and reprobes.is_stopped(local.history, result):
             return []
         # A probe that fails is no evidence that the service is stopped.
-        rc, why = OK, "its probe failed"
+        rc = OK
+        why = "its probe failed"
         if result is not None and reprobes.is_conclusive(result):
             is_promoted = plain(result.rc) == RUNNING_PROMOTED
             rc = RUNNING_PROMOTED if is_promoted else OK

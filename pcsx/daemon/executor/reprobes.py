@@ -89,7 +89,8 @@ def extra_role(history: NodeHistory, probe: OpRecord) -> str | None:
 
     An error is no evidence of a copy: many agents fail on a node that lacks their file system.
     """
-    code, resource = plain(probe.rc), probe.resource
+    code = plain(probe.rc)
+    resource = probe.resource
     if not is_conclusive(probe):
         return None
     was_stopped = not history.may_run(resource)

@@ -107,7 +107,8 @@ class Schedule:
 
     def turns(self, lost_ms: int) -> Iterator[FenceTurn]:
         """Yield this node's turns indefinitely, given that the other node was lost at *lost_ms*."""
-        first, second = self.first, self.second
+        first = self.first
+        second = self.second
         # The opening turn has a pause only if configured delays leave room for one: it would
         # delay each failover from a hung leader.
         room_ms = self.yield_ms + second.fixed_delay_ms

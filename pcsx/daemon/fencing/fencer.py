@@ -346,7 +346,8 @@ class Fencer:
 
     def _is_in_use(self, id: str) -> bool:
         """Return whether a call occupies device *id*, so that a power query must wait."""
-        calls, device = self._count_calls(id), self.known.devices.get(id)
+        calls = self._count_calls(id)
+        device = self.known.devices.get(id)
         if device is not None and calls_max(device) != 1:
             # An agent that nears the end of its turn must not block the poll that could save it.
             calls -= sum(_is_polled_in_turn(c) for c in self._cases.values() if _device_of(c) == id)
@@ -538,7 +539,8 @@ class Fencer:
 
     def _running_power_off(self, case: _Case) -> SwitchingOff | None:
         """Return the running power-off of *case*, if its one device's report can confirm it."""
-        step, fence = case.current_step, case.fence
+        step = case.current_step
+        fence = case.fence
         if not case.child or step is None or step.action != "off" or len(case.level) > 1:
             return None
         # While `check_until_ms` is set, the child is the status call that precedes the power-off.
@@ -561,7 +563,8 @@ class Fencer:
             or self._find_level_without_power(case, now) != case.level
         ):
             return []
-        number, device = case.fence.case, case.level[0]
+        number = case.fence.case
+        device = case.level[0]
         # The running agent's result no longer matters, and the status step is not needed.
         case.current_step = _Step(device, "off", is_required=False)
         case.steps = [case.current_step, *(step for step in case.steps if not step.is_required)]
@@ -609,7 +612,9 @@ class Fencer:
             # A device whose status call hangs must still get its power-off request.
             spare_ms = guard.turn.order_by_ms - order_ms - CHECK_KILL_MS
             guard.check_until_ms = min(guard.check_until_ms, now.ms + spare_ms)
-        case.child, case.current_step, case.tries = next(self._children), step, 0
+        case.child = next(self._children)
+        case.current_step = step
+        case.tries = 0
         kills = [*self.power.release_device(device.id, now), *self.poll.release_device(device.id)]
         return [*kills, Spawn(case.child, status_call.invocation, "fence")]
 
@@ -658,7 +663,10 @@ class Fencer:
     ) -> list[FencerEffect]:
         """Handle the end of the status call before an order; *exit* is None if it was too late."""
         device = _device_of(case)
-        case.child, case.wake_ms, case.current_step, guard.check_until_ms = 0, None, None, None
+        case.child = 0
+        case.wake_ms = None
+        case.current_step = None
+        guard.check_until_ms = None
         guard.answered[device] = exit is not None and parse_power_state(exit) is not Power.SILENT
         if exit is None and not guard.turn.has_pause:
             # An agent would wait for the device too. Its request could arrive at the end of the
@@ -719,7 +727,8 @@ class Fencer:
             and now.ms < case.began_ms + PATTERN_MATCH_TIMEOUT_MS
         ):
             return True
-        case.is_unmatched, case.levels = False, self.known.levels(target, now)
+        case.levels = self.known.levels(target, now)
+        case.is_unmatched = False
         return False
 
     def _awaits_metadata(self, case: _Case) -> bool:
@@ -733,7 +742,8 @@ class Fencer:
         )
 
     def _select_levels_for_on(self, case: _Case) -> None:
-        target, case.are_levels_selected = case.fence.target, True
+        target = case.fence.target
+        case.are_levels_selected = True
         if case.fence.is_member:
             is_here = target == self.host.node
             case.levels = levels_to_unfence(self.known, case.levels, is_here=is_here)
@@ -781,12 +791,14 @@ class Fencer:
 
     def _accept_power_loss(self, case: _Case, level: tuple[str, ...]) -> list[FencerEffect]:
         """Count *level*, which reports the target as off, as a success. Only *on* is left to do."""
-        case.level, case.success_reason = level, NO_POWER
+        case.level = level
+        case.success_reason = NO_POWER
         case.levels.clear()
         plan = self._plan_steps(level, case.fence.action)
         power_on_steps = [step for step in plan if step.action in ("on", "reboot")]
         case.steps = [_Step(step.device, step.action, is_required=False) for step in power_on_steps]
-        number, target = case.fence.case, case.fence.target
+        number = case.fence.case
+        target = case.fence.target
         text = f"request {number}: {target} is already off according to {','.join(level)}"
         return [Note("fencer", text)]
 
@@ -828,7 +840,8 @@ class Fencer:
 
     def _is_silent(self, case: _Case, now: Now) -> bool:
         """Return whether the target is silent, as it must be once it is off."""
-        number, target = case.fence.case, case.fence.target
+        number = case.fence.case
+        target = case.fence.target
         if case.fence.action == "on" or self._has_heartbeats is None:
             return True
         if case.later_boot and self._later_boot(number, target) == case.later_boot:
@@ -862,12 +875,14 @@ class Fencer:
 
     def _other_cases_of_target(self, case: _Case) -> list[_Case]:
         """Return the other cases that have the target of *case*."""
-        cases, target = self._cases.values(), case.fence.target
+        cases = self._cases.values()
+        target = case.fence.target
         return [other for other in cases if other is not case and other.fence.target == target]
 
     def _begin_step(self, case: _Case, step: _Step, now: Now) -> list[FencerEffect] | None:
         """Begin *step*, or the device query that must precede it; return None if it must wait."""
-        device, target = self.known.devices.get(step.device), case.fence.target
+        device = self.known.devices.get(step.device)
+        target = case.fence.target
         if device is None:
             return self._fail_level(case, f"fence device {step.device} does not exist")
         if unusable := self.known.unusable_for(device, target):
@@ -941,7 +956,8 @@ class Fencer:
     def _call_agent(self, case: _Case, device: Device, step: _Step, now: Now) -> list[FencerEffect]:
         """Start or retry the agent for *step*. All tries of a step share one time limit."""
         if case.current_step is not step:
-            case.current_step, case.tries = step, 0
+            case.current_step = step
+            case.tries = 0
             case.until_ms = now.ms + self._time_budget_ms(case, device, step, now)
         left_ms = case.until_ms - now.ms
         if left_ms < MIN_CALL_MS and case.tries == 0:
@@ -1001,7 +1017,10 @@ class Fencer:
     def _fail_level(self, case: _Case, why: str) -> list[FencerEffect]:
         """Give up the present level, so that the next one begins."""
         case.failures.append(why)
-        case.steps, case.level, case.current_step, case.contradiction = [], (), None, ""
+        case.steps = []
+        case.level = ()
+        case.current_step = None
+        case.contradiction = ""
         return [Note("fencer", f"request {case.fence.case}: {why}")]
 
     # --- agent exits and case results ---
@@ -1014,12 +1033,14 @@ class Fencer:
         guard = case.guard
         if guard is not None and guard.check_until_ms is not None:
             return self._finish_status_check(case, guard, exit)
-        case.child, case.wake_ms = 0, None
+        case.child = 0
+        case.wake_ms = None
         step = case.current_step
         assert step is not None and case.steps[0] is step, f"child {child} of case {case}"
         if guard is not None and guard.kill_reason and not case.is_reported:
             # Whatever its exit status: an agent that was interrupted has verified nothing.
-            why, guard.kill_reason = guard.kill_reason, ""
+            why = guard.kill_reason
+            guard.kill_reason = ""
             return self._fail_level(case, f"{step.device}: {step.action}: {why}")
         expected_code = IS_OFF if step.action == "status" else 0
         if exit.code == expected_code and not exit.timed_out:
@@ -1138,7 +1159,8 @@ def _takes_time(step: _Step) -> bool:
 
 def _kill_agent(case: _Case, guard: TurnGuard, reason: str) -> list[FencerEffect]:
     """Kill the agent of *case*. Its level fails for *reason* once the agent has exited."""
-    guard.kill_reason, case.wake_ms = reason, None
+    guard.kill_reason = reason
+    case.wake_ms = None
     return [Kill(case.child)]
 
 

@@ -44,7 +44,9 @@ class InterruptedReboots:
     """Finds the nodes that a lost executor left powered off, and has each powered on once."""
 
     def __init__(self, cluster_state: ClusterState, fencer: Fencer, proposals: Proposals) -> None:
-        self._cluster_state, self._fencer, self._proposals = cluster_state, fencer, proposals
+        self._cluster_state = cluster_state
+        self._fencer = fencer
+        self._proposals = proposals
         self._reboots: dict[int, _Reboot] = {}
         """The last reboot of each node that succeeded, or that was open when quorum was lost."""
         self.deadline_ms: int | None = None
@@ -61,7 +63,8 @@ class InterruptedReboots:
 
     def power_on_targets(self, now: Now) -> list[Effect | FenceTarget]:
         """Power on each node that a lost executor left off."""
-        state, effects = self._cluster_state, list[Effect | FenceTarget]()
+        state = self._cluster_state
+        effects = list[Effect | FenceTarget]()
         self.deadline_ms = None
         if not state.quorum.quorate:
             self._track_open_reboots(now)
@@ -101,7 +104,8 @@ class InterruptedReboots:
 
         It expires at `until_ms`, because a node that is off much later may be off for repair.
         """
-        cluster_state, case = self._cluster_state, reboot.case
+        cluster_state = self._cluster_state
+        case = reboot.case
         if not case.verdict:
             return cluster_state.quorum.quorate  # the DC assigns the open case again
         is_back = cluster_state.newest_boot(case.target) > case.boot
@@ -121,13 +125,16 @@ class InterruptedReboots:
             reboot.is_executor_lost |= node_state.boot != reboot.executor_boot
 
     def _propose_power_on(self, reboot: _Reboot, now: Now) -> list[Effect]:
-        cluster_state, target = self._cluster_state, reboot.case.target
+        cluster_state = self._cluster_state
+        target = reboot.case.target
         name = str(cluster_state.name_of(target))
         if not self._fencer.known.uses_power_devices(name):
             return []  # access to storage is restored only when a node rejoins
         reboot.is_power_on_requested = True
-        by, wall_s = cluster_author(cluster_state.name), now.wall_s
-        limit_ms, boot = self._fencer.limit_ms(name, "on"), cluster_state.newest_boot(target)
+        by = cluster_author(cluster_state.name)
+        wall_s = now.wall_s
+        limit_ms = self._fencer.limit_ms(name, "on")
+        boot = cluster_state.newest_boot(target)
         intent = FenceIntent(target, boot, "on", limit_ms, lost=True, by=by, wall_s=wall_s)
         executor = cluster_state.name_of(reboot.case.executor)
         text = f"powering {name} back on, because {executor} was lost while rebooting {name}"
@@ -143,8 +150,10 @@ class InterruptedReboots:
 
     def _power_on_without_quorum(self, reboot: _Reboot, now: Now) -> list[Note | FenceTarget]:
         """Switch the target on without a case, unless nodes elsewhere may have quorum."""
-        cluster_state, target = self._cluster_state, reboot.case.target
-        config, members = cluster_state.config, cluster_state.members
+        cluster_state = self._cluster_state
+        target = reboot.case.target
+        config = cluster_state.config
+        members = cluster_state.members
         is_pair = cluster_state.partner or Voters(config).pair
         if is_pair or target in members or not cluster_state.knows(target):
             return []
@@ -174,6 +183,7 @@ class InterruptedReboots:
         target = POWER_ON_CASE_MAX - done.case
         if done.ok or (reboot := self._reboots.get(target)) is None:
             return []
-        reboot.is_power_on_requested, reboot.earliest_power_on_ms = False, now.ms + RETRY_MS
+        reboot.is_power_on_requested = False
+        reboot.earliest_power_on_ms = now.ms + RETRY_MS
         name = self._cluster_state.name_of(target)
         return [Note("fencer", f"{name} could not be powered on: {done.reason}", Priority.WARNING)]

@@ -94,7 +94,9 @@ class KnownDevices:
     """
 
     def __init__(self, host: Host, children: Iterator[int], metadata: Metadata) -> None:
-        self.host, self._children, self._metadata = host, children, metadata
+        self.host = host
+        self._children = children
+        self._metadata = metadata
         self._devices = Devices()
         self._pending_read: Callable[[], Devices] | None = None
         self._queries: dict[int, _ReachQuery] = {}
@@ -110,7 +112,8 @@ class KnownDevices:
     def devices(self) -> Devices:
         """Return the configured devices, levels and timeouts. They may be replaced at any time."""
         if self._pending_read is not None:
-            read, self._pending_read = self._pending_read, None
+            read = self._pending_read
+            self._pending_read = None
             self.devices = replace(read(), matches=self.matches)
         return self._devices
 
@@ -366,7 +369,8 @@ class KnownDevices:
         The bundled agents verify it themselves, and agents with a `power_timeout` wait until they
         read the new state. Agents that cut off storage would only read what they have written.
         """
-        metadata, device = self.metadata_of(id), self.devices.get(id)
+        metadata = self.metadata_of(id)
+        device = self.devices.get(id)
         if metadata is None or device is None or device.agent in FENCE_AGENTS or device.is_sbd:
             return False
         if metadata.parameter("power_timeout") is not None and not self.cuts_storage(id):

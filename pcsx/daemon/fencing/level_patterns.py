@@ -41,7 +41,8 @@ class LevelPatterns:
         known: KnownDevices,
         job_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
-        self._cluster_state, self._known = cluster_state, known
+        self._cluster_state = cluster_state
+        self._known = known
         self._jobs = job_ids(self._store_matches)
         self._cib: Cib | None = None
         self._patterns: list[str] = []
@@ -54,16 +55,19 @@ class LevelPatterns:
         """Start a child process if the patterns or the node names have changed."""
         if self._is_running or now.ms < (self.deadline_ms or 0):
             return []
-        self.deadline_ms, state = None, self._cluster_state
+        self.deadline_ms = None
+        state = self._cluster_state
         if (cib := state.ledger.replica.cib) is not self._cib:
-            self._cib, self._patterns = cib, sorted({pattern for _, pattern in level_patterns(cib)})
+            self._patterns = sorted({pattern for _, pattern in level_patterns(cib)})
+            self._cib = cib
         if not self._patterns:
             return []
         names = [str(node.name) for node in state.config.nodes]
         names += [remote.name for remote in state.ledger.remotes.entries]
         if (self._patterns, names) == self._last_input:
             return []
-        self._last_input, self._is_running = (self._patterns, names), True
+        self._last_input = (self._patterns, names)
+        self._is_running = True
         return [Search(next(self._jobs), _USER, partial(_match_all, self._patterns, names))]
 
     def _store_matches(self, event: Searched, now: Now) -> list[Effect]:
@@ -72,7 +76,8 @@ class LevelPatterns:
             self._known.matches.clear()
             self._known.matches.update(event.result)
             return []
-        self._last_input, self.deadline_ms = None, now.ms + RETRY_MS
+        self._last_input = None
+        self.deadline_ms = now.ms + RETRY_MS
         text = (
             "cannot evaluate the target patterns of the fencing levels, so all devices will be "
             "used together"

@@ -46,7 +46,8 @@ class LoadedAgents:
         children: Iterator[int],
         calls: Callable[[str, Now], Iterable[tuple[Device, Invocation]]],
     ) -> None:
-        self._children, self._calls = children, calls
+        self._children = children
+        self._calls = calls
         self._lost: dict[str, int] = {}
         self._loaded: dict[tuple[str, str], _PreloadedAgent] = {}
         """The agents by device and node."""

@@ -70,9 +70,12 @@ class MemberFencing(MemberPart):
         member_port: MemberPort,
         job_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
-        self._cluster_state, self._ring, self._member_port = cluster_state, ring, member_port
+        self._cluster_state = cluster_state
+        self._ring = ring
+        self._member_port = member_port
         self._proposals = proposals
-        self.fencer, self.pair = fencer, pair
+        self.fencer = fencer
+        self.pair = pair
         fencer.known.sbd_readers = SbdReaders(cluster_state)
         self._results: dict[int, FenceResult] = {}
         """Results of the cases that this node carried out, until the log has closed the cases."""
@@ -154,10 +157,8 @@ class MemberFencing(MemberPart):
 
     def has_heartbeats(self, case: int, target: str) -> bool:
         """Return whether heartbeats still arrive from the boot of *target* that *case* must end."""
-        node, record = (
-            self._cluster_state.config.named(target),
-            self._cluster_state.ledger.fencings.get(case),
-        )
+        node = self._cluster_state.config.named(target)
+        record = self._cluster_state.ledger.fencings.get(case)
         reach = self._cluster_state.reach.get(node.id) if node is not None else None
         if record is None or reach is None or reach.reach is not Reach.UP:
             return False

@@ -58,7 +58,9 @@ class OffWatch:
     """Runs status queries in parallel with power-off agents, and reports the results to *power*."""
 
     def __init__(self, children: Iterator[int], known: KnownDevices, power: PowerWatch) -> None:
-        self._children, self._known, self._power = children, known, power
+        self._children = children
+        self._known = known
+        self._power = power
         self._trials: dict[str, _Trial] = {}
         """The last trial of each device."""
         self._watches: dict[SwitchingOff, _Watch] = {}
@@ -140,7 +142,8 @@ class OffWatch:
                 self._watches[agent] = _Watch(self._first_query_ms(agent, now))
             watch = self._watches[agent]
             if watch.next_query_ms is not None and watch.next_query_ms <= now.ms:
-                watch.next_query_ms, watch.query_count = None, watch.query_count + 1
+                watch.next_query_ms = None
+                watch.query_count = watch.query_count + 1
                 for call in self._start_query(agent.device, agent.target):
                     watch.child = call.child
                     effects.append(call)

@@ -63,7 +63,9 @@ class Pair:
     ) -> None:
         self.solo = SoloFencing()
         self._switch_on = SwitchOn(intents)
-        self._cluster_state, self._ring, self._fencer = cluster_state, ring, fencer
+        self._cluster_state = cluster_state
+        self._ring = ring
+        self._fencer = fencer
         self._stall_grace_until_ms = 0
         self._stall_overlap_until_ms = -1
         """Until when a loss that this node notices may have happened during its last stall."""
@@ -169,7 +171,8 @@ class Pair:
             return []
         if has_quorum(log.voters.newest, [self._cluster_state.me]):
             return []  # this node continues alone, and the other may be off for repair
-        name, cib = self._cluster_state.name_of(node), self._cluster_state.ledger.replica.cib
+        name = self._cluster_state.name_of(node)
+        cib = self._cluster_state.ledger.replica.cib
         if log.solo.target is not None or cluster_options(cib).fencing_action == "off":
             return []
         if not cluster_options(cib).fencing_enabled or not self._fencer.known.uses_power_devices(
@@ -227,12 +230,11 @@ class Pair:
             self._race = self._race or self._begin_race(target, now)
 
     def _begin_race(self, target: tuple[int, int], now: Now) -> _Race:
-        state, partner = self._cluster_state, target[0]
+        state = self._cluster_state
+        partner = target[0]
         cib = state.ledger.replica.cib
-        this_node, other_node = (
-            self._participant(state.me, partner, cib),
-            self._participant(partner, state.me, cib),
-        )
+        this_node = self._participant(state.me, partner, cib)
+        other_node = self._participant(partner, state.me, cib)
         turns = turns_of(this_node, other_node, self._longest_level_ms(partner))
         reach = state.reach.get(partner)
         has_panicked = reach is not None and reach.why is ReachReason.PANIC
@@ -250,7 +252,8 @@ class Pair:
     def _delay_ms(self, race: _Race, now: Now) -> int:
         """Return how long this node waits for its first turn, if it notices the loss now."""
         # A delay of 0 with a schedule means that this node goes first.
-        turns, has_stalled = race.turns, now.ms <= self._stall_overlap_until_ms
+        turns = race.turns
+        has_stalled = now.ms <= self._stall_overlap_until_ms
         if has_stalled and turns.schedule is not None and not turns.delay_ms:
             # The other node may have noticed the loss long ago, and be in its own turn by now.
             return turns.without_first(race.partner_turn_ms).delay_ms
@@ -261,7 +264,8 @@ class Pair:
 
         The longest turn lasts that long, or a slow fallback level would never finish.
         """
-        state, known = self._cluster_state, self._fencer.known
+        state = self._cluster_state
+        known = self._fencer.known
         times_ms = [0]
         for target in (str(state.name), str(state.name_of(partner))):
             single_devices = tuple((id,) for id in known.devices_on_any_node(target))
@@ -277,7 +281,8 @@ class Pair:
 
     def _participant(self, node: int, other: int, cib: Cib) -> RaceParticipant:
         """Return *node* as a participant of the race, in which it fences *other*."""
-        state, known = self._cluster_state, self._fencer.known
+        state = self._cluster_state
+        known = self._fencer.known
         target = str(state.name_of(other))
         levels = known.devices.levels_for(target) or (known.devices_on_any_node(target)[:1],)
         level = [device for id in levels[0] if (device := known.devices.get(id))]
@@ -346,7 +351,8 @@ class Pair:
 
     def status(self, now: Now) -> SoloStatus | None:
         """Return the state of fencing the lost partner; None unless this node is alone."""
-        state, solo = self._cluster_state, self.solo
+        state = self._cluster_state
+        solo = self.solo
         if state.quorum.quorate or not state.members:
             return None
         partner = self._ring.log.solo.partner

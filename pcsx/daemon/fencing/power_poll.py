@@ -49,7 +49,9 @@ class PowerPoll:
     """The repeated status calls, by device and node."""
 
     def __init__(self, children: Iterator[int], known: KnownDevices, watch: PowerWatch) -> None:
-        self._children, self._known, self._watch = children, known, watch
+        self._children = children
+        self._known = known
+        self._watch = watch
         self._polls: dict[tuple[str, str], _Poll] = {}
         self._reachable_until_ms: dict[tuple[str, str], int] = {}
         self.targets: frozenset[str] = frozenset()
@@ -106,7 +108,8 @@ class PowerPoll:
                 self._known.status_call(id, target) if self._can_report(id, target) else None
             )
             if status_call is None:
-                poll.power, poll.due_ms = Power.UNKNOWN, now.ms + INTERVAL_MAX_MS
+                poll.power = Power.UNKNOWN
+                poll.due_ms = now.ms + INTERVAL_MAX_MS
             elif self._watch.is_idle(id):
                 poll.child = next(self._children)
                 effects.append(Spawn(poll.child, status_call.invocation, "fence"))
@@ -141,7 +144,8 @@ class PowerPoll:
             # answered by its status alone. A wrong guess only ends a wait, and proves no fencing.
             power = Power.OFF
         poll.repeats = poll.repeats + 1 if power is poll.power else 1
-        poll.child, poll.power = 0, power
+        poll.child = 0
+        poll.power = power
         interval_ms = min((now.ms - poll.began_ms) // 4, INTERVAL_MAX_MS)
         if power is Power.SILENT:
             backoff_ms = INTERVAL_MIN_MS << min(poll.repeats, 10)

@@ -170,8 +170,11 @@ class PowerWatch:
         metadata: Callable[[str], AgentDescription | None],
         is_in_use: Callable[[str], bool],
     ) -> None:
-        self._children, self._devices = children, devices
-        self._build_query, self._metadata, self._is_in_use = build_query, metadata, is_in_use
+        self._children = children
+        self._devices = devices
+        self._build_query = build_query
+        self._metadata = metadata
+        self._is_in_use = is_in_use
         self._lost: dict[str, int] = {}
         self._healthy: frozenset[str] = frozenset()
         """The healthy nodes for which this member runs the queries."""
@@ -299,7 +302,8 @@ class PowerWatch:
 
     def set_lost_nodes(self, nodes: LostNodes, now: Now) -> list[WatchEffect]:
         """Query the devices of newly lost nodes, and forget the nodes that are no longer lost."""
-        lost, effects = dict(nodes.nodes), list[WatchEffect]()
+        lost = dict(nodes.nodes)
+        effects = list[WatchEffect]()
         self._set_absent_nodes(
             {name: self._absent_since_ms.get(name, now.ms) for name in lost}, nodes.absent
         )
@@ -372,7 +376,8 @@ class PowerWatch:
     def tick(self, now: Now) -> None:
         """Set `is_check_due` if it is time for `check`."""
         if self.check_due_ms is not None and now.ms >= self.check_due_ms:
-            self.check_due_ms, self.is_check_due = now.ms + self.every_ms, True
+            self.check_due_ms = now.ms + self.every_ms
+            self.is_check_due = True
 
     def _set_absent_nodes(self, lost: Mapping[str, int], absent: Iterable[tuple[str, int]]) -> None:
         self._absent_since_ms = {**lost, **dict(absent)}
@@ -452,8 +457,11 @@ class PowerWatch:
     def on_query_exit(self, child: int, exit: Exit, now: Now) -> list[WatchEffect]:
         """Store the result of a query: as the report on a lost node, or else as the baseline."""
         query = self._queries.pop(child)
-        device, target, took_ms = query.device, query.target, now.ms - query.at_ms
-        key, power = (device.id, target), parse_power_state(exit)
+        device = query.device
+        target = query.target
+        took_ms = now.ms - query.at_ms
+        key = (device.id, target)
+        power = parse_power_state(exit)
         if query.is_lost:
             # Without an earlier *on* for this boot, the plug may belong to another machine.
             if power is Power.OFF and not self._has_seen_on(device, target, query.boot):
@@ -469,7 +477,8 @@ class PowerWatch:
         self.schedule_power_check(now)  # the device is free for the next query
         baseline = self._baselines.get(key)
         previous = baseline if baseline is not None and baseline.device == device else None
-        on_boot, on_ms = query.boot, now.ms
+        on_boot = query.boot
+        on_ms = now.ms
         response_ms: int | None = took_ms
         if power is not Power.ON:
             kept = previous if previous is not None and power is Power.SILENT else None

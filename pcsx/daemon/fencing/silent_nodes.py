@@ -57,8 +57,12 @@ class SilentNodes:
         member_port: MemberPort,
         fences: FencesNodes,
     ) -> None:
-        self._cluster_state, self._ring, self._fencer = cluster_state, ring, fencer
-        self._proposals, self._member_port, self._fences = proposals, member_port, fences
+        self._cluster_state = cluster_state
+        self._ring = ring
+        self._fencer = fencer
+        self._proposals = proposals
+        self._member_port = member_port
+        self._fences = fences
         self._last_assignment: dict[int, tuple[int, port.View | None, int]] = {}
         """For each lost node, the boot, view and leader for which the querying member was chosen.
         """
@@ -75,7 +79,8 @@ class SilentNodes:
 
     def check_power(self, now: Now) -> list[Effect]:
         """Query the power state of lost nodes, and that of healthy nodes when due."""
-        power, effects = self._fencer.power, list[Effect]()
+        power = self._fencer.power
+        effects = list[Effect]()
         if power.check_due_ms is None:
             power.schedule_power_check(now)
         lost = tuple(self._lost_nodes()) if self._cluster_state.fencing else ()
@@ -112,7 +117,9 @@ class SilentNodes:
         cluster the solo rule does this. It is skipped with the profile *vm* or a longer timeout
         than the profile's, because a migrating virtual machine may be reported as off.
         """
-        cluster_state, power, effects = self._cluster_state, self._fencer.power, list[Effect]()
+        cluster_state = self._cluster_state
+        power = self._fencer.power
+        effects = list[Effect]()
         for name in [name for name in self._early_cases if name not in power.lost]:
             del self._early_cases[name]
         config = cluster_state.config
@@ -142,7 +149,8 @@ class SilentNodes:
 
     def _open_early_case(self, node: int, boot: int, now: Now) -> list[Effect]:
         """Open a fencing case for *node*, which has no power but is still in the view."""
-        cluster_state, name = self._cluster_state, str(self._cluster_state.name_of(node))
+        cluster_state = self._cluster_state
+        name = str(self._cluster_state.name_of(node))
         if (
             cluster_state.newest_boot(node) != boot
             or cluster_state.ledger.open_case(node) is not None
@@ -151,7 +159,8 @@ class SilentNodes:
         self._early_cases[name] = _CASE_PROPOSED
         action = self._fencer.known.devices.action
         limit_ms = self._fencer.limit_ms(name, action)
-        by, wall_s = cluster_author(cluster_state.name), now.wall_s
+        by = cluster_author(cluster_state.name)
+        wall_s = now.wall_s
         intent = FenceIntent(node, boot, action, limit_ms, lost=True, by=by, wall_s=wall_s)
         term = cluster_state.term
 

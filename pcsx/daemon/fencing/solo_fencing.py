@@ -196,7 +196,8 @@ class SoloFencing:
                 return self._on_fence_done(event, now)
             case Proposed():
                 if event.index:  # the log has committed the proof
-                    self.proven, self.failures = None, 0
+                    self.proven = None
+                    self.failures = 0
                 return []
 
     def _evaluate(self, now: Now) -> list[SoloEffect]:
@@ -209,9 +210,11 @@ class SoloFencing:
         # This also runs during an attempt: the other node starts a new schedule whenever the link
         # breaks again, and turns from the old schedule would overlap with it.
         if inputs.target is None:
-            self._lost_ms, self.failures = None, 0
+            self._lost_ms = None
+            self.failures = 0
         elif fenceable_target is not None and self._lost_ms is None:
-            self._lost_ms, self._first_turn_ms = now.ms, now.ms + inputs.delay_ms
+            self._lost_ms = now.ms
+            self._first_turn_ms = now.ms + inputs.delay_ms
         match state:
             case SoloAttempt(case, target) if inputs.target != target:
                 # An agent that may already have sent its request can still succeed.

@@ -68,7 +68,8 @@ class SwitchOn:
 
     def on_result(self, result: FenceDone, now: Now) -> list[Note]:
         """Handle the result. Retry only a failure: later, the node may be off for repair."""
-        name, self._running_target = self._running_target, ""
+        name = self._running_target
+        self._running_target = ""
         if result.ok:
             self._boots.clear()
         else:

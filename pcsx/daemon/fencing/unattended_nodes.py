@@ -65,7 +65,8 @@ class UnattendedNodes:
     def tick(self, now: Now) -> None:
         """Mark the periodic check as due; `check_power` runs it after the event."""
         if self.deadline_ms is not None and now.ms >= self.deadline_ms:
-            self.deadline_ms, self._is_due = now.ms + CHECK_MS, True
+            self.deadline_ms = now.ms + CHECK_MS
+            self._is_due = True
 
     def check_power(self, now: Now) -> list[Effect]:
         """Report the power state of the unattended nodes, and fence those that are off."""
@@ -120,16 +121,19 @@ class UnattendedNodes:
         return [state.name_of(id), Power.OFF.value] in faults
 
     def _report_power_states(self, ids: list[int], now: Now) -> list[Effect]:
-        state, poll = self.cluster_state, self.fencer.poll
+        state = self.cluster_state
+        poll = self.fencer.poll
         powers = {id: poll.power(str(state.name_of(id)), repeats=OFF_REPEATS) for id in ids}
         known = {id: power.value for id, power in powers.items() if power is not Power.UNKNOWN}
-        text, me = encode_powers(state, known), state.node_table.nodes.get(state.me)
+        text = encode_powers(state, known)
+        me = state.node_table.nodes.get(state.me)
         if me is None or not me.present or text == me.attributes.get(ABSENT_POWER, ""):
             return []
         return self.member_port.multicast(AttributesChanged(state.me, ((ABSENT_POWER, text),)), now)
 
     def _fence_if_off(self, id: int, now: Now) -> list[Effect]:
-        state, absence = self.cluster_state, self._absences[id]
+        state = self.cluster_state
+        absence = self._absences[id]
         # In maintenance mode nothing would be recovered, and the administrator controls the
         # machines.
         if state.options.maintenance_mode or state.beside_pacemaker:
@@ -138,7 +142,8 @@ class UnattendedNodes:
             return []
         absence.fence_from_ms = now.ms + RETRY_MS
         name = str(state.name_of(id))
-        by, wall_s = cluster_author(state.name), now.wall_s
+        by = cluster_author(state.name)
+        wall_s = now.wall_s
         # Never a reboot: somebody may have switched the machine off to work on it.
         limit_ms = self.fencer.limit_ms(name, "off")
         boot = state.newest_boot(id)

@@ -13,7 +13,8 @@ from pcsx.daemon.state.event_history import HistoryEvent
 
 def has_worked(state: ClusterState, start: HistoryEvent, at_ms: int) -> bool:
     """Return whether the resource that *start* has started has worked by *at_ms*, which is now."""
-    node, age_ms = state.node_table.nodes.get(state.id_of(start.node)), at_ms - start.at_ms
+    node = state.node_table.nodes.get(state.id_of(start.node))
+    age_ms = at_ms - start.at_ms
     for entry in configured(state.ledger.replica.cib, start.resource.partition(":")[0]):
         check = entry.check
         # Later on, a missing result means that the check is new, or the checker has restarted.

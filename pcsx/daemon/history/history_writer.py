@@ -72,8 +72,10 @@ class HistoryWriter(MemberPart):
         member_port: MemberPort,
         is_reported: Callable[[Now], bool],
     ) -> None:
-        self._cluster_state, self._proposals = cluster_state, proposals
-        self._member_port, self._is_reported = member_port, is_reported
+        self._cluster_state = cluster_state
+        self._proposals = proposals
+        self._member_port = member_port
+        self._is_reported = is_reported
         self._operation_events = OperationEvents(cluster_state)
         self._node_events = NodeEvents(cluster_state, self._operation_events.services_of)
         self._unwritten: dict[str, tuple[HistoryEvent, int]] = {}
@@ -138,7 +140,8 @@ class HistoryWriter(MemberPart):
 
     def record(self, task: EventTask, text: str, who: str, now: Now) -> list[Effect]:
         """Record a cluster-wide event that only this member knows about."""
-        state, at_ms = self._cluster_state, wall_ms(now)
+        state = self._cluster_state
+        at_ms = wall_ms(now)
         key = f"{state.me}.{at_ms}.{len(self._unwritten)}"
         event = HistoryEvent(key, at_ms, EventKind.CLUSTER, task, reason=recorded(text), who=who)
         return self.record_event(event, now)
@@ -155,7 +158,8 @@ class HistoryWriter(MemberPart):
         if event.key in self._unwritten or state.ledger.event_history.has(event.key):
             return False
         if now.ms >= self._flaps_until_ms:
-            self._flaps, self._flaps_until_ms = Counter(), now.ms + 10 * FLAPPING_MS
+            self._flaps = Counter()
+            self._flaps_until_ms = now.ms + 10 * FLAPPING_MS
         self._flaps[event.node, event.resource] += 1
         is_flapping = bool(event.resource) and self._flaps[event.node, event.resource] > FLAPS_MAX
         if not self._unwritten:
@@ -205,9 +209,11 @@ class HistoryWriter(MemberPart):
     def _on_quorum(self, quorum: port.Quorum, now: Now) -> list[Effect]:
         if not quorum.quorate and self._had_quorum:
             # Further reports keep the time of the first. The reason is final after `NO_QUORUM_MS`.
-            since_ms, at_ms = now.ms, wall_ms(now)
+            since_ms = now.ms
+            at_ms = wall_ms(now)
             if self.no_quorum is not None:
-                since_ms, at_ms = self.no_quorum[0], self.no_quorum[1].at_ms
+                since_ms = self.no_quorum[0]
+                at_ms = self.no_quorum[1].at_ms
             name = self._cluster_state.name
             event = HistoryEvent(
                 f"{name}.{at_ms}",
@@ -222,7 +228,8 @@ class HistoryWriter(MemberPart):
         elif quorum.quorate:
             if self.no_quorum is not None and now.ms - self.no_quorum[0] >= NO_QUORUM_MS:
                 self._must_share |= self._collect(self.no_quorum[1], now)
-            self._had_quorum, self.no_quorum = True, None
+            self._had_quorum = True
+            self.no_quorum = None
         return []
 
     def _on_fencing_cause(self, cause: FencingCause | StandbyFailed, _now: Now) -> list[Effect]:
@@ -277,7 +284,8 @@ class HistoryWriter(MemberPart):
     def tick(self, now: Now) -> list[Effect]:
         """Commit the events that are due, or send them to the members that have joined."""
         state = self._cluster_state
-        self._check_ms, self._urgent_ms = now.ms + BATCH_MS, now.ms + URGENT_MS
+        self._check_ms = now.ms + BATCH_MS
+        self._urgent_ms = now.ms + URGENT_MS
         if not state.leading:
             self._must_share = False
             return self._share(self.unwritten, now)
@@ -296,7 +304,8 @@ class HistoryWriter(MemberPart):
 
     def _write(self, now: Now) -> list[Effect]:
         """Propose the oldest events, if any event is due or the online nodes have changed."""
-        history, online = self._cluster_state.ledger.event_history, self._node_events.online()
+        history = self._cluster_state.ledger.event_history
+        online = self._node_events.online()
         is_due = any(due_ms <= now.ms for _, due_ms in self._unwritten.values())
         if online == history.online and not (is_due or self._is_urgent()):
             self._check_ms = self._check_ms if self._unwritten else now.ms + IDLE_MS

@@ -67,7 +67,8 @@ class NodeEvents:
     def __init__(
         self, cluster_state: ClusterState, services_of: Callable[[int], tuple[str, ...]]
     ) -> None:
-        self._cluster_state, self._services_of = cluster_state, services_of
+        self._cluster_state = cluster_state
+        self._services_of = services_of
         self._silent_ms: dict[int, int] = {}
         """The wall time of the last heartbeat from each node that has gone silent."""
         self._losses: dict[int, _Loss] = {}
@@ -87,7 +88,8 @@ class NodeEvents:
         """Record that the *boot* of *node* was lost or fenced. Only the first report counts."""
         if self._loss_of(node, boot) is not None:
             return
-        at_ms, name = wall_ms(now), self._cluster_state.name_of(node)
+        at_ms = wall_ms(now)
+        name = self._cluster_state.name_of(node)
         event = HistoryEvent("", at_ms, EventKind.NODE, EventTask.LEFT, name)
         if why not in (ReachReason.LEFT, ReachReason.REMOVED):
             event = replace(
@@ -138,7 +140,8 @@ class NodeEvents:
 
     def online(self) -> dict[int, int]:
         """Return the nodes that are online, with their boots. Containers do not count."""
-        state, boots = self._cluster_state, {}
+        state = self._cluster_state
+        boots = {}
         for id, node_state in state.node_table.nodes.items():
             remote = state.ledger.remotes.by_id.get(id)
             implied = state.implied.get(remote.name) if remote is not None else None
@@ -157,7 +160,8 @@ class NodeEvents:
         self, history: EventHistory, online: dict[int, int], now: Now
     ) -> Iterator[HistoryEvent]:
         """Yield the events for the differences between `history.online` and *online*."""
-        state, at_ms = self._cluster_state, wall_ms(now)
+        state = self._cluster_state
+        at_ms = wall_ms(now)
         gone = {id: boot for id, boot in history.online.items() if online.get(id) != boot}
         was_unobserved = not any(self._loss_of(*item) for item in gone.items())
         # All nodes are gone and nobody saw it: the whole cluster was stopped.
@@ -229,12 +233,14 @@ class NodeEvents:
         )
 
     def _fence_reason(self, case: Fencing, history: EventHistory) -> str:
-        state, node = self._cluster_state, case.target
+        state = self._cluster_state
+        node = case.target
         if case.device == released_texts.MANUAL_DEVICE:
             return f"{case.by} confirmed that it is off"
         if not released_texts.BY_CLUSTER.matches(case.by):
             return f"{case.by} requested it"
-        loss, node_state = self._loss_of(node, case.boot), state.node_table.nodes.get(node)
+        loss = self._loss_of(node, case.boot)
+        node_state = state.node_table.nodes.get(node)
         if case.lost and loss is not None:
             return loss.reason or _REASONS[ReachReason.LEFT]
         if case.lost and node_state is None:

@@ -43,10 +43,12 @@ class AgentForks:
     """The daemon's side of the fork server. *reap* gets the PID of a server that will exit."""
 
     def __init__(self, start: ServerStarter, reap: Callable[[int], None]) -> None:
-        self._start, self._reap = start, reap
+        self._start = start
+        self._reap = reap
         self._installed = _identify_file(_SERVER)
         self._link: socket.socket | None = None
-        self._pid, self._is_disabled = 0, False
+        self._pid = 0
+        self._is_disabled = False
         self._started_with: object = None
 
     def call(
@@ -56,7 +58,8 @@ class AgentForks:
 
         The socket receives the wait status. Shut it down for writing before signalling the group.
         """
-        python, argv = invocation.argv[:3], invocation.argv[3:]
+        python = invocation.argv[:3]
+        argv = invocation.argv[3:]
         if len(argv) != 2 or argv[0] not in MODULES or argv[1] == "meta-data":
             return None  # metadata is read in another locale, which would replace the server
         if self._is_disabled or not group or invocation.stdin:
@@ -105,4 +108,5 @@ class AgentForks:
             self._link.close()
         if self._pid:
             self._reap(self._pid)
-        self._link, self._pid = None, 0
+        self._link = None
+        self._pid = 0

@@ -31,7 +31,8 @@ async def watch_carriers(feed: Callable[[CarrierChanged], None]) -> None:
             with suppress(OSError):
                 while kernel.recv(1):
                     pass
-            before, known = known, await _read_state()
+            before = known
+            known = await _read_state()
             if known is None or known != before:
                 feed(CarrierChanged())
 

@@ -218,7 +218,8 @@ class Children:
             return
         if invocation.is_urgent:
             share_priority(child.group)
-        child.began_ms, child.recorded = began_ms, invocation.recorded
+        child.began_ms = began_ms
+        child.recorded = invocation.recorded
         self._children[number] = child
         limit_s = invocation.timeout_ms / 1000
         child.timer = self._loop.call_later(limit_s, self._on_timeout, child)
@@ -365,7 +366,8 @@ class Children:
         pidfd = -1 if control else _open_pidfd(pid)
         outputs = (OutputPipe(out_read), OutputPipe(err_read))
         child = _Child(number, pid, group or pid, pidfd, began_ms, outputs, invocation.hidden)
-        child.logs_out, child.control = is_bundled(invocation.argv), control
+        child.logs_out = is_bundled(invocation.argv)
+        child.control = control
         if held is not None:
             held.close_reader()
             child.input = held

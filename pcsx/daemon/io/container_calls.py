@@ -59,7 +59,8 @@ class ContainerCalls:
         complete, missing = with_secrets(invocation)
         if missing or invocation.inside is None:
             return False
-        name, loop = secrets.token_hex(8), asyncio.get_running_loop()
+        name = secrets.token_hex(8)
+        loop = asyncio.get_running_loop()
         outputs: list[OutputPipe] = []
         try:
             _write(f"{name}.in", _build_script(name, complete, invocation.inside), directory)
@@ -73,7 +74,8 @@ class ContainerCalls:
         for pipe in outputs:
             loop.add_reader(pipe.fd, pipe.read, DRAIN_BYTES_MAX)
         timeout_timer = loop.call_later(invocation.timeout_ms / 1000, self._on_timeout, name)
-        hidden, began_ms = complete.hidden, boottime_ms()
+        hidden = complete.hidden
+        began_ms = boottime_ms()
         self._calls[name] = _Call(
             child, name, directory, tuple(outputs), hidden, began_ms, timeout_timer
         )

@@ -111,7 +111,9 @@ class ContainerPipes:
         feed: Callable[[Requested], None],
         exited: Callable[[int, Exit], None],
     ) -> None:
-        self._tools, self._pipes, self._feed = tools, pipes, feed
+        self._tools = tools
+        self._pipes = pipes
+        self._feed = feed
         self._calls = ContainerCalls(exited)
         self._installed = False
         self._lock = asyncio.Lock()

@@ -32,8 +32,17 @@ _MANAGER_GONE: Final = frozenset(
 )
 """The errors with which the system bus answers in place of systemd while that is re-executed."""
 
-CALL, RETURN, ERROR, SIGNAL = 1, 2, 3, 4
-_PATH, _INTERFACE, _MEMBER, _ERROR_NAME, _REPLY_TO, _DESTINATION, _SIGNATURE = 1, 2, 3, 4, 5, 6, 8
+CALL = 1
+RETURN = 2
+ERROR = 3
+SIGNAL = 4
+_PATH = 1
+_INTERFACE = 2
+_MEMBER = 3
+_ERROR_NAME = 4
+_REPLY_TO = 5
+_DESTINATION = 6
+_SIGNATURE = 8
 _NUMBERS: Final = {"y": "B", "n": "h", "q": "H", "i": "i", "u": "I", "x": "q", "t": "Q", "d": "d"}
 
 
@@ -110,7 +119,8 @@ class _Reader:
     """Decodes values with D-Bus alignment."""
 
     def __init__(self, data: bytes, at: int = 0) -> None:
-        self._data, self._offset = data, at
+        self._data = data
+        self._offset = at
 
     def skip_to(self, multiple: int) -> None:
         self._offset += -self._offset % multiple
@@ -266,7 +276,9 @@ class Bus:
         *,
         private: bool,
     ) -> None:
-        self._reader, self._writer, self._on_signal = reader, writer, on_signal
+        self._reader = reader
+        self._writer = writer
+        self._on_signal = on_signal
         self._private = private
         self._serials = count(1)
         self._waiting: dict[int, asyncio.Future[Message]] = {}
@@ -301,7 +313,8 @@ class Bus:
             self.ended.set_result(None)
         self.closed = True
         self._writer.close()
-        waiting, self._waiting = self._waiting, {}
+        waiting = self._waiting
+        self._waiting = {}
         for future in waiting.values():
             if not future.done():
                 future.set_exception(Disconnected("the service manager closed the connection"))

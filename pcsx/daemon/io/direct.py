@@ -60,7 +60,8 @@ class DirectSockets:
         return frames
 
     def _read(self, link: int) -> None:
-        messages, now_ms = [], boottime_ms()
+        messages = []
+        now_ms = boottime_ms()
         for _ in range(READS_MAX):
             try:
                 data = self._links[link].recv(DATAGRAM_MAX)

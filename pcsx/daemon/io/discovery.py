@@ -35,7 +35,9 @@ class MdnsDiscovery:
     """
 
     def __init__(self, port: int, address: str, feed: Callable[[NodeDiscovered], None]) -> None:
-        self._port, self._address, self._feed = port, address, feed
+        self._port = port
+        self._address = address
+        self._feed = feed
         self._label = f"pcsx-{os.urandom(6).hex()}"
         self._announcing = asyncio.Lock()
         self._ended = asyncio.Event()

@@ -204,7 +204,8 @@ def _read_segment(file: Path) -> bytes:
     A segment is preallocated to its full length. Reading all of it would permanently increase the
     daemon's memory use.
     """
-    data, zeros = bytearray(), 0
+    data = bytearray()
+    zeros = 0
     try:
         with file.open("rb", buffering=0) as segment:
             while chunk := segment.read(_READ_BYTES):
@@ -287,7 +288,8 @@ def _write_all(fd: int, data: bytes, offset: int) -> None:
     view = memoryview(data)
     while view:
         written = os.pwrite(fd, view, offset)
-        view, offset = view[written:], offset + written
+        view = view[written:]
+        offset = offset + written
 
 
 def _write_durably(fd: int, data: bytes, offset: int) -> None:
@@ -303,7 +305,8 @@ def _write_durably(fd: int, data: bytes, offset: int) -> None:
     view = memoryview(data)
     while view:
         written = os.pwritev(fd, (view,), offset, os.RWF_DSYNC)
-        view, offset = view[written:], offset + written
+        view = view[written:]
+        offset = offset + written
 
 
 def _write_atomically(file: Path, data: bytes) -> None:
@@ -394,7 +397,8 @@ def release_ballast(path: Path) -> int:
 
 def _write_snapshot(path: Path, snapshot: Snapshot) -> None:
     """Write *snapshot*. It is valid once its `.meta` exists."""
-    directory, stem = path / "snap", f"{snapshot.index}-{snapshot.term}"
+    directory = path / "snap"
+    stem = f"{snapshot.index}-{snapshot.term}"
     meta = {
         "index": snapshot.index,
         "term": snapshot.term,
@@ -577,7 +581,8 @@ class _Files:
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
-        spare, self._spare = self._spare, None
+        spare = self._spare
+        self._spare = None
         if spare is not None and needed <= wal.SEGMENT_BYTES:
             os.rename(self._wal / "spare", self._wal / f"{number:08}.seg")
             _sync_directory(self._wal)

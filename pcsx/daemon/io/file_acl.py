@@ -7,7 +7,11 @@ import struct
 from typing import Final
 
 _VERSION: Final = struct.pack("<I", 2)
-_OWNER, _USER, _GROUP, _MASK, _OTHERS = 0x01, 0x02, 0x04, 0x10, 0x20
+_OWNER = 0x01
+_USER = 0x02
+_GROUP = 0x04
+_MASK = 0x10
+_OTHERS = 0x20
 _NO_ID: Final = 0xFFFFFFFF
 _READ_WRITE: Final = 6
 

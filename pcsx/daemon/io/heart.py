@@ -179,7 +179,8 @@ class _Loop:
         gc.collect()
         gc.freeze()
         gc.disable()
-        heart, brain = self._heart, self._brain
+        heart = self._heart
+        brain = self._brain
         brain_fd = brain.fileno()
         while not self._stopping:
             events = self._epoll.poll(self._sleep_ms(boottime_ms()) / 1000)
@@ -235,10 +236,12 @@ class _Loop:
         return max(0, min(SLEEP_MS_MAX, due_ms - now_ms))
 
     def _arm_watchdog(self, search: WatchdogSearch) -> None:
-        settings, last_refusal = self._settings, self._watchdog.refused
+        settings = self._settings
+        last_refusal = self._watchdog.refused
         path = settings.watchdog or self._watchdog_finder.find(search)
         if not self._watchdog.is_armed:  # otherwise the open device would no longer be petted
-            timeout_s, untimed = settings.watchdog_timeout_s, settings.watchdog_untimed
+            timeout_s = settings.watchdog_timeout_s
+            untimed = settings.watchdog_untimed
             self._watchdog = Watchdog(path, timeout_s, untimed=untimed)
         timeout_ms = self._watchdog.arm()
         if self._watchdog.refused not in ("", last_refusal):
@@ -325,7 +328,8 @@ class _Loop:
         if isinstance(effect, ReportToBrain):
             frame = effect.frame
             if isinstance(frame, DirectSessions):
-                self._sessions, self._is_direct_path_shared = frame, False
+                self._sessions = frame
+                self._is_direct_path_shared = False
                 return
             if isinstance(frame, HeartStats):
                 frame = self._add_io_stats(frame)
@@ -383,31 +387,37 @@ class _Loop:
 
     def _bind(self, now_ms: int) -> None:
         """Listen on the requested addresses. Failed ones are retried."""
-        addresses, self._unbound = self._unbound, ()
+        addresses = self._unbound
+        self._unbound = ()
         for old in self._links.values():
             self._epoll.unregister(old.socket.fileno())
             self._spare[old.address] = old
         # If the direct path is in use, the brain has copies of the old sockets and needs new ones.
-        self._links, self._link_of, self._is_direct_path_shared = {}, {}, self._sessions is None
+        self._links = {}
+        self._link_of = {}
+        self._is_direct_path_shared = self._sessions is None
         self._spare_until_ms = now_ms + (0 if self._is_direct_path_shared else SPARE_MS)
         for link, address in enumerate(addresses):
             try:
                 bound = self._spare.pop(address, None) or BoundLink(address)
             except OSError as error:
-                self._unbound, self._bind_due_ms = addresses, now_ms + BIND_RETRY_MS
+                self._unbound = addresses
+                self._bind_due_ms = now_ms + BIND_RETRY_MS
                 if f"bind.{link}" not in self._error_counts:
                     self._log(f"link {link} cannot listen on {address.host}: {error.strerror}")
                 self._error_counts[f"bind.{link}"] = self._error_counts.get(f"bind.{link}", 0) + 1
                 continue
             self._error_counts.pop(f"bind.{link}", None)
-            self._links[link], self._can_steer_packets = bound, bound.direct is not None
+            self._links[link] = bound
+            self._can_steer_packets = bound.direct is not None
             self._link_of[bound.socket.fileno()] = link
             self._epoll.register(bound.socket.fileno(), select.EPOLLIN)
 
     def _run_periodic_tasks(self, now: Now) -> None:
         """Do periodic work: read the wall clock, retry failed links, and check the load."""
         if now.ms >= self._wall_due_ms:
-            self._wall, self._wall_due_ms = datetime.now(UTC), now.ms + WALL_MS
+            self._wall = datetime.now(UTC)
+            self._wall_due_ms = now.ms + WALL_MS
             self._send_death_notices()
             journal.flush_buffered()
         while self._spare and boottime_ms() >= self._spare_until_ms:

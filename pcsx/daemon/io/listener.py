@@ -77,7 +77,9 @@ class Listener:
         needs_groups: Callable[[], bool] = lambda: True,
     ) -> None:
         """Prepare to listen at *path*. *needs_groups* returns whether ACLs are on."""
-        self._path, self._group, self._feed = path, group, feed
+        self._path = path
+        self._group = group
+        self._feed = feed
         self.needs_groups = needs_groups
         self._clients: dict[int, _Connection] = {}
         self._with_replies: list[_Connection] = []
@@ -194,7 +196,8 @@ class Listener:
         """Send the queued answers, with one call for each client."""
         if not self._with_replies:
             return
-        answered, self._with_replies = self._with_replies, []
+        answered = self._with_replies
+        self._with_replies = []
         for connection in answered:
             connection.flush()
 
@@ -216,7 +219,8 @@ class Listener:
                 f"this node is busy: {text}",
                 "Stop the programs that are keeping these connections open.",
             )
-        client, self._next_client = self._next_client, self._next_client + 1
+        client = self._next_client
+        self._next_client = self._next_client + 1
         self._clients[client] = connection
         return client
 
@@ -310,7 +314,8 @@ class _Connection(asyncio.BufferedProtocol):
         """Look up the caller's user and group names. Its requests wait until then."""
         loop = asyncio.get_running_loop()
         with_groups = self._listener.needs_groups()
-        self._caller, self._lacks_groups = None, not with_groups
+        self._caller = None
+        self._lacks_groups = not with_groups
 
         def look_up() -> None:
             caller = caller_of(pid, uid, gid, with_groups=with_groups)
@@ -392,7 +397,8 @@ class _Connection(asyncio.BufferedProtocol):
                     self._reserve(length, bytes(buffer[start : start + _ID_PREFIX_MAX]))
                 break
             body = bytes(buffer[start:end])
-            offset, self.reserved = end, 0
+            offset = end
+            self.reserved = 0
             if is_json(body):
                 self._parse_json_request(body, caller)
             else:
@@ -436,7 +442,8 @@ class _Connection(asyncio.BufferedProtocol):
             self._unregister()
 
     def _unregister(self) -> None:
-        client, self._client = self._client, 0
+        client = self._client
+        self._client = 0
         if client:
             self._listener.on_disconnect(client)
 

@@ -48,7 +48,8 @@ class LossPlanning:
     def __init__(
         self, plans: LossPlans[Any], compute_plan: Callable[[NodeChanged, datetime], PlanResult]
     ) -> None:
-        self._plans, self._compute_plan = plans, compute_plan
+        self._plans = plans
+        self._compute_plan = compute_plan
         self._process: _Process | None = None
         self._next_start_s = 0.0
         self._is_urgent = False
@@ -56,7 +57,8 @@ class LossPlanning:
     def restart(self, *, urgent: bool) -> None:
         """Kill the process and start over. *urgent* means that a node may be lost at any moment."""
         self.stop()
-        self._is_urgent, self._next_start_s = urgent, 0.0
+        self._is_urgent = urgent
+        self._next_start_s = 0.0
 
     def run_until_readable(self, sock: socket.socket) -> None:
         """Compute plans in the background until *sock* becomes readable."""
@@ -65,7 +67,8 @@ class LossPlanning:
             if self._process is None and (loss := self._plans.next_unplanned_loss()) is not None:
                 pause_s = max(0.0, self._next_start_s - time.monotonic())
                 if not pause_s:
-                    self._process, pause_s = self._fork(loss, sock), None
+                    self._process = self._fork(loss, sock)
+                    pause_s = None
             sources = [sock.fileno()] + ([self._process.pipe] if self._process else [])
             readable, _, _ = select.select(sources, [], [], pause_s)
             if sock.fileno() in readable:
@@ -98,7 +101,8 @@ class LossPlanning:
 
     def _fork(self, loss: NodeChanged, sock: socket.socket) -> _Process:
         reader, writer = os.pipe()
-        wall, worker = datetime.now(UTC), os.getpid()
+        wall = datetime.now(UTC)
+        worker = os.getpid()
         pid = os.fork()
         if pid:
             os.close(writer)

@@ -42,7 +42,8 @@ def packets_of(death_notices: StoreDeathNotices) -> list[PanicPacket]:
     """Return the packets to send if the kernel panics while *death_notices* are valid."""
     packets = []
     for notice in death_notices.notices:
-        key, boot = panic_key(notice.key, notice.suite), death_notices.boot
+        key = panic_key(notice.key, notice.suite)
+        boot = death_notices.boot
         packet = seal_panic_notice(key=key, session=notice.session, boot=boot, suite=notice.suite)
         packets += [PanicPacket(address.host, address.port, packet) for address in notice.addresses]
     return packets

@@ -69,7 +69,10 @@ class Planner:
         idle: Callable[[], Situation | None] = lambda: None,
         log: Callable[[str], None] = lambda text: None,
     ) -> None:
-        self._worker, self._feed, self._idle_situation, self._log = worker, feed, idle, log
+        self._worker = worker
+        self._feed = feed
+        self._idle_situation = idle
+        self._log = log
         self._sent_idle = True
         """Whether the worker has been told that the cluster is idle. True before the first plan."""
         self._update_writer = UpdateWriter()
@@ -124,7 +127,9 @@ class Planner:
         except OSError as error:
             self._fail_or_requeue_jobs(f"the worker process cannot be started: {error.strerror}")
             return False
-        self._update_writer, self._sent_idle, self._began_s = UpdateWriter(), True, time.monotonic()
+        self._update_writer = UpdateWriter()
+        self._sent_idle = True
+        self._began_s = time.monotonic()
         return True
 
     async def _serve(self) -> str | None:
@@ -159,7 +164,9 @@ class Planner:
         """
         if cause:
             self._report(cause)
-        jobs, self._pending_jobs, self._orders = self._pending_jobs, [], asyncio.Queue()
+        jobs = self._pending_jobs
+        self._orders = asyncio.Queue()
+        self._pending_jobs = []
         answers: list[Planned | StatusComputed | PlanTried] = []
         for order in sorted(jobs, key=lambda job: isinstance(job, TryPlan)):  # plans before trials
             has_failed = bool(cause) and order is jobs[0]
@@ -191,7 +198,9 @@ class Planner:
             if not self._pending_jobs:
                 self._has_jobs.clear()
                 continue
-            job, waited_s, limit_s = self._pending_jobs[0], 0.0, HANG_S
+            job = self._pending_jobs[0]
+            waited_s = 0.0
+            limit_s = HANG_S
             while self._pending_jobs and self._pending_jobs[0] is job:
                 # After a timeout the retry may hang too. A newer plan, whose configuration may
                 # fix that, must not wait for the extended limit.
@@ -223,7 +232,8 @@ class Planner:
             if kind == Frame.FAILED:
                 raise _WorkerLostError(answer)
             del self._pending_jobs[0]
-            began_s, self._began_s = self._began_s, time.monotonic()
+            began_s = self._began_s
+            self._began_s = time.monotonic()
             if kind == Frame.STATUS:
                 self._feed(StatusComputed(job, answer))
             elif kind == Frame.TRIAL:
@@ -248,7 +258,8 @@ class Planner:
             self._report(failure)
             self._feed(Planned(job, None, _summary(failure), packed_cib))
             raise _WorkerLostError  # its copy of the CIB may be damaged
-        self._plan_timeouts, self._last_logged_failure = 0, ""
+        self._plan_timeouts = 0
+        self._last_logged_failure = ""
         self._slowest_plan_s = max(took_s, self._slowest_plan_s * _PLAN_TIME_DECAY)
         self._feed(
             Planned(
@@ -308,7 +319,8 @@ def _summary(failure: str) -> str:
 
 def _count_pairs(cib: Cib) -> int:
     """Return the number of primitives times the number of nodes."""
-    resources, nodes = cib.section("resources"), cib.section("nodes")
+    resources = cib.section("resources")
+    nodes = cib.section("nodes")
     if resources is None or nodes is None:
         return 0
     return sum(1 for _ in resources.iter("primitive")) * len(nodes)

@@ -18,7 +18,10 @@ from pcsx.system.machine_boot import machine_boot
 
 PLACE: Final = "operations"
 """The name of the records' directory in the run directory."""
-_STATE, _GROUP, _SESSION, _START = 0, 2, 3, 19
+_STATE = 0
+_GROUP = 2
+_SESSION = 3
+_START = 19
 """Positions in the result of `_stat`."""
 
 

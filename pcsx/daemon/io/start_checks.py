@@ -93,7 +93,8 @@ def check_all(
 ) -> RoundResult:
     """Run one round of *checks* on this machine. *previous* is the cache from the last round."""
     checker_for = partial(_Checker, host=host, ready_dir=ready_dir, node=facts_of_host(host))
-    stamp, is_run_full = cache(_fingerprint_files), is_run_directory_full()
+    stamp = cache(_fingerprint_files)
+    is_run_full = is_run_directory_full()
     return run_round(checks, checker_for, stamp, previous, activity or Activity(), is_run_full)
 
 
@@ -112,7 +113,9 @@ class _Checker:
     """The `ResourceChecker` for this machine."""
 
     def __init__(self, check: StartCheck, host: Host, ready_dir: str, node: MachineFacts) -> None:
-        self._check, self._host, self._node = check, host, node
+        self._check = check
+        self._host = host
+        self._node = node
         self._custom_check = os.path.join(ready_dir, check.resource)
         self._description: AgentDescription | None = None
         self._excuses = ExcuseFinder(check, node)
@@ -133,7 +136,8 @@ class _Checker:
         results = tuple(self._collect(self._run_checks))
         moves = self._excuses.moves_with_service
         files = tuple(dict.fromkeys(path for path in self._files if not moves(path)))
-        checksums, listeners = tuple(self._checksums.items()), tuple(self._listeners)
+        checksums = tuple(self._checksums.items())
+        listeners = tuple(self._listeners)
         stamp = _fingerprint_files(files)
         files_used = () if "files" in self._check.skipped else self._used_files.items()
         # A password may look like a path, and would be published as a missing file.
@@ -302,7 +306,8 @@ class _Checker:
         results = [*self._classify_unmet(unmet_by_unit)]
         yield from results
         if self._check.storage and "machine" not in self._check.skipped:
-            unit_name, mounts = name.removesuffix(".service"), self._check.mounts
+            unit_name = name.removesuffix(".service")
+            mounts = self._check.mounts
             unmet_needs = database_unit.unmet_on_mirror(self._node, unit_name, mounts)
             # The unit would start, but with other data. That is worse than a start that fails.
             yield from self._classify_unmet(unmet_needs)

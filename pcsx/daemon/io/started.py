@@ -70,7 +70,8 @@ def read(run_dir: str) -> tuple[tuple[str, StartRecord], ...]:
             standard, provider, type_ = map(str, record["agent"])
             # Files written by release 0.2.0 lack the key `tracked`. They count as untracked,
             # because that release also kept the files of resources whose history was deleted.
-            in_progress, tracked = bool(record["busy"]), record.get("tracked") is True
+            in_progress = bool(record["busy"])
+            tracked = record.get("tracked") is True
             started = StartRecord((standard, provider, type_), params, in_progress, tracked)
             records.append((file.name.removesuffix(_SUFFIX), started))
         except (OSError, ValueError, KeyError, TypeError):

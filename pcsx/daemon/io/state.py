@@ -168,7 +168,8 @@ class StateDirectory:
 
     def last_addresses(self, cluster: str) -> tuple[Address, ...]:
         """Return this node's addresses in the newest stored configuration of *cluster*."""
-        (me, _), config = self._read_member(self.path / cluster), self.last_config(cluster)
+        me, _ = self._read_member(self.path / cluster)
+        config = self.last_config(cluster)
         return config.node(me).addresses if config.has(me) else ()
 
     def last_cib(self, cluster: str) -> Cib | None:

@@ -136,7 +136,8 @@ class Streams:
             self._abort(
                 max(self._strangers, key=lambda candidate: counts[self._strangers[candidate]])
             )
-        stream, self._next_stream = self._next_stream, self._next_stream + 2
+        stream = self._next_stream
+        self._next_stream = self._next_stream + 2
         self._strangers[stream] = _host_of(writer)
         await self._serve(stream, reader, writer, incoming=True)
 
@@ -150,7 +151,8 @@ class Streams:
     ) -> None:
         self._writers[stream] = writer
         self._feed(StreamOpened(stream, _host_of(writer), incoming))
-        reason, idle_s = "", FIRST_MESSAGE_S if incoming else IDLE_S
+        reason = ""
+        idle_s = FIRST_MESSAGE_S if incoming else IDLE_S
         try:
             for number in count(1):
                 async with asyncio.timeout(idle_s):

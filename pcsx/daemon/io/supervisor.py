@@ -167,7 +167,8 @@ def supervise(
             now = time.monotonic()
             exit_times = [*crash_records.recent(exit_times, now), now]
             if code == EXIT_RESTART_AT_ONCE:
-                code, pause_s = EXIT_RESTART, 0.0
+                code = EXIT_RESTART
+                pause_s = 0.0
             else:
                 pause_s = crash_records.pause_s(len(crash_records.recent(pause_times, now)))
                 pause_times = [*crash_records.recent(pause_times, now), now]
@@ -373,7 +374,8 @@ class _PanicFileWriter:
     """Writes the file for a crash kernel in a separate process, because a disk may hang."""
 
     def __init__(self, path: str, watch: _Signals) -> None:
-        self._path, self._signals = path, watch
+        self._path = path
+        self._signals = watch
         self._written = b""
         """The death notices in the file, or those being written."""
         self._writer = 0

@@ -28,7 +28,8 @@ async def in_a_thread(work: Callable[[], T]) -> T:
             done.set_result(result)  # type: ignore[arg-type]
 
     def run() -> None:
-        result, error = None, None
+        result = None
+        error = None
         try:
             result = work()
         except BaseException as caught:  # raised in the waiting task

@@ -92,9 +92,13 @@ class Units:
         sockets: tuple[tuple[str, bool], ...] = ((PRIVATE, True), (SYSTEM_BUS, False)),
         drop_ins: str = DROP_INS,
     ) -> None:
-        self._begin_task, self._exited, self._changed = begin, exited, changed
-        self._fallback, self._clock_ms = otherwise, clock_ms
-        self._sockets, self._drop_ins = sockets, drop_ins
+        self._begin_task = begin
+        self._exited = exited
+        self._changed = changed
+        self._fallback = otherwise
+        self._clock_ms = clock_ms
+        self._sockets = sockets
+        self._drop_ins = drop_ins
         self._bus: Bus | None = None
         self._connecting: asyncio.Task[None] | None = None
         self._tasks: dict[int, asyncio.Task[None]] = {}
@@ -150,7 +154,8 @@ class Units:
             exit = Exit(code=code, stderr=text)
         except TimeoutError:
             state = self._states.get(unit_task.unit, "unknown")
-            unit, task = unit_task.unit, unit_task.task
+            unit = unit_task.unit
+            task = unit_task.task
             why = f"ocf-exit-reason:{unit} did not {task} in time; its state is {state}\n"
             if self._bus is None or self._bus.closed:
                 why = "ocf-exit-reason:systemd is not responding\n"
@@ -238,7 +243,9 @@ class Units:
             except DbusError as error:
                 if not error.name.endswith(_NO_UNIT_ERRORS):
                     raise
-                code, reason = OK, str(error)  # the unit was unloaded; its state is checked below
+                # the unit was unloaded; its state is checked below
+                reason = str(error)
+                code = OK
             if code != OK:
                 return code, reason
             state = await self._wait_until_settled(bus, path, unit)
@@ -350,7 +357,8 @@ class Units:
         # The bodies are JobRemoved(id, job path, unit, result) and
         # PropertiesChanged(interface, changed properties, invalidated names).
         if message.member == "JobRemoved" and len(message.body) >= 4:
-            job, result = str(message.body[1]), str(message.body[3])
+            job = str(message.body[1])
+            result = str(message.body[3])
             waiting = self._jobs.get(job)
             if waiting is not None and not waiting.done():
                 waiting.set_result(result)

@@ -80,7 +80,8 @@ class Files:
 
         A witness that has forgotten its vote must not continue as the same voter.
         """
-        states, seats = {}, self.path / "seats"
+        states = {}
+        seats = self.path / "seats"
         # `glob` would take a directory that it cannot read for an empty one.
         files = sorted(seats.iterdir()) if seats.exists() else []
         for file in (file for file in files if file.suffix == ".json"):
@@ -97,7 +98,8 @@ class Files:
 
     def _match_directory_owner(self, file: Path) -> None:
         """Change the owner of *file* to the directory's owner, if they differ."""
-        owner, current = self.path.stat(), file.lstat()
+        owner = self.path.stat()
+        current = file.lstat()
         if (current.st_uid, current.st_gid) != (owner.st_uid, owner.st_gid) and os.geteuid() == 0:
             os.lchown(file, owner.st_uid, owner.st_gid)
 
@@ -182,7 +184,8 @@ class WitnessDaemon:
         self.files = Files(settings.state_dir)
         self.files.create_directories()
         self._state = StateDirectory(settings.state_dir)
-        states, key = self.files.read_voter_states(), self.files.path / "identity.key"
+        states = self.files.read_voter_states()
+        key = self.files.path / "identity.key"
         if states and not key.exists():
             raise Failed(
                 f"this witness's identity key {key} is missing",

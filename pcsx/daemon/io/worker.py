@@ -115,7 +115,8 @@ class WorkerProcess:
             if not (pid := os.fork()):
                 _become_worker(theirs, brain, self._state_of)
             undo.pop_all()
-        self.pid, self.socket = pid, ours
+        self.pid = pid
+        self.socket = ours
 
     async def end(self) -> str:
         """Kill the worker, and return how it exited. One that hangs in the kernel is abandoned."""
@@ -170,12 +171,10 @@ def _serve(sock: socket.socket, state_of: StatusFunction) -> None:
     `replanner` computes every plan, incrementally if it can. `loss_plans` caches the plans for the
     loss of each node, and `background` fills that cache by running `plan_loss` in forked processes.
     """
-    mirror, replanner, compressor, collector = (
-        CibMirror(),
-        Replanner(),
-        CibCompressor(),
-        _GarbageCollector(),
-    )
+    mirror = CibMirror()
+    replanner = Replanner()
+    compressor = CibCompressor()
+    collector = _GarbageCollector()
     loss_plans: LossPlans[_PlanReply] = LossPlans()
 
     def plan_loss(loss: NodeChanged, wall: datetime) -> PlanResult:
@@ -183,11 +182,13 @@ def _serve(sock: socket.socket, state_of: StatusFunction) -> None:
         answer, until_s = _compute_plan(mirror, replanner, compressor, wall, ())
         if answer.failure:
             return None
-        actions, name = Transition.from_bytes(answer.brief_transition).actions, loss.state.uname
+        actions = Transition.from_bytes(answer.brief_transition).actions
+        name = loss.state.uname
         fences = any(action.task == "stonith" and action.node == name for action in actions)
         return answer, until_s, fences
 
-    background, full_plan_s = LossPlanning(loss_plans, plan_loss), 0.0
+    background = LossPlanning(loss_plans, plan_loss)
+    full_plan_s = 0.0
     while True:
         background.run_until_readable(sock)
         if (header := _receive_exactly(sock, HEADER.size)) is None:

@@ -127,8 +127,10 @@ class World:
 
         *remote_node* returns the node to run once this machine has become a remote node.
         """
-        self._fail, self._remote_node = fail, remote_node
-        self._settings, self._state = settings, state
+        self._fail = fail
+        self._remote_node = remote_node
+        self._settings = settings
+        self._state = state
         self._heart = FrameSocket(heart)
         self._is_awaiting_writable = False
         self._now = read_now()
@@ -219,7 +221,8 @@ class World:
         loop.set_exception_handler(self._callback_failed)
         threading.excepthook = self._thread_failed
         self._ended = loop.create_future()
-        self._keys_lock, self._decisions_lock = asyncio.Lock(), asyncio.Lock()
+        self._keys_lock = asyncio.Lock()
+        self._decisions_lock = asyncio.Lock()
         self._children = Children(
             loop,
             lambda child, exit: self.feed(events.ChildExited(child, exit)),
@@ -240,7 +243,8 @@ class World:
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._on_stop_signal)
         await self._listener.start()
-        host, port = self._settings.address, self._settings.port
+        host = self._settings.address
+        port = self._settings.port
         is_late = not late_address.has_address(host)
         if not is_late:
             await self._streams.listen(host, port)
@@ -548,7 +552,8 @@ class World:
 
     def _send_to_heart(self, frame: ToHeart) -> None:
         """Queue *frame* for the heart until the end of the turn."""
-        self._sent_ms, self._has_unflushed_frames = boottime_ms(), True
+        self._sent_ms = boottime_ms()
+        self._has_unflushed_frames = True
         if not self._heart.put(frame):
             log(
                 "world",
@@ -607,7 +612,8 @@ class World:
 
     def _persist(self) -> None:
         """Pass the turn's queued items to the disk."""
-        persists, self._persists = self._persists, []
+        persists = self._persists
+        self._persists = []
         for persist in persists:
             assert self._disk is not None, "nothing is persisted outside of a cluster"
             self._disk.perform(persist)
@@ -621,11 +627,13 @@ class World:
                 event = events.DiskFailed(result.ticket, result.reason)
             loop.call_soon_threadsafe(self._feed_now, event)
 
-        self._disk, self._free_space_checks = Disk(self._state.path / cluster, answer), 0
+        self._disk = Disk(self._state.path / cluster, answer)
+        self._free_space_checks = 0
 
     async def _close_disk(self) -> None:
         if self._disk is not None:
-            disk, self._disk = self._disk, None
+            disk = self._disk
+            self._disk = None
             await asyncio.to_thread(disk.close)
 
     async def _store(

@@ -94,7 +94,8 @@ class ConnectionAcceptor:
     """Answers founders while this node is in no cluster, and until its new cluster is confirmed."""
 
     def __init__(self, own: Credentials, numbers: Iterator[int], cluster: str = "") -> None:
-        self._credentials, self._numbers = own, numbers
+        self._credentials = own
+        self._numbers = numbers
         self.cluster = cluster
         """The name of this node's cluster, or empty. A member refuses all founders."""
         self.adopted = ""
@@ -155,7 +156,8 @@ class ConnectionAcceptor:
         """Reserve this node for the *cluster* that it is founding; return False if it is taken."""
         if self.adopted or self.cluster:
             return False
-        self.adopted, self.adoption = cluster, None
+        self.adopted = cluster
+        self.adoption = None
         return True
 
     def end_reservation(self) -> None:
@@ -164,10 +166,13 @@ class ConnectionAcceptor:
 
     def _end_adoption(self, *, undo: bool) -> str:
         """Detach from the founder; return the UUID of its cluster."""
-        cluster, self.adopted, self._founder_stream = self.adopted, "", 0
+        cluster = self.adopted
+        self.adopted = ""
+        self._founder_stream = 0
         assert self.adoption is not None
         if undo:
-            self.adoption.is_undone, self.adoption = True, None
+            self.adoption.is_undone = True
+            self.adoption = None
         else:
             self.cluster = self.adoption.config.name
         return cluster
@@ -240,7 +245,8 @@ class ConnectionAcceptor:
         # A payload is admission proofs or a request. Without one, the handshake may have ended.
         if payload is not None and is_node and payload.startswith(CHAIN_MARK):
             if not self._is_authenticated(connection):
-                key, suite = connection.channel.peer_key, connection.channel.suite
+                key = connection.channel.peer_key
+                suite = connection.channel.suite
                 connection.serial = self.verify_admission_proofs(key, payload, suite)
                 effects += [TrustStream(stream)] if connection.serial else []
         elif payload is not None:
@@ -304,7 +310,8 @@ class ConnectionAcceptor:
         except (ValueError, KeyError) as error:
             refusal = self._reject(stream, f"the request is invalid: {error}")
             return [*refusal, CloseStream(stream)]
-        key, suite = connection.channel.peer_key, connection.channel.suite
+        key = connection.channel.peer_key
+        suite = connection.channel.suite
         if connection.channel.way is TrustMethod.NODE:
             cluster = (cluster_of(connection.first_message) or b"").hex()
             return [
@@ -344,7 +351,8 @@ class ConnectionAcceptor:
                 self._remote_setup_stream = 0
                 return [StoreRemote(next(self._numbers), b"")]
             case "ignite" if stream == self._founder_stream and (adoption := self.adoption):
-                was_started, adoption.is_started = adoption.is_started, True
+                was_started = adoption.is_started
+                adoption.is_started = True
                 return [
                     *self.send_json(stream, {"ok": True}),
                     *([] if was_started else [EnterCluster()]),
@@ -361,7 +369,8 @@ class ConnectionAcceptor:
     ) -> list[Effect | Outcome]:
         try:
             config = RingConfig.from_bytes(hex_bytes(message["config"]))
-            me, psk = natural(message["me"]), hex_bytes(message["psk"])
+            me = natural(message["me"])
+            psk = hex_bytes(message["psk"])
             state = validate_state(message)
             own_node = config.node(me)
             if not self._credentials.me.has_key(own_node.key) or len(psk) != 32:
@@ -370,7 +379,8 @@ class ConnectionAcceptor:
             return self._reject(stream, f"the setup request is invalid: {error}")
         if fault := level_mismatch(self._credentials.me.features, config.level):
             return self._reject(stream, fault)
-        self.adopted, self._founder_stream = config.cluster, stream
+        self.adopted = config.cluster
+        self._founder_stream = stream
         self.adoption = ClusterAdoption(config, now.ms)
         ticket = next(self._numbers)
         self._store_tickets[ticket] = stream
@@ -396,7 +406,8 @@ class ConnectionAcceptor:
         features = self._credentials.me.features
         if remote.config.level < features[0]:  # a remote node may be older, but not much newer
             return self._reject(stream, level_mismatch(features, remote.config.level))
-        self._remote_setup_stream, ticket = stream, next(self._numbers)
+        ticket = next(self._numbers)
+        self._remote_setup_stream = stream
         self._store_tickets[ticket] = stream
         text = f"added to cluster {remote.config.name} as remote node {remote.name}"
         return [StoreRemote(ticket, remote.to_bytes()), Note("setup", text)]

@@ -32,7 +32,8 @@ class Announcer:
     """Connects to all absent nodes in parallel, at regular intervals."""
 
     def __init__(self, own: Credentials, numbers: Iterator[int]) -> None:
-        self._credentials, self._stream_ids = own, numbers
+        self._credentials = own
+        self._stream_ids = numbers
         self._dialogues: list[Dialogue] = []
         self._rounds = 0
         self.deadline_ms: int | None = None
@@ -61,7 +62,8 @@ class Announcer:
         self.deadline_ms = now.ms + INTERVAL_MS
         config, me, absent = get_targets()
         question = {"ask": ASK, "addresses": addresses_as_json({me.id: me.addresses})}
-        own_key, effects = self._credentials.public_key, self._close_dialogues()
+        own_key = self._credentials.public_key
+        effects = self._close_dialogues()
         for node in absent:
             dialogue = Dialogue(
                 self._stream_ids,
@@ -85,7 +87,8 @@ class Announcer:
         return []
 
     def _close_dialogues(self) -> list[Effect]:
-        dialogues, self._dialogues = self._dialogues, []
+        dialogues = self._dialogues
+        self._dialogues = []
         return [effect for dialogue in dialogues for effect in dialogue.close()]
 
 

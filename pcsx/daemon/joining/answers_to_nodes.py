@@ -58,7 +58,8 @@ def answer_as_member(
             }
         return {"verdict": "REMOVED", "reason": f"this node was removed from {config.name}"}
     try:
-        lineage, request_type = natural(question["lineage"]), str(question["ask"])
+        lineage = natural(question["lineage"])
+        request_type = str(question["ask"])
     except (KeyError, ValueError):
         return {"error": "the request is invalid"}
     if request_type == "snapshot" and lineage == config.lineage:

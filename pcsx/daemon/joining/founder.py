@@ -151,9 +151,12 @@ class Founder:
         *,
         discovery: bool = True,
     ) -> None:
-        self.request, self.me = request, replace(own.me, managers=managers)
-        self._credentials, self._numbers = own, numbers
-        self._acceptor, self._existing_cluster = acceptor, cluster
+        self.request = request
+        self.me = replace(own.me, managers=managers)
+        self._credentials = own
+        self._numbers = numbers
+        self._acceptor = acceptor
+        self._existing_cluster = cluster
         self._search = NodeSearch(request, self.me, numbers, discovery=discovery)
         self._peers = {node.name: _Peer(node) for node in request.nodes}
         self.stage = "find"
@@ -346,7 +349,8 @@ class Founder:
         if self.request.cipher:
             suites = (CipherSuite(self.request.cipher),)
         channel = self._credentials.by_bootstrap(self._bootstrap_key, suites)
-        peer.dialogue, peer.retry_ms = Dialogue(self._numbers, peer.addresses[:1], channel), 0
+        peer.dialogue = Dialogue(self._numbers, peer.addresses[:1], channel)
+        peer.retry_ms = 0
         return peer.dialogue.connect()
 
     def _on_stream(self, event: StreamEvent, now: Now) -> list[Effect | Outcome]:
@@ -363,7 +367,8 @@ class Founder:
         if result.end is not None:
             effects += self._on_dialogue_end(peer, result, now)
         if result.proven:
-            peer.trusted, peer.last_error = True, None
+            peer.trusted = True
+            peer.last_error = None
             if self._bootstrap_key is None:
                 effects.append(ConfirmCode(peer.node.name, dialogue.digits))
             effects += self._survey_if_trusted(now)
@@ -374,7 +379,9 @@ class Founder:
     def _on_dialogue_end(
         self, peer: _Peer, ended: DialogueStep, now: Now
     ) -> list[Effect | Outcome]:
-        name, reason, peer.pending_requests = peer.node.name, ended.reason, 0
+        name = peer.node.name
+        reason = ended.reason
+        peer.pending_requests = 0
         assert peer.dialogue is not None
         if self._error is not None:
             return self._end_if_rolled_back()
@@ -401,7 +408,8 @@ class Founder:
 
     def _on_unreachable(self, peer: _Peer, reason: str, now: Now) -> list[Effect | Outcome]:
         """Handle a failed connection: try another network, retry later, or give up."""
-        name, address = peer.node.name, peer.addresses[0]
+        name = peer.node.name
+        address = peer.addresses[0]
         endpoint = f"{address.host} port {address.port}"
         text = {
             "ECONNREFUSED": f"{name}: nothing is listening at {endpoint}",
@@ -434,7 +442,8 @@ class Founder:
         )
 
     def _trust_error(self, peer: _Peer, ended: DialogueStep) -> Failed:
-        name, reason = peer.node.name, ended.reason
+        name = peer.node.name
+        reason = ended.reason
         hint = "Put the same 32-byte key in /etc/pcsx/bootstrap.key on every node, with mode 0600."
         if ended.refusal is RefusalCause.NO_BOOTSTRAP_KEY:
             hint += f" For the cause, see the journal on {name}: journalctl -u pcsx"
@@ -450,7 +459,8 @@ class Founder:
     ) -> list[Effect | Outcome]:
         """Reconnect to *peer* at *at_ms*. Show *progress_text* if *last_error* is new."""
         is_new = str(peer.last_error) != str(last_error)
-        peer.last_error, peer.retry_ms = last_error, at_ms
+        peer.last_error = last_error
+        peer.retry_ms = at_ms
         return [ProgressLine("trust", progress_text)] if is_new else []
 
     def _survey_if_trusted(self, now: Now) -> list[Effect | Outcome]:
@@ -564,7 +574,8 @@ class Founder:
             properties=self.request.properties,
             resource_defaults=RESOURCE_DEFAULTS,
         )
-        self._config, self._psk = config, self._credentials.entropy(32)
+        self._psk = self._credentials.entropy(32)
+        self._config = config
         self._state = Ledger(Replica(document)).snapshot()
         self.stage = "adopt"
         # Adopt the first node by name before all others. If several founders run at once, only the
@@ -578,17 +589,20 @@ class Founder:
     # --- adopt, ignite, await ---------------------------------------------------------------------
 
     def _adopt(self, peers: list[_Peer]) -> list[Effect | Outcome]:
-        config, local_peer = self._config, self._peers[self.me.name]
+        config = self._config
+        local_peer = self._peers[self.me.name]
         assert config is not None
         if any(peer is local_peer for peer in peers) and not self._acceptor.reserve(config.cluster):
             return self._yield_to_other_founder(local_peer)
         ids = {str(node.name): node.id for node in config.nodes}
         effects: list[Effect | Outcome] = []
         for peer in peers:
-            id, peer.is_adopted = ids[peer.node.name], True
+            id = ids[peer.node.name]
+            peer.is_adopted = True
             if peer is local_peer:
                 self._store_ticket = next(self._numbers)
-                snapshot, secrets = Snapshot(1, 1, config, self._state), (("psk", self._psk),)
+                snapshot = Snapshot(1, 1, config, self._state)
+                secrets = (("psk", self._psk),)
                 effects.append(
                     StoreNewCluster(self._store_ticket, config.cluster, id, secrets, snapshot)
                 )
@@ -605,7 +619,8 @@ class Founder:
 
     def _yield_to_other_founder(self, peer: _Peer) -> list[Effect | Outcome]:
         """Give up, because another founder has adopted *peer*."""
-        self.lost_to_other_founder, peer.is_adopted = True, False
+        self.lost_to_other_founder = True
+        peer.is_adopted = False
         return self._fail(adopted_by_another(peer.node.name))
 
     def _on_stored_locally(self, failure: str, now: Now) -> list[Effect | Outcome]:
@@ -623,7 +638,8 @@ class Founder:
         peer.stored = True
         if not all(other.stored for other in self._peers.values()):
             return self._adopt([other for other in self._peers.values() if not other.is_adopted])
-        self.stage, self._ring_wait = "await", RingWait(self._config, now)
+        self._ring_wait = RingWait(self._config, now)
+        self.stage = "await"
         effects: list[Effect | Outcome] = [ProgressLine("ignite", "starting cluster communication")]
         for other in self.others:
             effects += other.ask({"ask": "ignite"})

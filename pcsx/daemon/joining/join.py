@@ -59,7 +59,9 @@ class BaseJoiner:
     """The name of the operation, for messages."""
 
     def __init__(self, own: Credentials, numbers: Iterator[int], timeout_ms: int) -> None:
-        self.me, self._own, self._numbers = own.me, own, numbers
+        self.me = own.me
+        self._own = own
+        self._numbers = numbers
         self._timeout_ms = timeout_ms
         self.stage = "find"
         self._timeout_at_ms = 0
@@ -239,7 +241,8 @@ class Joiner(BaseJoiner):
 
     def resume(self, config: RingConfig, now: Now) -> list[Effect | Outcome]:
         """Resume an interrupted join: wait until this node of *config* is in the ring."""
-        self._config, self.stage = config, "await"
+        self._config = config
+        self.stage = "await"
         self._timeout_at_ms = now.ms + self._timeout_ms
         return [ProgressLine("await", "waiting for this node to come online")]
 

@@ -108,7 +108,8 @@ class KeyRecovery:
     """Asks the peers in turn for the cluster's keys, addresses and configuration."""
 
     def __init__(self, own: Credentials, numbers: Iterator[int]) -> None:
-        self._credentials, self._stream_ids = own, numbers
+        self._credentials = own
+        self._stream_ids = numbers
         self._dialogue: Dialogue | None = None
         self._config: RingConfig | None = None
         self._private_key = b""
@@ -143,14 +144,17 @@ class KeyRecovery:
         *nonce* identifies the current run of the daemon.
         """
         if links and links != self._lost_links and self._next_query_ms is not None:
-            self._next_query_ms, self._tries = 0, 0
-        self._lost_links, self._nonce = links, nonce
+            self._next_query_ms = 0
+            self._tries = 0
+        self._lost_links = links
+        self._nonce = nonce
 
     def hurry(self) -> list[Effect]:
         """Start over with the first node immediately, if a recovery is in progress."""
         if self._next_query_ms is None:
             return []
-        self._next_query_ms, self._tries = 0, 0
+        self._next_query_ms = 0
+        self._tries = 0
         return self._close_dialogue()
 
     def poll(self, config: RingConfig, me: int, *, is_isolated: bool, now: Now) -> list[Effect]:
@@ -161,7 +165,8 @@ class KeyRecovery:
             else []
         )
         if not others:
-            self._next_query_ms, self._tries = None, 0
+            self._next_query_ms = None
+            self._tries = 0
             return self._close_dialogue()
         if self._next_query_ms is None:
             self._next_query_ms = now.ms + ISOLATION_DELAY_MS
@@ -272,7 +277,8 @@ class KeyRecovery:
             yield outcome
 
     def _close_dialogue(self) -> list[Effect]:
-        dialogue, self._dialogue = self._dialogue, None
+        dialogue = self._dialogue
+        self._dialogue = None
         return dialogue.close() if dialogue is not None else []
 
 

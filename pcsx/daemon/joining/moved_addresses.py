@@ -73,11 +73,9 @@ def moved(
     *host* is where its connection comes from. Return nothing if no address was lost, if it is back,
     or if the new one belongs to another node or link.
     """
-    link, lost, configured_host = (
-        question.get("link"),
-        question.get("lost"),
-        question.get("address"),
-    )
+    link = question.get("link")
+    lost = question.get("lost")
+    configured_host = question.get("address")
     if not isinstance(lost, list) or not isinstance(link, int) or link not in lost:
         return {}
     if not 0 <= link < len(node.addresses):

@@ -53,7 +53,10 @@ class NodeSearch:
     def __init__(
         self, request: ClusterSetup, me: LocalEndpoint, numbers: Iterator[int], *, discovery: bool
     ) -> None:
-        self._request, self._me, self._numbers, self._discovery = request, me, numbers, discovery
+        self._request = request
+        self._me = me
+        self._numbers = numbers
+        self._discovery = discovery
         self.found: list[dict[str, list[Address]]] = []
         """The addresses of all nodes, once for each network that they share, the best first."""
         self.faults: list[Finding] = []
@@ -146,7 +149,8 @@ class NodeSearch:
 
     def _on_resolved(self, event: Resolved, now: Now) -> list[Effect | Outcome]:
         self._resolved_hosts |= dict(event.answers)
-        self._interfaces, self._is_resolved = event.interfaces, True
+        self._interfaces = event.interfaces
+        self._is_resolved = True
         for name, addresses in self._explicit.items():
             self._explicit[name] = [self._to_numeric(address) for address in addresses]
         if self.faults:
@@ -216,7 +220,8 @@ class NodeSearch:
         return [*self._progress(text), self._resolve(undiscovered)]
 
     def _progress(self, text: str) -> list[Effect | Outcome]:
-        last, self._last_progress = self._last_progress, text
+        last = self._last_progress
+        self._last_progress = text
         return [ProgressLine("find", text)] if text != last else []
 
     # --- choosing ---------------------------------------------------------------------------------
@@ -226,7 +231,9 @@ class NodeSearch:
 
         In the last round (*is_last*), it is enough that each node has exactly one address.
         """
-        choices, me, needing_mdns = self._candidate_addresses(), self._me.name, self._needing_mdns()
+        choices = self._candidate_addresses()
+        me = self._me.name
+        needing_mdns = self._needing_mdns()
         if not all(choices.values()):
             return
         chosen = choose_common_networks(choices, me, self._interfaces, needing_mdns)

@@ -38,7 +38,8 @@ class OriginalSearch:
     """Connects in parallel to the configured addresses that this machine lacks."""
 
     def __init__(self, own: Credentials, numbers: Iterator[int]) -> None:
-        self._credentials, self._stream_ids = own, numbers
+        self._credentials = own
+        self._stream_ids = numbers
         self._dialogues: dict[int, tuple[Dialogue, str]] = {}
         """The open dialogues and their hosts, by stream."""
         self.deadline_ms: int | None = None
@@ -88,5 +89,7 @@ class OriginalSearch:
         )
 
     def _close_dialogues(self) -> list[Effect]:
-        dialogues, self._dialogues, self.deadline_ms = self._dialogues, {}, None
+        dialogues = self._dialogues
+        self._dialogues = {}
+        self.deadline_ms = None
         return [effect for dialogue, _ in dialogues.values() for effect in dialogue.close()]

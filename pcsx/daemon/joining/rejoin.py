@@ -80,7 +80,8 @@ class Rejoiner(BaseJoiner):
             return super().step(event, now)
         if not isinstance(event, Stored) or event.ticket != self._discard_ticket:
             return []
-        store, self._pending_store = self._pending_store, None
+        store = self._pending_store
+        self._pending_store = None
         if event.failure:
             return self._on_stored(event.failure)  # fails the rejoin
         return [store]  # `BaseJoiner` continues when this write is confirmed

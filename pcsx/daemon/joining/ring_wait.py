@@ -45,7 +45,8 @@ class RingWait:
 
     def timed_out(self, limit_ms: int) -> TimedOut:
         """Return the error for a cluster that is not ready after *limit_ms*."""
-        what, hint = "setup (waiting for the nodes to come online)", "Check the pcsx log."
+        what = "setup (waiting for the nodes to come online)"
+        hint = "Check the pcsx log."
         if self._missing == self._nodes:
             what = "the nodes did not form a cluster"
             hint = (

@@ -41,7 +41,9 @@ class SharedSetup:
         acceptor: ConnectionAcceptor,
         new_founder: Callable[[], Founder],
     ) -> None:
-        self._request, self._name, self._acceptor = request, name, acceptor
+        self._request = request
+        self._name = name
+        self._acceptor = acceptor
         self._new_founder = new_founder
         self._founder: Founder | None = None
         self._followed: ClusterAdoption | None = None
@@ -93,7 +95,8 @@ class SharedSetup:
         ):
             return outcomes
         # Another founder has won. Hide the failure, and at the next tick follow it or try again.
-        self._founder, self._poll_ms = None, now.ms + POLL_MS
+        self._founder = None
+        self._poll_ms = now.ms + POLL_MS
         return [outcome for outcome in outcomes if not isinstance(outcome, SetupFailed)]
 
     def on_code_compared(self, node: str, same: bool, now: Now) -> list[Effect | Outcome]:
@@ -135,12 +138,14 @@ class SharedSetup:
             )
             return [SetupFailed(Failed(text, "The reason is shown on that node."))]
         if adoption is None:
-            self._followed, self._founder = None, self._new_founder()
+            self._founder = self._new_founder()
+            self._followed = None
             return self._founder.begin(now)
         if not matches_request(self._request, adoption.config):
             return [SetupFailed(adopted_by_another(self._name))]
         if adoption is not self._followed or self._ring_wait is None:
-            self._followed, self._ring_wait = adoption, RingWait(adoption.config, now)
+            self._ring_wait = RingWait(adoption.config, now)
+            self._followed = adoption
             self._timeout_at_ms = now.ms + self._request.timeout_ms
             nodes = (f"{node.name} at {node.addresses[0].host}" for node in adoption.config.nodes)
             text = (

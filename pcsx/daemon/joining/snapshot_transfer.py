@@ -37,7 +37,8 @@ class SnapshotFetcher:
     """Fetches one snapshot at a time from the leader."""
 
     def __init__(self, own: Credentials, numbers: Iterator[int]) -> None:
-        self._credentials, self._stream_ids = own, numbers
+        self._credentials = own
+        self._stream_ids = numbers
         self._order: FetchSnapshot | None = None
         self._dialogue: Dialogue | None = None
         self._timeout_at_ms = 0
@@ -55,7 +56,8 @@ class SnapshotFetcher:
         leader = next((node for node in config.nodes if node.id == order.node), None)
         if leader is None or not leader.addresses:
             return [*closing, FetchResult(order, failure="the leader has no address")]
-        self._order, self._timeout_at_ms = order, now.ms + FETCH_MS
+        self._order = order
+        self._timeout_at_ms = now.ms + FETCH_MS
         self._dialogue = Dialogue(
             self._stream_ids,
             leader.addresses[:1],
@@ -83,7 +85,8 @@ class SnapshotFetcher:
         result = self._dialogue.step(event)
         if result.end is not None:
             return [*result.effects, *self._end(failure=result.reason)]
-        message, payload = result.message, result.payload
+        message = result.message
+        payload = result.payload
         if message is None and payload is None:
             return list(result.effects)
         try:
@@ -101,12 +104,14 @@ class SnapshotFetcher:
     def _end(
         self, snapshot: Snapshot | None = None, failure: str = ""
     ) -> list[Effect | FetchResult]:
-        order, self._order = self._order, None
+        order = self._order
+        self._order = None
         assert order is not None
         return [*self._close_dialogue(), FetchResult(order, snapshot, failure)]
 
     def _close_dialogue(self) -> list[Effect]:
-        dialogue, self._dialogue = self._dialogue, None
+        dialogue = self._dialogue
+        self._dialogue = None
         return dialogue.close() if dialogue is not None else []
 
 
@@ -149,5 +154,6 @@ def snapshot_from_json(plain: Mapping[str, object]) -> Snapshot:
     Raise ValueError, KeyError or TypeError if the object is invalid.
     """
     config = RingConfig.from_bytes(hex_bytes(plain["config"]))
-    index, term = natural(plain["index"]), natural(plain["term"])
+    index = natural(plain["index"])
+    term = natural(plain["term"])
     return Snapshot(index, term, config, hex_bytes(plain["state"]))

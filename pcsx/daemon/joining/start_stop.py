@@ -54,7 +54,8 @@ class StartStop:
     """Sends start and stop requests to other nodes over TCP."""
 
     def __init__(self, own: Credentials, numbers: Iterator[int]) -> None:
-        self._credentials, self._stream_ids = own, numbers
+        self._credentials = own
+        self._stream_ids = numbers
         self._requests: list[_Request] = []
 
     @property
@@ -145,7 +146,8 @@ class StartStop:
 
 def _unreachable(node: RingNode, reason: str) -> NodeAnswer:
     """Return the answer for a node that could not be reached."""
-    name, address = node.name, node.addresses[0]
+    name = node.name
+    address = node.addresses[0]
     explanation = {
         "ECONNREFUSED": "connection refused",
         "EHOSTUNREACH": "no route to host",

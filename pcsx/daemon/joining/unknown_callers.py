@@ -27,7 +27,8 @@ class UnknownCallers:
     """Queries unknown peers one after the other."""
 
     def __init__(self, own: Credentials, numbers: Iterator[int]) -> None:
-        self._credentials, self._stream_ids = own, numbers
+        self._credentials = own
+        self._stream_ids = numbers
         self._dialogue: Dialogue | None = None
         self._config: RingConfig | None = None
         self._caller = 0
@@ -47,14 +48,17 @@ class UnknownCallers:
         if self._dialogue is not None:
             if now.ms < self._reply_deadline_ms:
                 return []
-            closing, self._dialogue = self._dialogue.close(), None
+            closing = self._dialogue.close()
+            self._dialogue = None
         known = {node.id for node in config.nodes} | self._answered
         for id, address in callers.items():
             was_just_asked = id in self._asked_ms and now.ms < self._asked_ms[id] + RETRY_MS
             if id in known or was_just_asked:
                 continue
-            self._caller, self._config = id, config
-            self._asked_ms[id], self._reply_deadline_ms = now.ms, now.ms + ANSWER_MS
+            self._caller = id
+            self._config = config
+            self._asked_ms[id] = now.ms
+            self._reply_deadline_ms = now.ms + ANSWER_MS
             self._dialogue = Dialogue(
                 self._stream_ids,
                 [address],

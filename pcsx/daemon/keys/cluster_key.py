@@ -175,7 +175,8 @@ class Rotation:
         """Drop borrowed keys that have expired."""
         if self._borrowed_until_ms is None or now.ms < self._borrowed_until_ms:
             return []
-        self._borrowed, self._borrowed_until_ms = (), None
+        self._borrowed = ()
+        self._borrowed_until_ms = None
         return self.apply_committed(trust, now)
 
     def _with_borrowed(self, keys: tuple[bytes, ...]) -> tuple[bytes, ...]:
@@ -201,7 +202,8 @@ class Rotation:
         proposed = self._proposed.sha256 if isinstance(self._proposed, KeyPrepared) else b""
         # Keep a proposed key until its log entry has been committed.
         if proposed in (b"", trust.pending):
-            self._proposed, proposed = None, b""
+            self._proposed = None
+            proposed = b""
         self._next_offer_ms = now.ms
         active = self._find_key(trust.active) if trust.active else self.keys[0]
         if active is None:

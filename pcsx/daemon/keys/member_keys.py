@@ -48,9 +48,12 @@ class Keys(MemberPart):
         own: Credentials,
     ) -> None:
         self._credentials = own
-        self.rekeying, self.rotation = rekeying, rotation
-        self._cluster_state, self._ring = cluster_state, ring
-        self._proposals, self._member_port = proposals, member_port
+        self.rekeying = rekeying
+        self.rotation = rotation
+        self._cluster_state = cluster_state
+        self._ring = ring
+        self._proposals = proposals
+        self._member_port = member_port
         self._on_key_changed: Callable[[], list[Effect]] = list
         """Called when this node's own key has been rotated. `list` stands for no callback."""
         self.led_ms = 0
@@ -59,7 +62,8 @@ class Keys(MemberPart):
     @property
     def deadline_ms(self) -> int | None:
         """Return when the next step of a rotation is due."""
-        trust, leading = self._cluster_state.ledger.trust, self._cluster_state.leading
+        trust = self._cluster_state.ledger.trust
+        leading = self._cluster_state.leading
         due_ms = self.rotation.deadline_ms(
             trust, leading=leading, needs_rotation=leading and self.needs_rotation
         )
@@ -245,7 +249,8 @@ class Keys(MemberPart):
                     effects.append(effect)
                     if not effect.coming:  # the rotation's last write, which has no next key
                         effects.append(port.Note("keys", "this node's key has been rotated"))
-                        then, self._on_key_changed = self._on_key_changed, list
+                        then = self._on_key_changed
+                        self._on_key_changed = list
                         effects += then()
                 case node_key.AcceptIdentities(identities):
                     effects.append(UseIdentity(identities[0]))

@@ -54,7 +54,9 @@ class Rekeying:
     def __init__(
         self, me: int, identity: bytes, *, former: bytes = b"", coming: bytes = b""
     ) -> None:
-        self.me, self.identity, self.coming = me, identity, coming
+        self.me = me
+        self.identity = identity
+        self.coming = coming
         self.former = former
         self._next_request_ms: int | None = 0 if coming else None
 
@@ -71,7 +73,8 @@ class Rekeying:
     def begin(self, key: bytes) -> list[RekeyingEffect]:
         """Begin the change to the private *key*."""
         assert not self.coming, "one change at a time"
-        self.coming, self._next_request_ms = key, None
+        self.coming = key
+        self._next_request_ms = None
         return [WriteIdentity(self.identity, self.former, key)]
 
     def on_stored(self, coming: bytes, now: Now) -> list[RekeyingEffect]:
@@ -104,6 +107,8 @@ class Rekeying:
         suites = config.suites_among(usable) if self.coming else ()
         if not any(public_of(self.coming, suite) in known for suite in suites):
             return []
-        self.former, self.identity, self.coming = self.identity, self.coming, b""
+        self.former = self.identity
+        self.identity = self.coming
+        self.coming = b""
         self._next_request_ms = None
         return [AcceptIdentities(self.identities), WriteIdentity(self.identity, self.former)]

@@ -71,9 +71,12 @@ class SuiteChanger(MemberPart):
         remote_address: Callable[[str], Address],
         config_index: Callable[[], int],
     ) -> None:
-        self._cluster_state, self._proposals, self._credentials = cluster_state, proposals, own
+        self._cluster_state = cluster_state
+        self._proposals = proposals
+        self._credentials = own
         self._stream_ids = numbers(self._on_stream)
-        self._remote_address, self._config_index = remote_address, config_index
+        self._remote_address = remote_address
+        self._config_index = config_index
         self._request: tuple[CipherSuite, StartCallback] | None = None
         """The change whose keys are being collected."""
         self._dialogues: list[tuple[int, Dialogue]] = []
@@ -100,7 +103,9 @@ class SuiteChanger(MemberPart):
     def begin(self, suite: CipherSuite, started: StartCallback, now: Now) -> list[Effect]:
         """Collect all machines' keys in *suite*, and commit the first stage of a change to it."""
         assert not self.is_busy and not self._cluster_state.config.is_changing_suite
-        self._request, self._reports, self._failures = (suite, started), {}, {}
+        self._request = (suite, started)
+        self._reports = {}
+        self._failures = {}
         return self._start_round(self._list_machines(), now)
 
     def list_waits(self) -> dict[str, str]:
@@ -120,7 +125,9 @@ class SuiteChanger(MemberPart):
     def _forget_reports(self, _news: BecameLeader, _now: Now) -> list[Effect]:
         # Reports from an earlier change to the same suite must not count as confirmations of this
         # one.
-        self._reports, self._failures, self._rounds = {}, {}, 0
+        self._reports = {}
+        self._failures = {}
+        self._rounds = 0
         return []
 
     def tick(self, now: Now) -> list[Effect]:
@@ -144,8 +151,10 @@ class SuiteChanger(MemberPart):
         ]
 
     def _start_round(self, machines: list[_Machine], now: Now) -> list[Effect]:
-        config, effects = self._cluster_state.config, self._close_dialogues()
-        self._is_polling, self._due_ms = True, now.ms + ROUND_TIMEOUT_MS
+        config = self._cluster_state.config
+        effects = self._close_dialogues()
+        self._is_polling = True
+        self._due_ms = now.ms + ROUND_TIMEOUT_MS
         new_channel = self._credentials.by_node_key(config.cluster, prefer=target_suite(config))
         for machine in machines:
             question: dict[str, object] = {"ask": ASK_SUITE}
@@ -201,11 +210,13 @@ class SuiteChanger(MemberPart):
         """Propose the first stage if a change was requested, or the next if all have confirmed."""
         for id, _ in self._dialogues:
             self._record_failure(id, _NOT_RESPONDING)
-        effects, self._is_polling = self._close_dialogues(), False
+        effects = self._close_dialogues()
+        self._is_polling = False
         self._due_ms = now.ms + ROUND_PAUSES_MS[min(self._rounds, len(ROUND_PAUSES_MS) - 1)]
         self._rounds += 1
         if self._request is not None:
-            (suite, started), self._request = self._request, None
+            suite, started = self._request
+            self._request = None
             try:
                 return effects + self._propose_first_stage(suite, started, now)
             except PcsxError as error:
@@ -314,5 +325,6 @@ class SuiteChanger(MemberPart):
         return self._proposals.edit(edit, now, then)
 
     def _stage_ended(self, now: Now) -> None:
-        self._is_proposing, self._rounds = False, 0
+        self._is_proposing = False
+        self._rounds = 0
         self._due_ms = now.ms + ROUND_PAUSES_MS[0]

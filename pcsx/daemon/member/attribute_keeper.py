@@ -28,9 +28,12 @@ class AttributeKeeper(MemberPart):
         dampened: Attributes,
         own_report: OwnReport,
     ) -> None:
-        self._cluster_state, self._boot = cluster_state, boot
-        self._local, self._carryover = local, local.carryover
-        self._dampened, self._own_report = dampened, own_report
+        self._cluster_state = cluster_state
+        self._boot = boot
+        self._local = local
+        self._carryover = local.carryover
+        self._dampened = dampened
+        self._own_report = own_report
 
     def begin(self, saved: str, now: Now) -> list[Effect]:
         """Restore the attributes from the file content *saved*, before the first status is sent."""
@@ -55,7 +58,9 @@ class AttributeKeeper(MemberPart):
         return [*effects, self._carryover.save(self._local.attributes, now)]
 
     def _check_inherited(self, now: Now) -> list[Effect]:
-        me, ledger, carryover = self._cluster_state.me, self._cluster_state.ledger, self._carryover
+        me = self._cluster_state.me
+        ledger = self._cluster_state.ledger
+        carryover = self._carryover
         is_fenced = any(
             case.target == me and case.boot >= carryover.origin
             for case in ledger.fencings.values()

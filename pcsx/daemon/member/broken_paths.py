@@ -31,7 +31,9 @@ class BrokenPaths(MemberPart):
     """Checks the paths while any reachable node is outside of this node's membership view."""
 
     def __init__(self, state_writer: StateWriter, peers: Peers, own_report: OwnReport) -> None:
-        self._state_writer, self._peers, self._own_report = state_writer, peers, own_report
+        self._state_writer = state_writer
+        self._peers = peers
+        self._own_report = own_report
         self._check_ms: int | None = None
         self._missing_since_ms: int | None = None
 

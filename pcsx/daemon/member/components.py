@@ -113,8 +113,13 @@ class MemberComponents:
         member_port: MemberPort,
         decisions: Decisions,
     ) -> None:
-        self.me, self.boot, self.ring, self.cluster_state = state.me, boot, ring, state
-        self.parts, self.member_port, self.decisions = parts, member_port, decisions
+        self.me = state.me
+        self.boot = boot
+        self.ring = ring
+        self.cluster_state = state
+        self.parts = parts
+        self.member_port = member_port
+        self.decisions = decisions
         self.state_writer = StateWriter(state)
         self.proposals = Proposals(state, ring, member_port)
         self.takeover = Takeover()
@@ -130,7 +135,9 @@ class MemberComponents:
         recovered: port.Recovered,
     ) -> None:
         """Create the parts that call resource agents, alert agents and fence agents."""
-        parts, state, ring = self.parts, self.cluster_state, self.ring
+        parts = self.parts
+        state = self.cluster_state
+        ring = self.ring
         own_executor = executor.Executor(
             host,
             children=job_ids(lambda exited, now: self._observers.review_exit(exited, now)),
@@ -183,9 +190,17 @@ class MemberComponents:
         recovered: port.Recovered,
     ) -> None:
         """Create the other parts. They receive ticks, messages and notifications in this order."""
-        parts, add, boot, member_port = self.parts, self.parts.add, self.boot, self.member_port
-        state, writer, ring, local = self.cluster_state, self.state_writer, self.ring, self.local
-        proposals, takeover, fences = self.proposals, self.takeover, self.fences
+        parts = self.parts
+        add = self.parts.add
+        boot = self.boot
+        member_port = self.member_port
+        state = self.cluster_state
+        writer = self.state_writer
+        ring = self.ring
+        local = self.local
+        proposals = self.proposals
+        takeover = self.takeover
+        fences = self.fences
         self.attributes = parts.add_machine(attrs.Attributes(), self.set_attributes)
         controller = Controller(state, self.decisions, fences.executors, takeover)
         self.controller = parts.add_machine(controller, member_port.control)
@@ -259,8 +274,11 @@ class MemberComponents:
 
     def _add_history_parts(self, job_ids: Callable[[EventHandler], Iterator[int]]) -> None:
         """Create the parts that record the event history and send alerts about it."""
-        add, state, proposals = self.parts.add, self.cluster_state, self.proposals
-        controller, alert_events = self.controller, self.alert_events
+        add = self.parts.add
+        state = self.cluster_state
+        proposals = self.proposals
+        controller = self.controller
+        alert_events = self.alert_events
 
         def readiness_inputs() -> ReadinessFacts:
             return readiness_facts(state, self.fences.fencer.known, self.takeover)

@@ -38,12 +38,10 @@ class CrashReports:
         state_repair: StateRepair,
         member_port: MemberPort,
     ) -> None:
-        self._cluster_state, self._local, self._state_repair, self._member_port = (
-            cluster_state,
-            local,
-            state_repair,
-            member_port,
-        )
+        self._cluster_state = cluster_state
+        self._local = local
+        self._state_repair = state_repair
+        self._member_port = member_port
         self._until_ms = 0
         self.crashed_nodes: dict[int, str] = {}
         """The status text for each node that is offline because its daemon crashed."""
@@ -63,14 +61,16 @@ class CrashReports:
 
     def show(self, notice: str, now: Now) -> list[Effect]:
         """Show *notice* after this node's name in `pcsx status`, for an hour."""
-        self._state_repair.notice, self._until_ms = notice, now.ms + SHOWN_MS
+        self._state_repair.notice = notice
+        self._until_ms = now.ms + SHOWN_MS
         return self._state_repair.report_log(now)
 
     def expire_notice(self, now: Now) -> list[Effect]:
         """Remove this node's notice after an hour. Called every few seconds."""
         if not self._until_ms or now.ms < self._until_ms:
             return []
-        self._until_ms, self._state_repair.notice = 0, ""
+        self._until_ms = 0
+        self._state_repair.notice = ""
         return self._state_repair.report_log(now)
 
     def view_changed(self, members: Iterable[int], left: Iterable[Departed]) -> None:

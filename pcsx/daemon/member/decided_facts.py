@@ -64,9 +64,12 @@ class DecidedFacts(MemberPart):
         readers: Mapping[str, Callable[[Cib], None]],
         logged_index: int,
     ) -> None:
-        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
-        self._proposals, self._member_port = proposals, member_port
-        self._readers, self._logged_index = readers, logged_index
+        self._state_writer = state_writer
+        self._cluster_state = state_writer.cluster_state
+        self._proposals = proposals
+        self._member_port = member_port
+        self._readers = readers
+        self._logged_index = logged_index
         self._has_pending_change = False
         """Whether the CIB has changed and the parts have not been notified yet."""
         self._read_settings()

@@ -36,7 +36,8 @@ class IdleWaiters(MemberPart):
     def __init__(
         self, cluster_state: ClusterState, controller: Controller, leader_wait: LeaderWait
     ) -> None:
-        self._cluster_state, self._controller = cluster_state, controller
+        self._cluster_state = cluster_state
+        self._controller = controller
         self._leader_wait = leader_wait
         self._waiters: list[IdleWaiter] = []
         self.changes = ChangeWaiters(cluster_state, controller)

@@ -36,7 +36,8 @@ class LeaderWait(MemberPart):
     """Sets `ClusterState.awaits_leader`, and clears it when the wait expires."""
 
     def __init__(self, state_writer: StateWriter, member_port: MemberPort) -> None:
-        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
+        self._state_writer = state_writer
+        self._cluster_state = state_writer.cluster_state
         self._member_port = member_port
         self._due_ms: int | None = None
         self._grace_until_ms: int | None = None
@@ -58,7 +59,8 @@ class LeaderWait(MemberPart):
         previous run left running.
         """
         quorum = self._cluster_state.quorum
-        has_votes, had_votes = _lacks_only_leader(quorum), _lacks_only_leader(before)
+        has_votes = _lacks_only_leader(quorum)
+        had_votes = _lacks_only_leader(before)
         wait_ms = max(LEADER_WAIT_MS, longest_keep_ms(self._cluster_state.config))
         may_wait = self._cluster_state.fencing or not before.quorate
         if self._grace_until_ms is None:

@@ -113,7 +113,8 @@ class Member(MemberComponents):
             features=features,
             usable_suites=own.me.suites,
         )
-        state, config = recovered.snapshot.state, recovered.snapshot.config
+        state = recovered.snapshot.state
+        config = recovered.snapshot.config
         cluster_state = ClusterState(me, config, ledger or Ledger.restored(state))
         self.states = LedgerCodec(cluster_state, state, lambda take: next(numbers(take)))
         parts = Parts()
@@ -290,7 +291,8 @@ class Member(MemberComponents):
 
     def _apply_queued_effects(self, pending: deque[port.MachineEffect], now: Now) -> list[Effect]:
         effects: list[Effect] = []
-        crashed, held_out = self.crash_reports.crashed_nodes, self.ring.held_out
+        crashed = self.crash_reports.crashed_nodes
+        held_out = self.ring.held_out
         self.state_writer.set_peers(
             self.ring.log.solo.partner, crashed | held_out if crashed else held_out
         )
@@ -322,7 +324,8 @@ class Member(MemberComponents):
                 case port.Restore(_, state):
                     effects += self.decided_facts.restore(self.states.restored(state), now)
                 case port.Transitional(together):
-                    self.received_orders.is_view_ending, self._transitional_members = True, together
+                    self.received_orders.is_view_ending = True
+                    self._transitional_members = together
                     self.received_orders.together = together
                 case port.Regular():
                     self.received_orders.is_view_ending = False
@@ -336,7 +339,8 @@ class Member(MemberComponents):
                 case port.ConfigCommitted(index, config):
                     self.config_index = index
                     effects += self._on_config_committed(config, now)
-                    waiters, self._snapshot_waiters = self._snapshot_waiters, []
+                    waiters = self._snapshot_waiters
+                    self._snapshot_waiters = []
                     for callback in waiters:
                         effects += self.take_snapshot(callback)
                 case port.ReadBarrierResult():
@@ -424,7 +428,8 @@ class Member(MemberComponents):
     def _on_view(self, regular: port.Regular, now: Now) -> list[Effect]:
         """Enter a new view: drop the old one's pending orders, and send this node's status."""
         cluster_state = self.cluster_state
-        old_members, had_all_statuses = cluster_state.members, cluster_state.all_heard
+        old_members = cluster_state.members
+        had_all_statuses = cluster_state.all_heard
         self.crash_reports.view_changed(regular.view.nodes, regular.left)
         self.state_writer.enter_view(regular, now)
         self.fences.pair.view_changed(now)
@@ -612,7 +617,8 @@ class Member(MemberComponents):
         for entry in stats_to_entries(stats):
             shown = replace(entry, key=f"stats.{_stats_key(entry.key)}")
             effects += self.services.store.set_local(shown)
-        waiters, self.stats_waits = self.stats_waits, []
+        waiters = self.stats_waits
+        self.stats_waits = []
         for answer in waiters:
             effects += answer({"stats": stats}, True)
         return effects

@@ -62,7 +62,8 @@ class MessageDispatch:
         They count as that node's own, except for its status, which also records the relaying
         member.
         """
-        node, effects = forwarded.node, list[Effect]()
+        node = forwarded.node
+        effects = list[Effect]()
         if not self.cluster_state.may_be_remote(node):
             return []
         for payload in forwarded.messages:

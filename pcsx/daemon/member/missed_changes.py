@@ -34,7 +34,8 @@ class MissedChanges(MemberPart):
     """Remembers what this node has sent to absent members, until their next status."""
 
     def __init__(self, cluster_state: ClusterState, member_port: MemberPort) -> None:
-        self._cluster_state, self._member_port = cluster_state, member_port
+        self._cluster_state = cluster_state
+        self._member_port = member_port
         self._missed: dict[int, _Missed] = {}
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:

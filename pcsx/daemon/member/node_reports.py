@@ -39,9 +39,12 @@ class NodeReports(MemberPart):
         member_port: MemberPort,
         in_transition: Callable[[], bool],
     ) -> None:
-        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
-        self._takeover, self._alert_events = takeover, alert_events
-        self._member_port, self._in_transition = member_port, in_transition
+        self._state_writer = state_writer
+        self._cluster_state = state_writer.cluster_state
+        self._takeover = takeover
+        self._alert_events = alert_events
+        self._member_port = member_port
+        self._in_transition = in_transition
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:
         """Return the handler of each kind of report."""
@@ -104,7 +107,8 @@ class NodeReports(MemberPart):
     def _on_attributes(
         self, sender: int, changed: messages.AttributesChanged, now: Now
     ) -> list[Effect]:
-        state, node = self._cluster_state, changed.node
+        state = self._cluster_state
+        node = changed.node
         node_state = state.node_table.nodes.get(node)
         if node_state is None:
             return []

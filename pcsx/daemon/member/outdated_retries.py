@@ -26,7 +26,9 @@ class OutdatedRetries(MemberPart):
     def __init__(
         self, cluster_state: ClusterState, remotes: MemberRemotes, member_port: MemberPort
     ) -> None:
-        self._cluster_state, self._remotes, self._member_port = cluster_state, remotes, member_port
+        self._cluster_state = cluster_state
+        self._remotes = remotes
+        self._member_port = member_port
         self._cib = cluster_state.ledger.replica.cib
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
@@ -34,8 +36,10 @@ class OutdatedRetries(MemberPart):
         return {CibApplied: self._on_configuration}
 
     def _on_configuration(self, _news: CibApplied, now: Now) -> list[Effect]:
-        state, effects = self._cluster_state, list[Effect]()
-        old, self._cib = self._cib, state.ledger.replica.cib
+        state = self._cluster_state
+        effects = list[Effect]()
+        old = self._cib
+        self._cib = state.ledger.replica.cib
         for sent in list(filter(self._is_retry, state.open_orders.orders)):
             id = sent.order.resource
             wanted = _wanted_parameters(self._cib, id)
@@ -51,7 +55,8 @@ class OutdatedRetries(MemberPart):
         return effects
 
     def _is_retry(self, sent: OpenOrder) -> bool:
-        node, order = self._cluster_state.node_table.nodes.get(sent.node), sent.order
+        node = self._cluster_state.node_table.nodes.get(sent.node)
+        order = sent.order
         if order.task != "start" or node is None:
             return False
         # An aborted start has failed, which must not get the node fenced or the resource blocked.

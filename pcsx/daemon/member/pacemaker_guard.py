@@ -27,7 +27,8 @@ class PacemakerGuard(MemberPart):
     def __init__(
         self, state_writer: StateWriter, own_report: OwnReport, member_port: MemberPort
     ) -> None:
-        self._state_writer, self._own_report = state_writer, own_report
+        self._state_writer = state_writer
+        self._own_report = own_report
         self._member_port = member_port
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:

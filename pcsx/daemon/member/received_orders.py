@@ -48,8 +48,11 @@ class ReceivedOrders(MemberPart):
         remotes: MemberRemotes,
         member_port: MemberPort,
     ) -> None:
-        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
-        self._local, self._remotes, self._member_port = local, remotes, member_port
+        self._state_writer = state_writer
+        self._cluster_state = state_writer.cluster_state
+        self._local = local
+        self._remotes = remotes
+        self._member_port = member_port
         self.is_view_ending = False
         """Whether the current view is ending, and the next one has not begun."""
         self.together: tuple[int, ...] = ()
@@ -79,7 +82,8 @@ class ReceivedOrders(MemberPart):
         its daemon has restarted. The DC orders this probe too (`probe_migration_targets`), but a
         new DC may know nothing of the migration, and would start a second copy.
         """
-        state, effects = self._cluster_state, list[Effect]()
+        state = self._cluster_state
+        effects = list[Effect]()
         for resource, source in self._migration_sources.items():
             if source not in self.together and not self._local.history.may_run(resource):
                 cleanup = messages.CleanupRequested(state.me, resource, refresh=True)
@@ -94,7 +98,8 @@ class ReceivedOrders(MemberPart):
         That is any result once the source no longer has the resource. Before that, it is a start or
         a stop while the source is a member, because the DC orders neither during a migration.
         """
-        state, record = self._cluster_state, finished.record
+        state = self._cluster_state
+        record = finished.record
         source = self._migration_sources.get(record.resource)
         if sender != state.me or source is None or record.status == PENDING:
             return []
@@ -127,7 +132,8 @@ class ReceivedOrders(MemberPart):
                 remote_orders.setdefault(name, []).append(order)
             else:
                 own.append(order)
-        is_mine, effects = message.node == state.me, list[Effect]()
+        is_mine = message.node == state.me
+        effects = list[Effect]()
         if is_mine:
             for name, orders in remote_orders.items():
                 effects += self._remotes.order(name, orders, now)
@@ -143,7 +149,8 @@ class ReceivedOrders(MemberPart):
         not know that the resource runs here. And a node with quorum takes no orders from a member
         that still acts as the local DC of a partition without it.
         """
-        state, effects = self._cluster_state, list[Effect]()
+        state = self._cluster_state
+        effects = list[Effect]()
         # Leader 0 means none. A higher term is from a new leader that this node does not know yet.
         has_other_leader = state.quorum.quorate and state.leader not in (0, sender)
         for order in orders:

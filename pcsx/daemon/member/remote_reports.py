@@ -33,8 +33,11 @@ class RemoteReports(MemberPart):
         takeover: Takeover,
         member_port: MemberPort,
     ) -> None:
-        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
-        self._local, self._takeover, self._member_port = local, takeover, member_port
+        self._state_writer = state_writer
+        self._cluster_state = state_writer.cluster_state
+        self._local = local
+        self._takeover = takeover
+        self._member_port = member_port
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:
         """Return the handlers of a remote node's loss and return."""
@@ -52,7 +55,9 @@ class RemoteReports(MemberPart):
 
     def gone(self, sender: int, gone: messages.RemoteGone, now: Now) -> list[Effect]:
         """Mark a remote node as lost, unless a member other than *sender* is connected to it."""
-        cluster_state, node, why = self._cluster_state, gone.node, gone.why
+        cluster_state = self._cluster_state
+        node = gone.node
+        why = gone.why
         # `attended` has the member that last relayed each remote node's full status.
         connected_member = cluster_state.attended.get(node, sender)
         is_known = cluster_state.may_be_remote(node)

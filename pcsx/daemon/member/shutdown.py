@@ -75,9 +75,13 @@ class Shutdown(MemberPart):
         takeover: Takeover,
         member_port: MemberPort,
     ) -> None:
-        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
-        self._ring, self._local = ring, local
-        self._fencer, self._takeover, self._member_port = fencer, takeover, member_port
+        self._state_writer = state_writer
+        self._cluster_state = state_writer.cluster_state
+        self._ring = ring
+        self._local = local
+        self._fencer = fencer
+        self._takeover = takeover
+        self._member_port = member_port
         self.watchdog_policy = WatchdogPolicy()
         self.rules = StopRules(stops=False, takeover="never", limits=(), before=())
         self.leaving = False
@@ -237,7 +241,8 @@ class Shutdown(MemberPart):
         In maintenance mode, no DC holds this node back until its operations have ended.
         """
         self._probe_check_ms = None
-        state, has_just_started = self._cluster_state, now.ms < self.began_ms + PROBE_WAIT_MS
+        state = self._cluster_state
+        has_just_started = now.ms < self.began_ms + PROBE_WAIT_MS
         lacks_probes = has_just_started and self._local.lacks_probes(state.ledger.replica.cib)
         if self._is_changing_resources(now) and self.is_maintenance:
             self._reported_ms = now.ms + CHECK_MS + REPORT_MS
@@ -250,7 +255,8 @@ class Shutdown(MemberPart):
             if probing is not None:
                 self._probe_check_ms = now.ms + CHECK_MS
                 return self._member_port.apply_local_effects(probing, now)
-        self._shutdown_since_ms, self._shutdown_at = now.ms, now.wall
+        self._shutdown_since_ms = now.ms
+        self._shutdown_at = now.wall
         self._dc_check_ms = now.ms + min(DC_WAIT_MS, self._escalation_ms)
         if self.is_maintenance:
             return self.leave(now)
@@ -266,7 +272,8 @@ class Shutdown(MemberPart):
 
     @property
     def _is_receiving_guest(self) -> bool:
-        state, incoming = self._cluster_state, self._local.executor.incoming
+        state = self._cluster_state
+        incoming = self._local.executor.incoming
         return any(
             sent.order.task == "migrate_to" and sent.order.resource in incoming
             for sent in state.open_orders.orders
@@ -289,10 +296,8 @@ class Shutdown(MemberPart):
     def _stop_all(self, why: str, now: Now) -> list[Effect]:
         """Stop the resources here, including those that only a probe finds, and then leave."""
         self._stopping = True
-        limits, unprobed = (
-            self._stop_rules(self._cluster_state.ledger.replica.cib).limits,
-            self._missing_probes,
-        )
+        limits = self._stop_rules(self._cluster_state.ledger.replica.cib).limits
+        unprobed = self._missing_probes
         stop = executor.StopAll(
             why, limits=limits, unprobed=unprobed, spared=self._spared_resources(unprobed)
         )
@@ -305,7 +310,8 @@ class Shutdown(MemberPart):
         """
         if self.verdict:
             return frozenset()
-        cib, local = self._cluster_state.effective_cib, self._local
+        cib = self._cluster_state.effective_cib
+        local = self._local
         local_resources = {
             *local.history.resources,
             *local.executor.active,
@@ -347,7 +353,8 @@ class Shutdown(MemberPart):
                 return []
         # The others expect a node with `shutdown` to run nothing, so withdraw it before leaving.
         if self._has_announced_shutdown and self._has_unrecorded_resources:
-            self._has_announced_shutdown, self._leave_at_ms = False, now.ms + REPORT_MS
+            self._has_announced_shutdown = False
+            self._leave_at_ms = now.ms + REPORT_MS
             return self._report_shutdown("", now)
         self.leaving = True
         return self._member_port.step_ring(port.Leave(), now)
@@ -388,7 +395,8 @@ class Shutdown(MemberPart):
         They do under the policy `fence`, and without fencing. In a two-node cluster the other node
         must fence this one before it takes over, so nothing is stopped here.
         """
-        rules, policy = self.rules, self._cluster_state.options.no_quorum_policy
+        rules = self.rules
+        policy = self._cluster_state.options.no_quorum_policy
         self._must_exit = policy is QuorumPolicy.FENCE and not self._ring.log.solo.partner
         is_unfenced = not self._cluster_state.fencing and not self._ring.log.solo.partner
         stops = (self._must_exit or is_unfenced) and rules.stops_on(self._cluster_state.me)
@@ -422,7 +430,8 @@ class Shutdown(MemberPart):
 
     def _stop_without_quorum(self, why: str, now: Now) -> list[Effect]:
         """Stop the resources that need quorum, in the configured order and time limits."""
-        rules, unprobed = self.rules, self._missing_probes
+        rules = self.rules
+        unprobed = self._missing_probes
         if not self._must_exit:
             local_resources = {*self._local.history.resources, *self._local.executor.active}
             local_resources |= {order.resource for order in unprobed}
@@ -449,7 +458,8 @@ class Shutdown(MemberPart):
         """Execute the DC's orders again."""
         self._state_writer.set_stops_resources(False)
         self.watchdog_policy.on_resumed()
-        kept, self._kept_running = self._kept_running, frozenset()
+        kept = self._kept_running
+        self._kept_running = frozenset()
         if self._stopping:
             return []
         effects = self._member_port.run(executor.Resume(), now)
@@ -474,7 +484,8 @@ class Shutdown(MemberPart):
             self._state_writer.set_left_out(reason)
         if kind in ("EXCLUDED", "LINEAGE") or self.verdict:
             return [note]
-        self.verdict, self.reason = kind, reason
+        self.verdict = kind
+        self.reason = reason
         self._stopping = True
         if kind == "FENCED" and self._cluster_state.options.fence_reaction == "panic":
             return [note, ResetMachine(f"this node was fenced but is still running: {reason}")]

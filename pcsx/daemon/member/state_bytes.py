@@ -30,7 +30,8 @@ class LedgerCodec:
     def __init__(
         self, cluster_state: ClusterState, state: bytes, new_job: Callable[[EventHandler], int]
     ) -> None:
-        self._cluster_state, self._new_job = cluster_state, new_job
+        self._cluster_state = cluster_state
+        self._new_job = new_job
         self._decoded: tuple[bytes, Ledger] | None = (state, cluster_state.ledger)
         """Bytes that are already decoded, and their ledger, until `restored` takes it."""
 
@@ -52,7 +53,8 @@ class LedgerCodec:
 
     def restored(self, state: bytes) -> Ledger:
         """Return the ledger in *state*, decoded beforehand by `decode` if possible."""
-        decoded, self._decoded = self._decoded, None
+        decoded = self._decoded
+        self._decoded = None
         if decoded is not None and decoded[0] == state:
             return decoded[1]
         return Ledger.restored(state)

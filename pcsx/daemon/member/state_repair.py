@@ -46,8 +46,11 @@ class StateRepair(MemberPart):
     def __init__(
         self, state_writer: StateWriter, ring: Ring, own_report: OwnReport, member_port: MemberPort
     ) -> None:
-        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
-        self._ring, self._own_report, self._member_port = ring, own_report, member_port
+        self._state_writer = state_writer
+        self._cluster_state = state_writer.cluster_state
+        self._ring = ring
+        self._own_report = own_report
+        self._member_port = member_port
         self._due_ms: int | None = None
         self._diverged_at = 0
         """The index of the entry that could not be applied."""
@@ -75,10 +78,12 @@ class StateRepair(MemberPart):
 
         This node still acknowledges and stores entries, but applies none until it is repaired.
         """
-        index, error = failed.index, failed.error
+        index = failed.index
+        error = failed.error
         self._state_writer.set_applied(index - 1)
         self._state_writer.set_diverged(True)
-        self._diverged_at, self._term = index, failed.term
+        self._diverged_at = index
+        self._term = failed.term
         self._fault = str(error) if isinstance(error, Diverged) else f"{error!r}"
         self._due_ms = self._since_ms = now.ms
         text = (
@@ -116,7 +121,8 @@ class StateRepair(MemberPart):
 
     def _skip_entry(self, now: Now) -> list[Effect]:
         """Skip the entry that cannot be applied, and continue from the state before it."""
-        index, ledger = self._diverged_at, self._cluster_state.ledger
+        index = self._diverged_at
+        ledger = self._cluster_state.ledger
         self._skipped_text = (
             f"skipped entry {index} of the replicated log, because it cannot be applied: "
             f"{self._fault}"

@@ -42,19 +42,22 @@ class StateWriter:
 
     def enter_view(self, regular: port.Regular, now: Now) -> None:
         """Store a new view, and mark the nodes that left the last one."""
-        state, members = self.cluster_state, regular.view.nodes
+        state = self.cluster_state
+        members = regular.view.nodes
         for id in set(state.members) - set(members):
             state.lost_ms[id] = now.ms
             if (node_state := state.node_table.nodes.get(id)) is not None:
                 node_state.stayed = False
-        state.view, state.left_out = regular.view, ""
+        state.view = regular.view
+        state.left_out = ""
         for gone in regular.left:
             state.node_table.gone(gone.node, gone.boot, gone.why, now.wall_s)
         for id in members:
             state.lost_ms.pop(id, None)
             # Every member sends its status again; until then it does not count as present.
             if (node_state := state.node_table.nodes.get(id)) is not None:
-                node_state.present, node_state.stayed = False, node_state.is_shown
+                node_state.stayed = node_state.is_shown
+                node_state.present = False
         # The members' applied indexes and the fencing orders are valid for one view only.
         state.committed.clear()
         state.ordered.clear()
@@ -68,7 +71,9 @@ class StateWriter:
         state = self.cluster_state
         if state.leading and not leading:
             state.ledger.replica.forget_pending()
-        state.term, state.leader, state.leading = term, leader, leading
+        state.term = term
+        state.leader = leader
+        state.leading = leading
 
     def set_quorum(self, quorum: port.Quorum) -> None:
         """Store this partition's quorum."""
@@ -87,7 +92,8 @@ class StateWriter:
 
     def set_peers(self, partner: int, held_out: dict[int, str]) -> None:
         """Store the partner in a two-node cluster, and why nodes are not in the view."""
-        self.cluster_state.partner, self.cluster_state.held_out = partner, held_out
+        self.cluster_state.partner = partner
+        self.cluster_state.held_out = held_out
 
     # --- this node --------------------------------------------------------------------------------
 
@@ -152,7 +158,8 @@ class StateWriter:
         cleanly stopped, so it would never be fenced, and the DC would wait forever for its boot to
         end. Without a status, it is treated like any node that has not been seen since startup.
         """
-        state, nodes = self.cluster_state, self.cluster_state.node_table.nodes
+        state = self.cluster_state
+        nodes = self.cluster_state.node_table.nodes
         for id, node in list(nodes.items()):
             if node.why is not ReachReason.LEFT or id in state.members:
                 continue
@@ -205,7 +212,8 @@ class StateWriter:
 
     def store_status(self, sender: int, status: NodeStatus, now: Now, *, short: bool) -> None:
         """Store the status of the member *sender*. A *short* one keeps the known records."""
-        state, table = self.cluster_state, self.cluster_state.node_table
+        state = self.cluster_state
+        table = self.cluster_state.node_table
         (table.store_short_status if short else table.take)(sender, status, now.wall_s)
         state.open_orders.sync_with_status(sender, status, table.nodes[sender].history, now)
         self._add_cases(
@@ -225,7 +233,8 @@ class StateWriter:
 
     def update_known_faults(self) -> bool:
         """Evaluate the readiness reports, and return whether the failing starts have changed."""
-        state, cib = self.cluster_state, self.cluster_state.ledger.replica.cib
+        state = self.cluster_state
+        cib = self.cluster_state.ledger.replica.cib
         inputs = {
             (id, report, readiness_basis(cib))
             for id, node in state.node_table.nodes.items()
@@ -234,13 +243,15 @@ class StateWriter:
         # Each member repeats its report after a node is lost. That must not delay the failover.
         if inputs and inputs <= self._fault_inputs:
             return False
-        self._fault_inputs, before = inputs, state.known_faults
+        self._fault_inputs = inputs
+        before = state.known_faults
         state.known_faults = update_known_faults(before, cib, current_reports(state))
         return state.known_faults.keys() != before.keys()
 
     def store_operation(self, sender: int, finished: messages.OperationFinished, now: Now) -> None:
         """Store the record of an operation on the known node *sender*."""
-        node_state, record = self.cluster_state.node_table.nodes[sender], finished.record
+        node_state = self.cluster_state.node_table.nodes[sender]
+        record = finished.record
         node_state.store_result(record, finished.attributes, now.wall_s)
         if record.task == "migrate_to":
             self._assume_arrivals(self.cluster_state.id_of(record.migrate_target))
@@ -291,7 +302,8 @@ class StateWriter:
 
     def store_fence_result(self, sender: int, case: int) -> None:
         """Store that the member *sender* has finished with *case*."""
-        state, node_state = self.cluster_state, self.cluster_state.node_table.nodes[sender]
+        state = self.cluster_state
+        node_state = self.cluster_state.node_table.nodes[sender]
         if state.ordered.get(case) == sender:
             del state.ordered[case]
         node_state.fencing = tuple(number for number in node_state.fencing if number != case)
@@ -323,7 +335,8 @@ class StateWriter:
 
         Only the resources that are known to run on a remote node wait until it is fenced or back.
         """
-        state, nodes = self.cluster_state, self.cluster_state.node_table.nodes
+        state = self.cluster_state
+        nodes = self.cluster_state.node_table.nodes
         target = nodes.get(node) if node in state.ledger.remotes.by_id else None
         if target is None or target.present or target.why is ReachReason.LEFT:
             return
@@ -345,7 +358,8 @@ class StateWriter:
 
         No later boot replaces this state, which would make the scheduler restart the machine again.
         """
-        state, nodes = self.cluster_state, self.cluster_state.node_table.nodes
+        state = self.cluster_state
+        nodes = self.cluster_state.node_table.nodes
         for name, resource in state.ledger.remotes.machines.items():
             if resource != machine or name in state.implied:
                 continue
@@ -368,5 +382,6 @@ class StateWriter:
             is_lost = host not in state.members or host in left
             if state.may_be_remote(id) and node_state.present and is_lost:
                 # `HEARD`: only the connection is gone, and the node itself is not known to be lost.
-                node_state.present, node_state.why = False, ReachReason.HEARD
+                node_state.present = False
+                node_state.why = ReachReason.HEARD
                 self._assume_arrivals(id)

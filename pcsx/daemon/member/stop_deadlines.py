@@ -38,7 +38,8 @@ class StopDeadlines(MemberPart):
         local: LocalNode,
         member_port: MemberPort,
     ) -> None:
-        self._cluster_state, self._ticket_keeper = cluster_state, ticket_keeper
+        self._cluster_state = cluster_state
+        self._ticket_keeper = ticket_keeper
         self._member_port = member_port
         self._own_stops = OwnStops(local, lambda: stop_rules_of(cluster_state.effective_cib))
         self._no_quorum_since_ms: int | None = None
@@ -113,10 +114,8 @@ class StopDeadlines(MemberPart):
         self, name: str, left_ms: int, now: Now, *, is_standby: bool
     ) -> StopDeadline:
         resources = self._without_ticket(name, is_standby=is_standby)
-        nodes, affected = (
-            self._cluster_state.node_table.nodes,
-            resources.stopped + resources.demoted,
-        )
+        nodes = self._cluster_state.node_table.nodes
+        affected = resources.stopped + resources.demoted
         # While the DC is stopping them, a node must not stop what a slow stop elsewhere needs.
         for sent in self._cluster_state.open_orders.orders:
             is_running = sent.node in nodes and nodes[sent.node].is_shown

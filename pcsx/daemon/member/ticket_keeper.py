@@ -53,8 +53,11 @@ class TicketKeeper(MemberPart):
         proposals: Proposals,
         member_port: MemberPort,
     ) -> None:
-        self._cluster_state, self._local, self._own_report = cluster_state, local, own_report
-        self._proposals, self._member_port = proposals, member_port
+        self._cluster_state = cluster_state
+        self._local = local
+        self._own_report = own_report
+        self._proposals = proposals
+        self._member_port = member_port
         self._lease_ends_ms: dict[Lease, int] = {}
         self._check_ms: int | None = 0
         self._is_committing = False
@@ -108,8 +111,10 @@ class TicketKeeper(MemberPart):
 
     def tick(self, now: Now) -> list[Effect]:
         """End the leases that have run out, and pass on the uncommitted changes."""
-        cluster_state, effects = self._cluster_state, list[Effect]()
-        states, changes = cluster_state.tickets, cluster_state.uncommitted_tickets
+        cluster_state = self._cluster_state
+        effects = list[Effect]()
+        states = cluster_state.tickets
+        changes = cluster_state.uncommitted_tickets
         leases = {lease for state in states.values() if (lease := lease_of(state))}
         self._lease_ends_ms = {
             lease: end_ms for lease, end_ms in self._lease_ends_ms.items() if lease in leases
@@ -141,7 +146,8 @@ class TicketKeeper(MemberPart):
             if state != committed:
                 put = tuple(sorted(state.items() - committed.items()))
                 dropped = tuple(sorted(committed.keys() - state.keys()))
-                by, self._is_committing = cluster_author(cluster_state.name), True
+                by = cluster_author(cluster_state.name)
+                self._is_committing = True
                 fact = TicketDecided(name, put, dropped, forgotten=False, by=by, wall_s=now.wall_s)
                 return self._proposals.propose(fact, now, self._on_proposed)
         return []

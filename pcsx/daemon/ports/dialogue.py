@@ -196,7 +196,9 @@ class Dialogue:
         """The stream id of the current connection; 0 if not connected."""
         self._stream_ids = numbers
         self._addresses = list(addresses)
-        self._make_channel, self._is_trusted_key, self._question = channel, accepts_key, question
+        self._make_channel = channel
+        self._is_trusted_key = accepts_key
+        self._question = question
         self._admission_proofs = admission_proofs
         self._channel: TrustChannel | None = None
         self._address = Address("", 0)
@@ -240,7 +242,8 @@ class Dialogue:
         return self._open()
 
     def _open(self) -> list[Effect]:
-        self.stream, self._channel = next(self._stream_ids), None
+        self.stream = next(self._stream_ids)
+        self._channel = None
         return [OpenStream(self.stream, self._address.host, self._address.port)]
 
     def step(self, event: StreamEvent) -> DialogueStep:
@@ -257,7 +260,8 @@ class Dialogue:
         return self._on_data(event.data)
 
     def _on_closed(self, reason: str) -> DialogueStep:
-        was_open, self.stream = self.is_open, 0
+        was_open = self.is_open
+        self.stream = 0
         if was_open:
             return DialogueStep(end=DialogueEnd.LOST, reason=reason)
         if self._addresses:
@@ -309,7 +313,8 @@ class Dialogue:
 
     def close(self) -> list[Effect]:
         """Close the connection, if there is one."""
-        stream, self.stream = self.stream, 0
+        stream = self.stream
+        self.stream = 0
         return [CloseStream(stream)] if stream else []
 
 

@@ -16,7 +16,9 @@ class OwnReport:
     def __init__(
         self, cluster_state: ClusterState, local: LocalNode, member_port: MemberPort
     ) -> None:
-        self._cluster_state, self._local, self._member_port = cluster_state, local, member_port
+        self._cluster_state = cluster_state
+        self._local = local
+        self._member_port = member_port
 
     def send(self, values: dict[str, str], now: Now) -> list[Effect]:
         """Report those of *values* that have changed. An empty value deletes its attribute."""

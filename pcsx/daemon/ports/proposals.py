@@ -32,7 +32,9 @@ class Proposals:
     """This node's pending proposals and their callbacks."""
 
     def __init__(self, cluster_state: ClusterState, ring: Ring, member_port: MemberPort) -> None:
-        self._cluster_state, self._ring, self._member_port = cluster_state, ring, member_port
+        self._cluster_state = cluster_state
+        self._ring = ring
+        self._member_port = member_port
         self._ticket = 0
         self._callbacks: dict[int, ProposalCallback] = {}
         self._extra_callbacks: dict[int, list[ProposalCallback]] = {}
@@ -205,5 +207,6 @@ class Proposals:
 
     def release(self) -> list[Effect]:
         """Run all waiting callbacks, because this node is leaving and applies no more entries."""
-        waits, self._applied_waits = self._applied_waits, []
+        waits = self._applied_waits
+        self._applied_waits = []
         return [effect for _, then in waits for effect in then()]

@@ -65,8 +65,11 @@ class FenceEvidence(MemberPart):
         own_report: OwnReport,
         step_fencer: Callable[[FencerEvent, Now], list[Effect]],
     ) -> None:
-        self._cluster_state, self._ring, self._fencer = cluster_state, ring, fencer
-        self._own_report, self._step_fencer = own_report, step_fencer
+        self._cluster_state = cluster_state
+        self._ring = ring
+        self._fencer = fencer
+        self._own_report = own_report
+        self._step_fencer = step_fencer
         self._evidence: dict[str, NodeEvidence] = {}
         self._stored = ""
         """The text that is on disk."""
@@ -85,7 +88,8 @@ class FenceEvidence(MemberPart):
 
     def restore(self, text: str) -> None:
         """Load the evidence that was stored before the daemon restarted."""
-        self._stored, self._restored = text, read_fence_evidence.parse(text) or {}
+        self._restored = read_fence_evidence.parse(text) or {}
+        self._stored = text
 
     @property
     def deadline_ms(self) -> int | None:
@@ -103,7 +107,9 @@ class FenceEvidence(MemberPart):
 
     def record_test(self, tested: Devices, result: DeviceProbe, now: Now) -> list[Effect]:
         """Store one *result* of `pcsx stonith test` for the devices *tested*, and report it."""
-        state, known, name = self._cluster_state, self._fencer.known, result["target"]
+        state = self._cluster_state
+        known = self._fencer.known
+        name = result["target"]
         device = tested.get(result["device"])
         # The result says nothing about a device that was changed while the test ran.
         if device is None or name == state.name or known.devices.get(device.id) != device:
@@ -133,7 +139,8 @@ class FenceEvidence(MemberPart):
         """Publish the report, and query again the devices that did not list their target."""
         effects: list[Effect] = []
         if self._retry_ms is not None and now.ms >= self._retry_ms:
-            self._retry_ms, self._has_retried = None, True
+            self._retry_ms = None
+            self._has_retried = True
             for name in [*self._evidence]:
                 if any(last.result == UNLISTED for _, last in self._device_results(name)):
                     effects += self._step_fencer(AskDevices(name), now)
@@ -142,7 +149,8 @@ class FenceEvidence(MemberPart):
         # Hold the replies until the report is complete and delivered, so that the status shows it.
         if self._fencer.known.is_querying or not self._own_report.has_arrived(FENCE_EVIDENCE):
             return effects + (self.schedule_report(None, now) if self._replies else [])
-        replies, self._replies = self._replies, []
+        replies = self._replies
+        self._replies = []
         return effects + [effect for reply in replies for effect in reply()]
 
     def _report(self, now: Now) -> list[Effect]:
@@ -156,7 +164,8 @@ class FenceEvidence(MemberPart):
         report: dict[str, TargetEvidence] = {}
         reported_nodes = nodes if state.fencing else []
         for id, name in reported_nodes:
-            target, results = self._evidence[name], dict(self._device_results(name))
+            target = self._evidence[name]
+            results = dict(self._device_results(name))
             if name in self._restored and (readdressed_s := self._restored[name]["moved_s"]):
                 self._readdressed_s.setdefault(id, readdressed_s)
             if results or id in fencing_targets or id in self._readdressed_s:
@@ -184,13 +193,15 @@ class FenceEvidence(MemberPart):
         """Write only the bad results of *report* to disk."""
         self._restored = {}
         bad_only = {name: without_good_results(entry) for name, entry in report.items()}
-        text, before = encoded(bad_only) if bad_only else "", self._stored
+        text = encoded(bad_only) if bad_only else ""
+        before = self._stored
         self._stored = text
         return [WriteFenceEvidence(text)] if text != before else []
 
     def _evidence_for(self, name: str, now: Now) -> NodeEvidence:
         """Return the evidence about *name*. It is reset when its fencing configuration changes."""
-        basis, target = fencing_checksum(self._fencer.known, name), self._evidence.get(name)
+        basis = fencing_checksum(self._fencer.known, name)
+        target = self._evidence.get(name)
         if target is None or target.basis != basis:
             if target is not None:
                 self._fencer.power.schedule_power_check(now)
@@ -199,14 +210,16 @@ class FenceEvidence(MemberPart):
             is_changed = target is not None and self._is_caught_up
             target = self._evidence[name] = NodeEvidence(basis, now.wall_s, is_changed)
             if (entry := self._restored.get(name)) and entry["basis"] == basis:
-                target.since_s, target.is_changed = entry["since_s"], entry["is_changed"]
+                target.since_s = entry["since_s"]
+                target.is_changed = entry["is_changed"]
                 target.passed_s = entry["passed_s"]
                 target.tests = dict(entry["devices"])
         return target
 
     def _device_results(self, name: str) -> Iterator[tuple[str, DeviceResult]]:
         """Yield each device that this node has queried about the node *name*, with its result."""
-        known, power = self._fencer.known, self._fencer.power
+        known = self._fencer.known
+        power = self._fencer.power
         faults: dict[str, QueryResult] = {
             id: OFF if fault == "off" else NO_RESPONSE
             for id, node, fault in power.faults
@@ -229,7 +242,8 @@ class FenceEvidence(MemberPart):
         return {node.id: {address.host for address in node.addresses} for node in nodes}
 
     def _detect_address_changes(self, now: Now) -> None:
-        before, self._hosts = self._hosts, self._read_hosts()
+        before = self._hosts
+        self._hosts = self._read_hosts()
         for id, hosts in self._hosts.items():
             if id in before and hosts.isdisjoint(before[id]):
                 self._readdressed_s[id] = now.wall_s

@@ -24,14 +24,17 @@ def fencing_facts(
     broken_devices: Collection[str],
 ) -> FencingFacts:
     """Return the facts about the fencing of *target* by the online *members* (names by id)."""
-    name, devices, nodes = state.name_of(target), known.devices, state.node_table.nodes
+    name = state.name_of(target)
+    devices = known.devices
+    nodes = state.node_table.nodes
 
     def has_passed_check(device: Device, member: int) -> bool:
         newest = nodes[member].history.newest(device.id)
         return newest is not None and newest.task != "stop" and not newest.rc
 
     def device_facts(device: Device) -> FenceDeviceFacts:
-        metadata, unusable = known.metadata_of(device.id), known.unusable_for(device, name)
+        metadata = known.metadata_of(device.id)
+        unusable = known.unusable_for(device, name)
         may_report_power = metadata is None or cuts_power(device, metadata, name)
         candidates = () if may_report_power else members
         return FenceDeviceFacts(

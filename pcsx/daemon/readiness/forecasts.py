@@ -51,10 +51,14 @@ class Forecasts(MemberPart):
         job_ids: Callable[[EventHandler], Iterator[int]],
         is_idle: Callable[[], bool],
     ) -> None:
-        self._cluster_state, self._own_report, self._is_idle = cluster_state, own_report, is_idle
+        self._cluster_state = cluster_state
+        self._own_report = own_report
+        self._is_idle = is_idle
         self._jobs = job_ids(self._publish_forecast)
         self._due_ms: int | None = None
-        self._job, self._basis, self._began_ms = 0, "", 0
+        self._job = 0
+        self._basis = ""
+        self._began_ms = 0
         """The last job, its basis and its start. The job is 0 once it has finished."""
         self._is_outdated = False
         """Whether the state has changed since the job under way began."""
@@ -88,7 +92,8 @@ class Forecasts(MemberPart):
 
     def tick(self, now: Now) -> list[Effect]:
         """Start a forecast. It replaces a running one whose basis is outdated."""
-        state, self._due_ms = self._cluster_state, None
+        state = self._cluster_state
+        self._due_ms = None
         if not (state.in_charge and state.quorum.quorate and self._is_idle()):
             return []
         basis = forecast_basis(state)
@@ -96,20 +101,27 @@ class Forecasts(MemberPart):
             self._is_outdated = bool(self._job)
             self._due_ms = None if self._job else self._pause_until_ms
             return []
-        self._job, self._basis, self._began_ms = next(self._jobs), basis, now.ms
+        self._job = next(self._jobs)
+        self._basis = basis
+        self._began_ms = now.ms
         failed_checks = tuple(find_failing_starts(readiness_of(state)))
         return [Forecast(self._job, state.document, now.wall, failed_checks, self._last_result)]
 
     def _publish_forecast(self, event: LossesSimulated, now: Now) -> list[Effect]:
         if event.job != self._job:
             return []
-        self._job, self._pause_until_ms = 0, now.ms + PAUSE_FACTOR * (now.ms - self._began_ms)
+        self._job = 0
+        self._pause_until_ms = now.ms + PAUSE_FACTOR * (now.ms - self._began_ms)
         if self._is_outdated:
             self._is_outdated = False
             self._schedule_forecast(now)
         if isinstance(event.result, PcsxError):
-            self._last_result, forecast, fault = None, NO_FORECAST, str(event.result)
+            self._last_result = None
+            forecast = NO_FORECAST
+            fault = str(event.result)
         else:
-            self._last_result, forecast, fault = event.result, event.result.forecast, ""
+            self._last_result = event.result
+            forecast = event.result.forecast
+            fault = ""
         report = ForecastReport(**forecast, basis=self._basis, edition=EDITION, fault=fault)
         return self._own_report.send({FORECAST: encoded(report)}, now)

@@ -49,7 +49,9 @@ class LocalFaults:
     """Reports the faults to all members, and logs when each begins and ends."""
 
     def __init__(self, cluster_state: ClusterState, ring: Ring, own_report: OwnReport) -> None:
-        self._cluster_state, self._ring, self._own_report = cluster_state, ring, own_report
+        self._cluster_state = cluster_state
+        self._ring = ring
+        self._own_report = own_report
         self._since_ms: dict[_Fault, int] = {}
         """When each present fault began, including those that are too recent to report."""
         self._reported: list[_Fault] = []
@@ -61,7 +63,8 @@ class LocalFaults:
 
         It also asks the heart for link statistics, which arrive in `check_links`.
         """
-        state, log = self._cluster_state, self._ring.log
+        state = self._cluster_state
+        log = self._ring.log
         is_witness_down = log.voters.has_witness and not log.witness_reachable
         effects = self._update_faults(
             "witness", [_Fault("witness")] if is_witness_down else [], now
@@ -74,7 +77,9 @@ class LocalFaults:
         """Find the bad links in the heartbeat statistics of the *peers*, which are by node id."""
         state = self._cluster_state
         timers = state.config.timers
-        previous, self._qualities = self._qualities, {}  # keep only the links that are still up
+        # keep only the links that are still up
+        previous = self._qualities
+        self._qualities = {}
         faults: dict[_Kind, list[_Fault]] = {"links": [], "narrow": [], "lossy": []}
         for id in filter(state.is_online, state.members):
             peer = state.name_of(id)
@@ -105,7 +110,8 @@ class LocalFaults:
         lasting = sorted(
             fault for fault, since in self._since_ms.items() if now.ms - since >= MIN_DURATION_MS
         )
-        before, self._reported = self._reported, lasting
+        before = self._reported
+        self._reported = lasting
         if lasting == before:
             return []
         begun_or_ended = set(before).symmetric_difference(lasting)

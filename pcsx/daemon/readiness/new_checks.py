@@ -44,8 +44,10 @@ class NewChecks(MemberPart):
         member_port: MemberPort,
         logged_index: int,
     ) -> None:
-        self._cluster_state, self._proposals = cluster_state, proposals
-        self._member_port, self._logged_index = member_port, logged_index
+        self._cluster_state = cluster_state
+        self._proposals = proposals
+        self._member_port = member_port
+        self._logged_index = logged_index
         self._checks = _recovering_checks(cluster_state.ledger.replica.cib)
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
@@ -63,7 +65,8 @@ class NewChecks(MemberPart):
 
     def _on_cib_changed(self, news: CibApplied, now: Now) -> list[Effect]:
         state = self._cluster_state
-        before, self._checks = self._checks, _recovering_checks(state.ledger.replica.cib)
+        before = self._checks
+        self._checks = _recovering_checks(state.ledger.replica.cib)
         # A replayed change is not new. Its check would lose the protection that it has earned.
         if not state.leading or state.ledger.index <= self._logged_index:
             return []

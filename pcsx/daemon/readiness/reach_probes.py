@@ -86,7 +86,8 @@ class ReachProbes(MemberPart):
         own_report: OwnReport,
         stream_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
-        self._cluster_state, self._own_report = cluster_state, own_report
+        self._cluster_state = cluster_state
+        self._own_report = own_report
         self._stream_ids = stream_ids(self._on_stream)
         self._endpoints: Mapping[str, Endpoint] = {}
         self._probes: dict[str, _Probe] = {}
@@ -108,7 +109,8 @@ class ReachProbes(MemberPart):
 
     def use_endpoints(self, endpoints: Mapping[str, Endpoint], now: Now) -> None:
         """Store the *endpoints* that the readiness checks have found, and probe the new ones."""
-        known, self._endpoints = self._endpoints, endpoints
+        known = self._endpoints
+        self._endpoints = endpoints
         self._probes = {id: probe for id, probe in self._probes.items() if id in endpoints}
         self._probes |= {id: _Probe(now.ms) for id in endpoints if endpoints[id] != known.get(id)}
         self._probes |= {id: _Probe(now.ms) for id in self._reported - endpoints.keys()}
@@ -215,7 +217,8 @@ class ReachProbes(MemberPart):
 
     def _judge(self, id: str) -> AgentHealth:
         """Return the health of the virtual IP *id* on this node."""
-        state, endpoint = self._cluster_state, self._endpoints[id]
+        state = self._cluster_state
+        endpoint = self._endpoints[id]
         if not all(map(state.node_table.nodes[state.me].history.is_running, endpoint.resources)):
             return AgentHealth()  # the status already has a better reason
         verdicts = {n: v for n, v in self._read_verdicts(id).items() if v.holder == str(state.me)}
@@ -247,6 +250,8 @@ class ReachProbes(MemberPart):
             attributes = {_VERDICT + id: "" if is_own else self._format_verdict(id, probe)}
             if not (is_own or probe.has_reached):
                 attributes[REACHED] = f"{id} {probe.holder} {now.ms}"
-            probe.attempts, probe.has_reached, probe.due_ms = 0, True, now.ms + INTERVAL_MS
+            probe.attempts = 0
+            probe.has_reached = True
+            probe.due_ms = now.ms + INTERVAL_MS
             effects += self._report(id, attributes, now)
         return effects

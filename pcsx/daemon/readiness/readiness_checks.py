@@ -67,7 +67,9 @@ class ReadinessChecks(MemberPart):
         probes: ReachProbes,
     ) -> None:
         self._probes = probes
-        self._cluster_state, self._local, self._own_report = cluster_state, local, own_report
+        self._cluster_state = cluster_state
+        self._local = local
+        self._own_report = own_report
         self._jobs = job_ids(self._finish_round)
         self._due_ms: int | None = None
         self._roles_settled_ms = 0
@@ -157,7 +159,8 @@ class ReadinessChecks(MemberPart):
 
         This is no round, and publishes nothing. Above `FRESH_MAX` resources, it uses the cache.
         """
-        host, present = self._local.executor.host, self.runs.activity()
+        host = self._local.executor.host
+        present = self.runs.activity()
         # A precheck reads from the runs which address each virtual IP holds.
         activity = Activity(present.active, runs=present.runs if resources else {})
         cache = self._check_cache
@@ -191,21 +194,27 @@ class ReadinessChecks(MemberPart):
     def check_soon(self, now: Now) -> list[Effect]:
         """Begin a round shortly, because the configuration or an interface has changed."""
         if not self._next_round_clients:
-            self._due_ms, self._has_config_changed = now.ms + DELAY_MS, True
+            self._due_ms = now.ms + DELAY_MS
+            self._has_config_changed = True
         return []
 
     def tick(self, now: Now) -> list[Effect]:
         """Begin a round."""
-        state, self._due_ms = self._cluster_state, None
+        state = self._cluster_state
+        self._due_ms = None
         # In a full round, the cached results of recent checks are not reused.
         if now.ms >= self._full_round_ms:
             self._full_round_ms = now.ms + FULL_CHECK_INTERVAL_MS
             self._check_cache = replace(self._check_cache, recent_results={})
         self._running_checksum = readiness_basis(state.ledger.replica.cib)
-        self._round_clients, self._next_round_clients = self._next_round_clients, []
-        self._has_config_changed, self._changed_resources = False, set()
-        host, activity = self._local.executor.host, self.runs.activity()
-        job, is_awaited = next(self._jobs), bool(self._round_clients)
+        self._round_clients = self._next_round_clients
+        self._next_round_clients = []
+        self._has_config_changed = False
+        self._changed_resources = set()
+        host = self._local.executor.host
+        activity = self.runs.activity()
+        job = next(self._jobs)
+        is_awaited = bool(self._round_clients)
         return [
             CheckStarts(
                 job, self._read_cib, now.wall, host, self._check_cache, is_awaited, activity
@@ -235,7 +244,9 @@ class ReadinessChecks(MemberPart):
         self._is_retry = may_be_false and not self._is_retry
         if self._is_retry:
             self._next_round_clients = self._round_clients + self._next_round_clients
-            self._due_ms, self._round_clients, self._running_checksum = now.ms, [], None
+            self._due_ms = now.ms
+            self._round_clients = []
+            self._running_checksum = None
             return effects
         report["basis"] = self._running_checksum or ""
         name = str(self._cluster_state.name)
@@ -253,6 +264,8 @@ class ReadinessChecks(MemberPart):
             interval_ms = QUICK_CHECK_INTERVAL_MS if is_ready else RETRY_MS
             interval_ms = min(interval_ms, self._recovery.recheck_ms(now.wall_s) or interval_ms)
             self._due_ms = min(self._full_round_ms, now.ms + interval_ms)
-        clients, self._round_clients, self._running_checksum = self._round_clients, [], None
+        clients = self._round_clients
+        self._round_clients = []
+        self._running_checksum = None
         reply = result if isinstance(result, PcsxError) else report
         return effects + [effect for answer in clients for effect in answer(reply, True)]

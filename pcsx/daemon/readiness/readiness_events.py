@@ -36,8 +36,10 @@ class ReadinessEvents(MemberPart):
         facts: Callable[[], ReadinessFacts],
         is_idle: Callable[[], bool],
     ) -> None:
-        self._cluster_state, self._history_writer = cluster_state, history_writer
-        self._facts, self._is_idle = facts, is_idle
+        self._cluster_state = cluster_state
+        self._history_writer = history_writer
+        self._facts = facts
+        self._is_idle = is_idle
         self._check_ms = 0
         self._last_task: EventTask | None = None
         """The event that was missing from the history at the last check, if any."""
@@ -87,5 +89,6 @@ class ReadinessEvents(MemberPart):
         """Record a change of failover readiness."""
         self._check_ms = now.ms + CHECK_MS
         task, reason = self._pending_event() if self._is_idle() else (None, "")
-        before, self._last_task = self._last_task, task
+        before = self._last_task
+        self._last_task = task
         return self._history_writer.record(task, reason, "", now) if task and task == before else []

@@ -39,9 +39,11 @@ def readiness_facts(
 ) -> ReadinessFacts:
     """Return the inputs of `readiness.verdict`. *known* has the fence devices in use."""
     recovery = _recovery_facts(cluster_state, takeover)
-    losses, names = LossAnalysis(recovery), recovery.names
+    losses = LossAnalysis(recovery)
+    names = recovery.names
     members = {id: names[id] for id in recovery.faults}
-    forecast, reports = forecast_of(cluster_state), readiness_of(cluster_state)
+    forecast = forecast_of(cluster_state)
+    reports = readiness_of(cluster_state)
     power_faults = [*device_faults(cluster_state)]
     all_names = {*names.values(), *(node.name for node in cluster_state.config.nodes)}
     shared = find_shared_switches(known.devices, all_names)
@@ -99,7 +101,9 @@ def _has_services(cib: Cib) -> bool:
 def _unhealthy(state: ClusterState, id: int) -> tuple[dict[str, str], dict[str, HealthFields]]:
     """Return the agents' warnings and errors on the node *id*, and their fields, by resource."""
     node = state.node_table.nodes[id]
-    all_fields, lines, fields = fields_in(node.attributes), {}, {}
+    all_fields = fields_in(node.attributes)
+    lines = {}
+    fields = {}
     for instance, line in lines_in(node.attributes).items():
         health = AgentHealth.from_line(line, all_fields.get(instance))
         if health.severity and node.history.may_run(instance):
@@ -126,7 +130,8 @@ def _remote_machines(cluster_state: ClusterState) -> Iterator[int]:
 
 def _recovery_facts(state: ClusterState, takeover: Takeover) -> RecoveryFacts:
     members = [id for id in state.members if state.is_shown_online(id)]
-    voters, nodes = Voters(state.config), state.node_table.nodes
+    voters = Voters(state.config)
+    nodes = state.node_table.nodes
 
     def needs_confirmation(id: int) -> bool:
         if state.declarations.covers_all_services:

@@ -78,8 +78,11 @@ class ServiceObservers(MemberPart):
         member_port: MemberPort,
         job_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
-        self._cluster_state, self._local, self._own_report = cluster_state, local, own_report
-        self._member_port, self._job_ids = member_port, job_ids
+        self._cluster_state = cluster_state
+        self._local = local
+        self._own_report = own_report
+        self._member_port = member_port
+        self._job_ids = job_ids
         self._watches: dict[str, _Watch] = {}
 
     @property
@@ -105,7 +108,8 @@ class ServiceObservers(MemberPart):
         return []
 
     def _on_operation(self, sender: int, finished: OperationFinished, now: Now) -> list[Effect]:
-        record, id = finished.record, finished.record.resource
+        record = finished.record
+        id = finished.record.resource
         if record.agent not in ADAPTERS or (record.interval_ms and not failed(record)):
             return []
         if sender != self._cluster_state.me:
@@ -114,8 +118,10 @@ class ServiceObservers(MemberPart):
                 watch.primaries |= self._track_primaries(id)
             return []
         watch = self._watches.setdefault(id, _Watch())
-        watch.due_ms, watch.is_outdated = 0, True
-        watch.trusted_until_ms, watch.monitor_fault = 0, ""
+        watch.due_ms = 0
+        watch.is_outdated = True
+        watch.trusted_until_ms = 0
+        watch.monitor_fault = ""
         return self._publish(id, _UNKNOWN, now)
 
     def review_exit(self, exited: ChildExited, now: Now) -> list[Effect]:
@@ -124,7 +130,8 @@ class ServiceObservers(MemberPart):
         watch = self._watches.get(order.resource) if order else None
         if order and watch and order.interval_ms and order.task == "monitor":
             outcome = outcome_of(order.agent[0], order.task, exited.exit)
-            code, expected = plain(outcome.rc), order.target_rc or OK
+            code = plain(outcome.rc)
+            expected = order.target_rc or OK
             # A second primary is never excused. A signal is usually the executor's own.
             is_final = code in (RUNNING_PROMOTED, FAILED_PROMOTED) and expected == OK
             is_final = is_final or outcome.status is OperationStatus.ERROR
@@ -132,7 +139,8 @@ class ServiceObservers(MemberPart):
                 watch.monitor_fault = ""
             elif now.ms < watch.trusted_until_ms:
                 watch.failed_exits.append((exited, order))
-                watch.due_ms, watch.is_outdated = 0, True
+                watch.due_ms = 0
+                watch.is_outdated = True
                 return []
         return self._member_port.run(exited, now)
 
@@ -142,13 +150,15 @@ class ServiceObservers(MemberPart):
         for id, watch in [*self._watches.items()]:
             if watch.is_running or watch.due_ms > now.ms:
                 continue
-            watch.due_ms, watch.is_outdated = now.ms + INTERVAL_MS, False
+            watch.due_ms = now.ms + INTERVAL_MS
+            watch.is_outdated = False
             if invocation := self._build_invocation(id, watch):
                 watch.is_running = True
                 on_exit = partial(self._on_observed, id, self._track_primaries(id))
                 effects.append(Spawn(next(self._job_ids(on_exit)), invocation))
                 continue
-            watch.trusted_until_ms, is_active = 0, self._local.history.may_run(id)
+            is_active = self._local.history.may_run(id)
+            watch.trusted_until_ms = 0
             # An agent that has taken the service over reports for itself.
             last = self._local.history.newest(id)
             is_handed_over = last is not None and last.agent not in ADAPTERS
@@ -161,7 +171,8 @@ class ServiceObservers(MemberPart):
 
     def _build_invocation(self, id: str, watch: _Watch) -> Invocation | None:
         """Return the call of the adapter; None unless the instance is running in a known role."""
-        executor, role = self._local.executor, steady_role(self._local.history, id)
+        executor = self._local.executor
+        role = steady_role(self._local.history, id)
         order = executor.active.get(id)
         if role is None or order is None or order.agent not in ADAPTERS:
             return None
@@ -226,7 +237,8 @@ class ServiceObservers(MemberPart):
 
     def _release_exits(self, watch: _Watch, now: Now) -> list[Effect]:
         """Pass the failed monitors to the executor; as successful, if the instance serves."""
-        held, watch.failed_exits = watch.failed_exits, []
+        held = watch.failed_exits
+        watch.failed_exits = []
         effects: list[Effect] = []
         for exited, order in held:
             if now.ms < watch.trusted_until_ms:

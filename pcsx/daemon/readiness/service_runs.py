@@ -32,7 +32,8 @@ class ServiceRuns:
         active = frozenset(map(_configured_id, (*history.active, *self._local.executor.active)))
         probed = frozenset(map(_configured_id, history.resources))
         running = frozenset(map(_configured_id, filter(history.is_running, history.resources)))
-        passed_s, reached_s = dict(self._passed_s), dict(self._reached_s)
+        passed_s = dict(self._passed_s)
+        reached_s = dict(self._reached_s)
         return Activity(active, probed, dict(self._runs), passed_s, running, reached_s)
 
     def record_operation(self, record: OpRecord, wall_s: int) -> str:
@@ -71,7 +72,8 @@ class ServiceRuns:
         has_result = False
         for name, result in attributes:
             if name.startswith(RESULT_PREFIX) and result in (HOLDS, FAILS):
-                self._passed_s[name], has_result = wall_s if result == HOLDS else 0, True
+                self._passed_s[name] = wall_s if result == HOLDS else 0
+                has_result = True
         return has_result
 
     def record_reach(self, attributes: Pairs, me: int, wall_s: int) -> bool:

@@ -27,7 +27,8 @@ class StartRecovery:
         """Return the attributes that change, because *report* no longer has a resource's fault."""
         if report["fault"]:
             return {}  # nothing was checked
-        passing, self._failing = self._failing - report["faults"].keys(), set(report["faults"])
+        passing = self._failing - report["faults"].keys()
+        self._failing = set(report["faults"])
         return {
             attribute: failures._replace(is_ready=True).value
             for attribute, id, failures in self._failed_starts()

@@ -107,8 +107,11 @@ class Containers:
         numbers: Numbers,
         boot: Boot,
     ) -> None:
-        self._facts, self._host_node, self._sees_lease = facts, own, sees_lease
-        self._numbers, self._boot = numbers, boot
+        self._facts = facts
+        self._host_node = own
+        self._sees_lease = sees_lease
+        self._numbers = numbers
+        self._boot = boot
         self._running: dict[str, _Container] = {}
         """The containers by the name of their node."""
         self._newly_started: set[str] = set()
@@ -145,7 +148,8 @@ class Containers:
         remote = self._facts.named(name)
         if remote is None or remote.key:  # a node with a key runs its own daemon
             return None
-        host, command = self._host_node.executor.host, spawn.invocation
+        host = self._host_node.executor.host
+        command = spawn.invocation
         if order.task in ("start", "stop"):
             self._forget_attributes(name)
             self._handled.add(order.resource)
@@ -191,7 +195,8 @@ class Containers:
 
     def _save_changed_attributes(self, hosted: _Container) -> None:
         if hosted.local.carryover.is_changed:
-            hosted.local.carryover.is_changed, self._host_node.carryover.is_changed = False, True
+            hosted.local.carryover.is_changed = False
+            self._host_node.carryover.is_changed = True
 
     def _serve_tools(
         self,
@@ -259,10 +264,8 @@ class Containers:
 
     def _start(self, child: int, order: ActionOrder, now: Now) -> list[ConnectionEffect]:
         container_id = dict(order.meta).get("container", "")
-        remote, container_order = (
-            self._facts.named(order.resource),
-            self._host_node.executor.active.get(container_id),
-        )
+        remote = self._facts.named(order.resource)
+        container_order = self._host_node.executor.active.get(container_id)
         is_probe = order.task == "monitor"
         if remote is None or container_order is None:
             host_name = self._host_node.executor.host.node
@@ -271,7 +274,8 @@ class Containers:
         old = self._running.pop(remote.name, None)
         last_boot, attributes = self._facts.last(remote)
         boot = Boot(last_boot + 1, self._boot.nonce)
-        engine, local = container_order.agent[2], self._local_node(remote)
+        engine = container_order.agent[2]
+        local = self._local_node(remote)
         hosted = _Container(
             remote, container_id, engine, local, boot, start=child, is_probe=is_probe
         )
@@ -343,7 +347,8 @@ class Containers:
     def _bring_online(
         self, hosted: _Container, process: int, event: ChildExited, now: Now
     ) -> list[ConnectionEffect]:
-        start, hosted.start = hosted.start, 0
+        start = hosted.start
+        hosted.start = 0
         return [
             Report(self._status(hosted, now)),
             ConnectionEnded(start, Exit(code=0, took_ms=event.exit.took_ms)),

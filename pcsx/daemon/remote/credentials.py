@@ -52,7 +52,8 @@ class RemoteCredentials:
         plain = json_object(data)
         config = RingConfig.from_bytes(str(plain["config"]).encode())
         fencing = plain.get("fencing") is not False
-        index, boot = natural(plain["index"]), natural(plain["boot"])
+        index = natural(plain["index"])
+        boot = natural(plain["boot"])
         return cls(
             str(plain["name"]), config, index, boot, fencing, plain.get("left_running") is True
         )

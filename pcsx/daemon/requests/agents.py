@@ -139,7 +139,8 @@ def test_alert(context: RequestContext, request: TestAlert, now: Now) -> list[Ef
 
             def on_exit(exited: ChildExited, called: AlertRecipient = recipient) -> list[Effect]:
                 deliveries.append(_delivery(called.recipient, called.path, exited.exit))
-                exited_at, is_last = context.life_cycle.now, len(deliveries) == len(matching)
+                exited_at = context.life_cycle.now
+                is_last = len(deliveries) == len(matching)
                 fault_effects = (
                     []
                     if member.gone
@@ -149,7 +150,8 @@ def test_alert(context: RequestContext, request: TestAlert, now: Now) -> list[Ef
                     context.ok({"node": name, "told": deliveries}) if is_last else []
                 )
 
-            host, cluster = context.life_cycle.host, member.cluster_state.config.name
+            host = context.life_cycle.host
+            cluster = member.cluster_state.config.name
             invocation = (
                 message_invocation(recipient, sample_message(cluster, name, wall_ms(now)), host)
                 if recipient.is_bundled

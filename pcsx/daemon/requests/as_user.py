@@ -17,7 +17,9 @@ def unwrap_request(message: dict[str, object], caller: Caller) -> tuple[dict[str
     """Return the request in *message* and the caller whose rights apply; raise `ValueError`."""
     if message.get("do") != AS_USER:
         return message, caller
-    request, user, groups = message.get("request"), message.get("user"), message.get("groups", [])
+    request = message.get("request")
+    user = message.get("user")
+    groups = message.get("groups", [])
     if not isinstance(request, dict) or not isinstance(groups, list) or len(groups) > _GROUPS_MAX:
         raise ValueError(f"{AS_USER} requires a request, a user and a list of groups")
     for name in (user, *groups):

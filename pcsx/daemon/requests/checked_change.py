@@ -35,7 +35,8 @@ def when_checked(
 
     The result is a new `Change`, or `ChangeCommitted` if there is nothing left to commit.
     """
-    member, subject = context.member, context.subject
+    member = context.member
+    subject = context.subject
     old = member.ledger.replica.tip
     if not (uses_xpath(old, subject) or b"xpath" in proposal.patch):
         with reading_input():  # `judge` changes the replica only in its last step

@@ -134,7 +134,8 @@ def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:
     That is the case on a node that has had no contact with a leader since it started. A node that
     lost its log has no CIB to show.
     """
-    cluster_state, ring = context.member.cluster_state, context.member.ring
+    cluster_state = context.member.cluster_state
+    ring = context.member.ring
     if not ring.log.caught_up and ring.log.status(now).role == "amnesiac":
         text = (
             "this node has not caught up yet: it lost its copy of the replicated log, and is "
@@ -262,7 +263,8 @@ def confirm(context: RequestContext, request: Confirm, now: Now) -> list[Effect]
 
 
 def _may_write_everything(context: RequestContext) -> bool:
-    cib, document = context.member.ledger.replica.cib, context.member.cluster_state.document
+    cib = context.member.ledger.replica.cib
+    document = context.member.cluster_state.document
     try:
         require_right(cib, document, WRITE, context.request.do, context.subject)
     except NotAuthorised:
@@ -380,7 +382,8 @@ def wait(context: RequestContext, request: WaitIdle, now: Now) -> list[Effect]:
     """Report progress until the cluster is idle or the timeout expires."""
 
     def serve(member: Member) -> list[Effect]:
-        until_ms, settled_ms = now.ms + request.timeout_ms, now.ms + SETTLE_MS
+        until_ms = now.ms + request.timeout_ms
+        settled_ms = now.ms + SETTLE_MS
         member.idle_waiters.add(IdleWaiter(context.answer, until_ms, settled_ms))
         return []
 

@@ -36,7 +36,8 @@ def show_suite(context: RequestContext, _request: CipherStatus, now: Now) -> lis
 
 
 def _describe(member: Member) -> CipherReply:
-    config, is_leading = member.cluster_state.config, member.cluster_state.leading
+    config = member.cluster_state.config
+    is_leading = member.cluster_state.leading
     return {
         "suite": config.suite.value,
         "algorithms": config.suite.algorithms,

@@ -165,7 +165,8 @@ def _stop_absent(
 
 def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]:
     """Start this node or others. Nodes that are not in the ring are contacted over TCP."""
-    life_cycle, force = context.life_cycle, request.force
+    life_cycle = context.life_cycle
+    force = request.force
     if not request.nodes:
         return life_cycle.start(context.answer, now, force=force)
     result: NodeAnswers = {}
@@ -177,10 +178,12 @@ def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]
         return [] if awaited - set(result) else list(context.answer({"nodes": result}, True))
 
     effects: list[Effect] = []
-    member, offline = life_cycle.member, []
+    member = life_cycle.member
+    offline = []
     forwarded = json.dumps(NodeStart().to_json()).encode()
     for name in sorted(awaited):
-        target, on_reply = _find_node(context, name), partial(_collect_answer, name, answer)
+        target = _find_node(context, name)
+        on_reply = partial(_collect_answer, name, answer)
         if life_cycle.is_me(target):
             effects += life_cycle.start(on_reply, now, force=force)
         elif member is not None and target.id in member.cluster_state.members:

@@ -103,7 +103,8 @@ class RequestContext:
                     "To discard this node's state and join that cluster, run: pcsx cluster rejoin"
                 )
             elif self.life_cycle.is_clone:
-                reason, advice = self.life_cycle.rejection_reason, CLONE_HINT
+                reason = self.life_cycle.rejection_reason
+                advice = CLONE_HINT
             elif self.life_cycle.rejection_reason:
                 reason = self.life_cycle.rejection_reason
                 advice = (

@@ -99,7 +99,8 @@ def group_reply_callback(sent: events.Requested) -> ServiceReplyCallback:
 
 def surely_may_send(member: Member, caller: events.Caller) -> bool:
     """Return whether *caller* may send to process groups; False if that depends on an XPath."""
-    cib, subject = member.ledger.replica.cib, Subject.of_account(caller.user, caller.groups)
+    cib = member.ledger.replica.cib
+    subject = Subject.of_account(caller.user, caller.groups)
     if uses_xpath(cib, subject):
         return False
     try:
@@ -125,7 +126,9 @@ class RequestDispatch:
 
     def requested(self, event: events.Requested, now: Now) -> list[Effect]:
         """Serve a request of a local client."""
-        client, id, caller = event.client, event.id, event.caller
+        client = event.client
+        id = event.id
+        caller = event.caller
         if event.request.__class__ is GroupSend and self._life_cycle.member is not None:
             return self._send_to_group(event, event.request, self._life_cycle.member, now)
 
@@ -169,7 +172,8 @@ class RequestDispatch:
         return None
 
     def _subject_of(self, caller: events.Caller) -> Subject:
-        node, member = None, self._life_cycle.member
+        node = None
+        member = self._life_cycle.member
         if caller.container:
             node = AskingNode(caller.container, is_container=True)
             if member is not None:
@@ -180,7 +184,8 @@ class RequestDispatch:
         self, event: events.Requested, request: GroupSend, member: Member, now: Now
     ) -> list[Effect]:
         """Serve a process group message, which needs no `RequestContext`."""
-        answer, effects = group_reply_callback(event), member.publish_cib_changes(now)
+        answer = group_reply_callback(event)
+        effects = member.publish_cib_changes(now)
         subject = Subject.of_account(event.caller.user, event.caller.groups)
 
         def send(_: Now) -> list[Effect]:
@@ -215,7 +220,9 @@ class RequestDispatch:
 
     def forwarded(self, effect: ServeForward, now: Now) -> list[Effect]:
         """Serve a request that another member forwarded for its client."""
-        node, forward, member = effect.node, effect.forward, self._life_cycle.member
+        node = effect.node
+        forward = effect.forward
+        member = self._life_cycle.member
         if member is None:
             return []
 
@@ -229,7 +236,8 @@ class RequestDispatch:
                 text[AGAIN] = True
             return member.forwards.answer(node, forward, text, self._life_cycle.now, last=last)
 
-        subject, origin = Subject.from_text(forward.caller), member.cluster_state.name_of(node)
+        subject = Subject.from_text(forward.caller)
+        origin = member.cluster_state.name_of(node)
         context = RequestContext(
             self.node_port, _UNPARSED, subject, answer, was_forwarded=True, origin=origin
         )
@@ -302,7 +310,8 @@ class RequestDispatch:
                 )
 
             if member and member is self._life_cycle.member and isinstance(error, NotAuthorised):
-                state, subject = member.cluster_state, context.subject
+                state = member.cluster_state
+                subject = context.subject
                 if may_be_safeguard(request, state.ledger.replica.cib, subject):
                     check = partial(as_safeguard, request, state, subject, now.wall)
                     return context.in_child(check, on_checked)
@@ -313,7 +322,8 @@ class RequestDispatch:
 
     def _if_allowed(self, subject: Subject, request: UncheckedRequest, now: Now) -> list[Effect]:
         """Serve *request* if *subject* is permitted: at once, or after a child has checked it."""
-        cib, member = self._life_cycle.last_cib, self._life_cycle.member
+        cib = self._life_cycle.last_cib
+        member = self._life_cycle.member
 
         def serve(later: Now, *, is_checked: bool = True) -> list[Effect]:
             try:
@@ -344,7 +354,8 @@ class RequestDispatch:
         check_remote_request(request, subject)
         check_observer_request(request, subject)
         _, right = TABLE[type(request)]
-        member, cib = self._life_cycle.member, self._life_cycle.last_cib
+        member = self._life_cycle.member
+        cib = self._life_cycle.last_cib
         if member is None and not self._life_cycle.cluster:
             return OPEN
         return OPEN if cib is not None and is_for_own_resource(request, subject, cib) else right

@@ -46,7 +46,8 @@ _COMMANDS: Final[dict[type, Callable[[Any], list[str]]]] = {
 @reporting
 def events(context: RequestContext, request: ask.GetEvents, _now: Now) -> HistoryPage:
     """Return a page of the event history, the newest event first."""
-    state, history = context.member.cluster_state, context.member.history_writer.history
+    state = context.member.cluster_state
+    history = context.member.history_writer.history
     matching = (
         event
         for event in reversed(history.events.values())
@@ -71,13 +72,15 @@ def events(context: RequestContext, request: ask.GetEvents, _now: Now) -> Histor
 
 def record_when_done(context: RequestContext) -> None:
     """Arrange for the request of *context* to be recorded, if it is in `_COMMANDS` and succeeds."""
-    command_line, answer = _COMMANDS.get(type(context.request)), context.answer
+    command_line = _COMMANDS.get(type(context.request))
+    answer = context.answer
     if command_line is None or context.was_forwarded or context.user == DAEMON:
         return
     text = " ".join(filter(None, command_line(context.request)))
 
     def record_and_reply(reply: Mapping[str, object] | PcsxError, last: bool) -> list[Effect]:
-        member, effects = context.life_cycle.member, answer(reply, last)
+        member = context.life_cycle.member
+        effects = answer(reply, last)
         if not (
             text and last and member and isinstance(reply, dict) and reply.get("changed", True)
         ):

@@ -146,7 +146,8 @@ def _confirm_alone(context: RequestContext, request: ConfirmFence, now: Now) -> 
     """
     member = context.member
     target = member.ring.log.solo.target  # the id and boot of the lost node, or None
-    solo, node = member.cluster_state.solo, member.cluster_state.id_of(request.node)
+    solo = member.cluster_state.solo
+    node = member.cluster_state.id_of(request.node)
     if solo is not None and (solo.partner, solo.state) == (node, "started-alone"):
         text = f"this node started without {request.node}, which might have newer changes"
         return context.fail(NoQuorum(f"{text}. {force_new_advice([request.node])}"))
@@ -240,7 +241,8 @@ def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effe
                 if inquiry is not None:
                     waiting.setdefault(id, deque()).append((target, *inquiry))
         results: list[DeviceProbe] = []
-        name, devices = member.cluster_state.name, member.fences.fencer.known.devices
+        name = member.cluster_state.name
+        devices = member.fences.fencer.known.devices
 
         def query_next(id: str) -> list[Effect]:
             """Send the next query to device *id*; one at a time, because a BMC has few sessions."""

@@ -20,7 +20,8 @@ def require_safe_cleanup(state: ClusterState, request: Cleanup, ids: Collection[
     """Raise `Refused` if cleaning up *ids* loses a service that no other name would find."""
     if not state.options.stop_removed_resources:
         return  # `change/rules/deletions.py` refuses the new name instead
-    cib, nodes = state.ledger.replica.cib, state.node_table.nodes.values()
+    cib = state.ledger.replica.cib
+    nodes = state.node_table.nodes.values()
     configured = service_ids(cib)
     running = {id.partition(":")[0] for node in nodes for id in node.history.active}
     for node_name, record in _list_forgotten(state, request):

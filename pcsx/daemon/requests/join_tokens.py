@@ -78,7 +78,8 @@ def record(context: RequestContext, request: TokenRecord, now: Now) -> list[Effe
     """Commit a token that a member has created, as the leader."""
 
     def serve(member: Member) -> list[Effect]:
-        id, shared = bytes_of(request.id, "the token's id"), bytes_of(request.shared, "its secret")
+        id = bytes_of(request.id, "the token's id")
+        shared = bytes_of(request.shared, "its secret")
         fact = TokenMade(id, shared, request.until_s, context.user)
 
         def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:

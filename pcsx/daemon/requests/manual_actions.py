@@ -18,7 +18,8 @@ _CHANGING_TASKS: Final = ("start", "stop", "promote", "demote")
 
 def begin_manual_action(member: Member, request: RunAgent, now: Now) -> list[Effect]:
     """Tell the DC to start nothing beside *request*, if its resource has failed."""
-    nodes, id = member.cluster_state.node_table.nodes.values(), request.resource
+    nodes = member.cluster_state.node_table.nodes.values()
+    id = request.resource
     has_failed = any(START_FAILURES + id in node.attributes for node in nodes)
     if not has_failed or request.task not in _CHANGING_TASKS:
         return []
@@ -28,7 +29,8 @@ def begin_manual_action(member: Member, request: RunAgent, now: Now) -> list[Eff
 
 def end_manual_action(member: Member, request: RunAgent, rc: int, now: Now) -> list[Effect]:
     """Pause the retries. After a successful start, retry at once, so that the probes find it."""
-    id, attributes = request.resource, member.local.attributes
+    id = request.resource
+    attributes = member.local.attributes
     if member.gone or MANUAL_ACTION + id not in attributes or request.task not in _CHANGING_TASKS:
         return []
     is_started = request.task == "start" and rc == 0

@@ -62,7 +62,8 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
     """
 
     def serve(member: Member) -> list[Effect]:
-        id, key = bytes_of(request.token, "the token's id"), bytes_of(request.key, "the key", 32)
+        id = bytes_of(request.token, "the token's id")
+        key = bytes_of(request.key, "the key", 32)
         if _find_unfinished_join(member, member.ring.log.voters.newest, request.name, key) is None:
             if all(token.id != id for token in member.ledger.trust.valid(now.wall.timestamp())):
                 text = "the token has already been used, was revoked, or has expired"
@@ -77,10 +78,8 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
             unfinished = _find_unfinished_join(member, config, request.name, key)
             former_ids = []
             if unfinished is not None:
-                config, former_ids = (
-                    config_changes.without_node(config, request.name),
-                    [unfinished.id],
-                )
+                config = config_changes.without_node(config, request.name)
+                former_ids = [unfinished.id]
             config = config_changes.with_newcomer(
                 config, name=request.name, addresses=addresses, key=key, used=used_ids + former_ids
             )
@@ -391,7 +390,8 @@ def rotate_own(context: RequestContext, request: NodeKeyRotate, now: Now) -> lis
 def key_status(context: RequestContext, _request: KeyStatus, now: Now) -> dict[str, object]:
     """Return the state of the rotation of the cluster's key."""
     member = context.member
-    trust, config = member.ledger.trust, member.cluster_state.config
+    trust = member.ledger.trust
+    config = member.cluster_state.config
     is_preparing = trust.pending or member.keys.needs_rotation
     stage = "prepare" if is_preparing else "overlap" if trust.overlaps else "settled"
     waits: list[str] = []
@@ -453,7 +453,8 @@ def _check_not_fenced(member: Member) -> None:
 
     The new node may be that machine, or have its name and therefore its plug.
     """
-    cluster_state, fencings = member.cluster_state, member.ledger.fencings
+    cluster_state = member.cluster_state
+    fencings = member.ledger.fencings
     node_states = [
         node for id, node in cluster_state.node_table.nodes.items() if id in cluster_state.members
     ]

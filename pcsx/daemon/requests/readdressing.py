@@ -26,7 +26,8 @@ def update_without_quorum(
 
     Otherwise call *via_leader*, which makes the change in the usual way.
     """
-    member, contacts = context.member, context.node.contacts
+    member = context.member
+    contacts = context.node.contacts
     with_link_moved(member.ring.log.voters.newest, link, addresses)  # raises for invalid input
     stored = member.ring.log.voters.newest.node(member.me).addresses
 

@@ -87,6 +87,7 @@ def remote_node(cluster_state: ClusterState, node: int, container: str) -> Askin
 
 def container_node(cluster_state: ClusterState, name: str) -> AskingNode:
     """Return the origin of a request from the bundle node *name*."""
-    implied, cib = cluster_state.implied.get(name), cluster_state.ledger.replica.cib
+    implied = cluster_state.implied.get(name)
+    cib = cluster_state.ledger.replica.cib
     inside = members(cib, implied.resource) if implied is not None else ()
     return AskingNode(name, tuple(inside), is_container=True)

@@ -38,7 +38,8 @@ class RightsQueue:
     """The queued requests. *require* raises if a subject lacks a right; a child process runs it."""
 
     def __init__(self, owners: Owners, require: Callable[[Right, str, Subject], None]) -> None:
-        self._owners, self._require = owners, require
+        self._owners = owners
+        self._require = require
         self._being_checked: dict[Subject, list[UncheckedRequest]] = {}
         """The requests whose rights a child is checking now."""
         self._queued: dict[Subject, list[UncheckedRequest]] = {}

@@ -39,7 +39,8 @@ def as_safeguard(
     request: Request, state: ClusterState, subject: Subject, wall: datetime
 ) -> Request | None:
     """Return what to serve for *request*, or None if it is no safeguard. Run this in a child."""
-    cib, visible = state.ledger.replica.cib, readable(state.document(), subject)
+    cib = state.ledger.replica.cib
+    visible = readable(state.document(), subject)
     visible_ids = set(read.resource_ids(visible))
     match request:
         case LockAcquire(name) if name in LOCKS:

@@ -74,7 +74,8 @@ def change(context: RequestContext, request: TicketSet, now: Now) -> list[Effect
 
 def _with_fallback(context: RequestContext, fallback: UncommittedChange) -> ReplyCallback:
     """Return a reply callback that applies *fallback* if the change cannot be committed."""
-    member, answer = context.member, context.answer
+    member = context.member
+    answer = context.answer
 
     def on_reply(reply: Mapping[str, object] | PcsxError, last: bool) -> list[Effect]:
         if not isinstance(reply, NoQuorum) or member.gone or member.shutdown.leaving:

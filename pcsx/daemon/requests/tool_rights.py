@@ -48,7 +48,8 @@ class ReadableParts:
         # Without roles, the part depends only on the node's resources.
         key = Subject("root", node=replace(subject.node, name=""))
         if cib is not self._unfiltered or len(self._parts) >= _PARTS_MAX:
-            self._unfiltered, self._parts = cib, {}
+            self._unfiltered = cib
+            self._parts = {}
         if key not in self._parts:
             self._parts[key] = readable(cib, subject)
         return self._parts[key]
@@ -97,7 +98,8 @@ def visible(
             # A container sees no fencings: `tuple` is a function that returns none.
             fencings=tuple if subject.node.is_container else facts.fencings,
         )
-    cib, document = view.cib, view.document
+    cib = view.cib
+    document = view.document
     shown = set(primitives(cib))
     # The (node, resource) pairs whose history is readable. A clone instance `id:N` counts as `id`.
     histories = {

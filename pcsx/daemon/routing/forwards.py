@@ -46,8 +46,10 @@ class Forwards(MemberPart):
     def __init__(
         self, boot: Boot, cluster_state: ClusterState, proposals: Proposals, member_port: MemberPort
     ) -> None:
-        self._boot, self._cluster_state = boot, cluster_state
-        self._proposals, self._member_port = proposals, member_port
+        self._boot = boot
+        self._cluster_state = cluster_state
+        self._proposals = proposals
+        self._member_port = member_port
         self._ticket = boot.first_request
         self._waiting: dict[int, tuple[ReplyCallback, int, Boot | None]] = {}
         """By ticket: the reply callback, the serving member, and its boot."""
@@ -184,7 +186,8 @@ class Forwards(MemberPart):
     def end(self) -> list[Effect]:
         """Fail all pending requests, because this node is leaving the cluster."""
         effects = [*self._proposals.release(), *self.to_leader.end()]
-        pending, self._waiting = self._waiting, {}
+        pending = self._waiting
+        self._waiting = {}
         for answer, to, _ in pending.values():
             name = self._cluster_state.name_of(to)
             error = Failed(f"this node left the cluster before {name} could respond")

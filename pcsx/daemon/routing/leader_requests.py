@@ -52,7 +52,8 @@ class LeaderRequests:
 
     def __init__(self, cluster_state: ClusterState, send: Callable[..., list[Effect]]) -> None:
         """*send* is `Forwards.send`."""
-        self._cluster_state, self._forward = cluster_state, send
+        self._cluster_state = cluster_state
+        self._forward = send
         self._waiting: list[LeaderRequest] = []
         self._check_ms = 0
 
@@ -86,7 +87,8 @@ class LeaderRequests:
         if not self._waiting or now.ms < self._check_ms:
             return []
         self._check_ms = now.ms + CHECK_MS
-        waiting, self._waiting = self._waiting, []
+        waiting = self._waiting
+        self._waiting = []
         effects: list[Effect] = []
         for request in waiting:
             request.until_ms = request.until_ms or now.ms + LEADER_WAIT_MS
@@ -98,7 +100,8 @@ class LeaderRequests:
 
     def end(self) -> list[Effect]:
         """Fail all waiting requests, because this node is leaving the cluster."""
-        waiting, self._waiting = self._waiting, []
+        waiting = self._waiting
+        self._waiting = []
         error = NoQuorum(
             "this node left the cluster before a leader was elected; nothing was changed"
         )
@@ -128,10 +131,8 @@ class LeaderRequests:
         return leader if leader in cluster_state.members and leader != cluster_state.me else 0
 
     def _send(self, leader: int, request: LeaderRequest, now: Now) -> list[Effect]:
-        text, answer = (
-            json.dumps(request.request.to_json()).encode(),
-            partial(self._on_reply, request),
-        )
+        text = json.dumps(request.request.to_json()).encode()
+        answer = partial(self._on_reply, request)
         return self._forward(leader, text, request.caller, answer, now, straight=request.straight)
 
     def _on_reply(

@@ -161,7 +161,8 @@ class GroupService(Service):
 
     def fail_requests(self, error: PcsxError) -> list[Effect]:
         """End all clients' message streams with *error*."""
-        clients, self._clients = self._clients, {}
+        clients = self._clients
+        self._clients = {}
         answers = [answer for client in clients.values() for answer in client.groups.values()]
         return [effect for answer in answers for effect in answer(error, True)]
 
@@ -223,7 +224,8 @@ class GroupService(Service):
 
     def _report_changes(self, changes: list[groups.GroupChanged]) -> list[Effect]:
         """Report *changes* to the clients in each group."""
-        describe_process, effects = self._context.describe_process, list[Effect]()
+        describe_process = self._context.describe_process
+        effects = list[Effect]()
         for change in changes:
             update = {
                 "members": [describe_process(process) for process in change.members],

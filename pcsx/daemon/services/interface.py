@@ -46,7 +46,9 @@ class ServiceContext:
     """What the services share: this node's identity and view, and the undelivered requests."""
 
     def __init__(self, me: int, name_of: Callable[[int], str], multicast: Multicast) -> None:
-        self.me, self.name_of, self.multicast = me, name_of, multicast
+        self.me = me
+        self.name_of = name_of
+        self.multicast = multicast
         self.epoch = 0
         self.quorate = False
         self._ticket = 0
@@ -81,7 +83,8 @@ class ServiceContext:
 
     def fail_waiting(self, error: PcsxError) -> list[Effect]:
         """Answer all waiting requests with *error*."""
-        waiting, self._waiting = self._waiting, {}
+        waiting = self._waiting
+        self._waiting = {}
         return [effect for answer in waiting.values() for effect in answer(error, True)]
 
 

@@ -99,7 +99,8 @@ class LockService(Service):
         # The view may stay the same, and then only these messages free the locks on other members.
         freed = [Freed(name, client) for client, names in self._answers.items() for name in names]
         effects = self._report(self.table.quorum_lost())
-        answers_by_client, self._answers = self._answers, {}
+        answers_by_client = self._answers
+        self._answers = {}
         for client in answers_by_client.values():
             for name, answer in client.items():
                 text = f"the lock {name} cannot be granted now: quorum was lost"
@@ -130,7 +131,8 @@ class LockService(Service):
         *over* are the nodes that are known to have stopped, whose locks can be freed.
         """
         if self._is_lock_lost:
-            self._is_lock_lost, self.deadline_ms = False, now.ms + LOST_WAIT_MS
+            self._is_lock_lost = False
+            self.deadline_ms = now.ms + LOST_WAIT_MS
         may_grant = may_grant and self.deadline_ms is None
         return self._report(self.table.arbitrate(may_grant=may_grant, over=over))
 

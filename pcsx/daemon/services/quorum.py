@@ -53,5 +53,6 @@ class QuorumFeed(Service):
 
     def fail_requests(self, error: PcsxError) -> list[Effect]:
         """End all watches."""
-        watches, self._watches = self._watches, []
+        watches = self._watches
+        self._watches = []
         return [effect for _, answer in watches for effect in answer(error, True)]

@@ -151,7 +151,8 @@ class StoreService(Service):
 
     def fail_requests(self, error: PcsxError) -> list[Effect]:
         """End all watches."""
-        watches, self._watches = self._watches, []
+        watches = self._watches
+        self._watches = []
         return [effect for _, _, answer in watches for effect in answer(error, True)]
 
     def _write(self, key: str, kind: str, value: str, answer: ServiceReplyCallback) -> list[Effect]:

@@ -291,7 +291,8 @@ class ClusterState:
         node = self.node_table.nodes.get(id)
         if node is None or not node.is_shown or id not in self.members:
             return False
-        boots, boot = self.ledger.boots, node.boot.counter
+        boots = self.ledger.boots
+        boot = node.boot.counter
         # The resources of a boot that is over may already be running elsewhere.
         if boots.is_over(id, boot):
             return False
@@ -345,7 +346,8 @@ class ClusterState:
         """Return whether the other members would have no quorum if the node *id* were fenced."""
         if not self.quorum.quorate:
             return True
-        nodes, being_fenced = self.node_table.nodes, self.ledger.being_fenced
+        nodes = self.node_table.nodes
+        being_fenced = self.ledger.being_fenced
         boots = {
             member: nodes[member].boot.counter
             for member in self.members
@@ -473,11 +475,13 @@ class ClusterState:
         states: list[NodeStateRecord] = []
         remotes = self.ledger.remotes.entries if has_all_remotes else self.remotes
         # The order matters: `_configuration` updates `_bundles`.
-        configuration, bundles = self._configuration(remotes), self._bundles
+        configuration = self._configuration(remotes)
+        bundles = self._bundles
         if remotes:
             configuration = self._without_absent(configuration)
             remotes = [entry for entry in remotes if not self._is_idle_guest(entry)]
-        connected, cut_off = {remote.name for remote in remotes}, self._disconnected_bundle_nodes()
+        connected = {remote.name for remote in remotes}
+        cut_off = self._disconnected_bundle_nodes()
         if has_all_remotes and not self.quorum.quorate:
             cut_off = set()
         replicas = self.replica_attributes()
@@ -573,7 +577,8 @@ class ClusterState:
 
     def _remote_state(self, remote: RemoteEntry, cut_off: set[str]) -> NodeStateRecord:
         """Return a remote node's entry of the status section. Its name is its id."""
-        name, fenced = NodeName(remote.name), self.is_clean_down(remote.id)
+        name = NodeName(remote.name)
+        fenced = self.is_clean_down(remote.id)
         node = self.node_table.nodes.get(remote.id)
         unseen = self._unseen_attributes(remote)
         if node is None:

@@ -204,8 +204,11 @@ class EventHistory:
         if not events:
             return self
         history = copy(self)
-        history.events, history.down, history._keys = {**self.events}, {**self.down}, {**self._keys}
-        history.deleted_ms, history._quota_bytes = [*self.deleted_ms], [*self._quota_bytes]
+        history.events = {**self.events}
+        history.down = {**self.down}
+        history._keys = {**self._keys}
+        history.deleted_ms = [*self.deleted_ms]
+        history._quota_bytes = [*self._quota_bytes]
         history._keys_by_quota = [{**keys} for keys in self._keys_by_quota]
         history._keys_by_subject = {
             subject: {**keys} for subject, keys in self._keys_by_subject.items()
@@ -283,7 +286,8 @@ class EventHistory:
 
         A planned stop and an unrelated later start, as by `disable` and `enable`, stay separate.
         """
-        is_elsewhere, downtime_ms = down.node != event.node, max(0, event.at_ms - down.since_ms)
+        is_elsewhere = down.node != event.node
+        downtime_ms = max(0, event.at_ms - down.since_ms)
         is_planned = event.id == down.transition or (is_elsewhere and downtime_ms < MOVE_MS)
         if not (down.is_outage or is_planned):
             return event
@@ -339,12 +343,15 @@ class EventHistory:
     @classmethod
     def from_json(cls, value: object) -> EventHistory:
         """Return the history stored in a snapshot."""
-        history, stored = cls(), decode(StoredHistory, value)
+        history = cls()
+        stored = decode(StoredHistory, value)
         for event in stored["events"]:
             history._store(event)
-        history.count, history.online = stored["count"], dict(stored["online"])
+        history.count = stored["count"]
+        history.online = dict(stored["online"])
         history.down = {row[0]: ResourceDowntime(*row[1:]) for row in stored["down"]}
-        history.began_ms, history.deleted_ms = stored["began_ms"], stored["deleted_ms"]
+        history.began_ms = stored["began_ms"]
+        history.deleted_ms = stored["deleted_ms"]
         history._keys = dict.fromkeys(stored["keys"])
         return history
 

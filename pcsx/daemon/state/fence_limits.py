@@ -34,7 +34,8 @@ def keeps_quorum_without(
     *boots* has the restart counter of each member that can vote. *votes* is what this partition has
     in addition to its members' votes, which can only come from the witness.
     """
-    voters, staying = Voters(config), {id for id in boots if id != target}
+    voters = Voters(config)
+    staying = {id for id in boots if id != target}
     # In a two-node cluster, the survivor can continue alone only if the log has admitted it since
     # its last restart.
     if target in voters.pair:

@@ -340,7 +340,9 @@ class LedgerSnapshot:
         changes: tuple[Change, ...],
         replica: StillReplica,
     ) -> None:
-        self._plain, self._cases, self._changes = plain, cases, changes
+        self._plain = plain
+        self._cases = cases
+        self._changes = changes
         self._replica = replica
         self.slices = replica.slices
         """Encodes the copy step by step; see `cib.replica.ReplicaSnapshot`."""
@@ -594,7 +596,8 @@ class Ledger:
     def restored(cls, data: bytes) -> Ledger:
         """Return the ledger that `snapshot` encoded."""
         plain: dict[str, Any] = json.loads(unpacked(data))
-        text, replica = plain["replica"], Replica(_EMPTY_CIB, checks=CHECKS)
+        text = plain["replica"]
+        replica = Replica(_EMPTY_CIB, checks=CHECKS)
         offsets = range(0, len(text), _SLICE)
         replica.restore(
             b"".join(base64.b64decode(text[offset : offset + _SLICE]) for offset in offsets)

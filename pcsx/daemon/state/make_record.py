@@ -31,12 +31,15 @@ def record_of(
     If the agent's *metadata* is unknown, the record has no digests for reloads and private
     parameters. Then every change causes a restart, which is safe.
     """
-    task, key, reason = order.task, order.key, outcome.reason
+    task = order.task
+    key = order.key
+    reason = outcome.reason
     if task in ("reload-agent", "reload"):
         # A successful reload counts as a new start, a failed one as a failed monitor. As a start,
         # it would hide a promotion: the DC would promote again, or stop without a demotion.
         if outcome.rc == OK or outcome.status == OperationStatus.PENDING:
-            task, reason = "promote" if is_promoted else "start", reason or RELOADED
+            task = "promote" if is_promoted else "start"
+            reason = reason or RELOADED
         else:
             task = "monitor"
         key = f"{order.resource}_{task}_0"

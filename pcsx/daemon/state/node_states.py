@@ -134,7 +134,8 @@ class NodeHistory:
         recovered.
         """
         slots = self._slots.setdefault(record.resource, {})
-        slot, before = _slot(record), f"{record.resource}_before_0"
+        slot = _slot(record)
+        before = f"{record.resource}_before_0"
         failure = f"{record.resource}_last_failure_0"
         if not record.interval_ms:
             self.moves.pop(record.resource, None)
@@ -280,7 +281,8 @@ class NodeHistory:
 
     def record_of(self, id: str, term: int, transition: int, action: int) -> OpRecord | None:
         """Return the record of an action on the resource *id*; None if a later one replaced it."""
-        records, name = self._slots.get(id, {}).values(), (term, transition, action)
+        records = self._slots.get(id, {}).values()
+        name = (term, transition, action)
         return next((r for r in records if (r.term, r.transition, r.action) == name), None)
 
     def pop_unprobed(self) -> list[OpRecord]:
@@ -406,7 +408,8 @@ def _to_local_clock(status: NodeStatus, known: NodeStatusTable | None, wall_s: i
 
     attributes = convert_times(status.attributes)
     if known is not None:
-        counts, old = dict(status.attributes), known.attributes
+        counts = dict(status.attributes)
+        old = known.attributes
         attributes = tuple(
             (name, old[name] if _is_known_failure(name, counts, old) else value)
             for name, value in attributes
@@ -766,8 +769,11 @@ class NodeTable:
         node_state = self.nodes.setdefault(node, NodeStatusTable(boot))
         if boot >= node_state.boot:
             node_state.boot = boot
-            node_state.present, node_state.why, node_state.since_s = False, why, wall_s
-            node_state.fencing, node_state.stayed = (), False
+            node_state.present = False
+            node_state.why = why
+            node_state.since_s = wall_s
+            node_state.fencing = ()
+            node_state.stayed = False
             node_state.remember_migrations()
             unprobed = node_state.history.pop_unprobed()
             count = node_state.history.count()

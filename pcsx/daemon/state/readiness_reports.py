@@ -50,7 +50,8 @@ class _Reader(Generic[_T]):
     """Reads the reports in the attribute *name*. They are cached, so do not modify them."""
 
     def __init__(self, name: str, decode: Callable[[object], _T | None]) -> None:
-        self._name, self._decode = name, decode
+        self._name = name
+        self._decode = decode
         self.parse = lru_cache(maxsize=64)(self._parse)
 
     def __call__(self, cluster_state: ClusterState, node: int) -> _T | None:
@@ -88,7 +89,8 @@ def readiness_of(cluster_state: ClusterState) -> dict[str, StartReport]:
 
 def current_reports(cluster_state: ClusterState) -> dict[str, StartReport]:
     """Return the reports for the current configuration, also of nodes that are not admitted yet."""
-    basis, nodes = readiness_basis(cluster_state.ledger.replica.cib), cluster_state.config.nodes
+    basis = readiness_basis(cluster_state.ledger.replica.cib)
+    nodes = cluster_state.config.nodes
     reports = {str(node.name): _read_start_report(cluster_state, node.id) for node in nodes}
     return {name: report for name, report in reports.items() if report and report["basis"] == basis}
 

@@ -101,11 +101,9 @@ class Takeover:
         armed watchdog adds twice its timeout, and replaces `stop_ms` if loss of quorum triggers it.
         Without a watchdog, one heartbeat interval (*beat_ms*) is added.
         """
-        worst, keep_ms = (
-            self._worst_rules.get(node, self._current_rules),
-            # A wait that has begun must not shrink when the former timeout expires.
-            self._keep_ms_by_node.setdefault(node, self._keep_ms),
-        )
+        # A wait that has begun must not shrink when the former timeout expires.
+        worst = self._worst_rules.get(node, self._current_rules)
+        keep_ms = self._keep_ms_by_node.setdefault(node, self._keep_ms)
         assert worst is not None, "no configuration"
         watchdog_ms, resets_without_quorum = watchdog_of(node_state)
         kind = worst.takeover

@@ -122,7 +122,8 @@ class Timers:
 
     def expire(self, name: str, now: Now) -> None:
         """Make the change *name* due now, even if its command is still running."""
-        self._timers[name].due_ms, self._timers[name].is_expired = now.ms, True
+        self._timers[name].due_ms = now.ms
+        self._timers[name].is_expired = True
 
     def due(self, now: Now) -> list[str]:
         """Return the changes to end now. Each is returned again after `RETRY_MS`."""
@@ -149,16 +150,19 @@ def _start_timer(ledger: Ledger, name: str, now: Now) -> Timer:
         elif len(timer.record.change.patch) > _TRACKED_BYTES_MAX:
             return timer
         # Reconstruct the CIB just after and just before the change, to see what it has written.
-        after, version = ledger.replica.cib, timer.record.change.version
+        after = ledger.replica.cib
+        version = timer.record.change.version
         if after.version.epoch - version.epoch <= _REWOUND_CHANGES_MAX:
             after = ledger.history.at(after, version)
         before = rebase(after, timer.record.patch.inverse())
     except PcsxError:  # the change can be undone as a whole at best
         return timer
     if timer.is_temporary:
-        timer.settings, timer.reverts_settings = temporary_settings(before, after), True
+        timer.settings = temporary_settings(before, after)
+        timer.reverts_settings = True
     elif settings := whole_change(before, after):
-        timer.settings, timer.reverts_settings = settings, len(settings) == 1
+        timer.settings = settings
+        timer.reverts_settings = len(settings) == 1
     return timer
 
 

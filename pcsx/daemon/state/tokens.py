@@ -113,10 +113,13 @@ class KeyAndTokenState:
                 self.pending = sha256
             case KeyActive(sha256):
                 if sha256 == self.pending:
-                    self.active, self.pending, self.overlaps = sha256, b"", True
+                    self.active = sha256
+                    self.pending = b""
+                    self.overlaps = True
             case KeyRetired(sha256):
                 if sha256 == self.active:
-                    self.pending, self.overlaps = b"", False
+                    self.pending = b""
+                    self.overlaps = False
 
     def valid(self, wall_s: float) -> list[TokenMade]:
         """Return the tokens that are neither used, revoked nor expired."""

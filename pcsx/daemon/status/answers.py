@@ -54,7 +54,8 @@ def cluster_of(
     cluster_state: ClusterState, controller: Controller, *, devices: Devices, version: str
 ) -> DaemonCluster:
     """Return the cluster as this node knows it. *devices* are the fence devices in use."""
-    config, quorum = cluster_state.config, cluster_state.quorum
+    config = cluster_state.config
+    quorum = cluster_state.quorum
     waits = _dc_waits(cluster_state, controller)
     return {
         "schema": SCHEMA,
@@ -159,10 +160,8 @@ def recovery_of(
     """
     recovery: dict[str, NodeRecovery] = {}
     for node in cluster_state.config.nodes:
-        node_state, wait = (
-            cluster_state.node_table.nodes.get(node.id),
-            controller.takeover_waits.wait_of(node.id),
-        )
+        node_state = cluster_state.node_table.nodes.get(node.id)
+        wait = controller.takeover_waits.wait_of(node.id)
         wait_ms = wait.wait_ms if wait is not None else None
         if wait_ms and node_state is None:  # the DC first gives it time to come online
             wait_ms += cluster_state.options.dc_deadtime_ms
@@ -181,7 +180,8 @@ def recovery_of(
 
 def quorum_of(cluster_state: ClusterState) -> QuorumProgress:
     """Return the state of quorum, for clients that watch it."""
-    quorum, view = cluster_state.quorum, cluster_state.view
+    quorum = cluster_state.quorum
+    view = cluster_state.view
     return {
         "quorate": quorum.quorate,
         "view": [view.id.epoch, view.id.coordinator] if view is not None else None,
@@ -200,7 +200,8 @@ def fencing_summary(
     """Return whether fencing is required, its open and failed cases, and its last success."""
     succeeded = [case for case in cluster_state.ledger.fencings.values() if case.verdict == "done"]
     last_success_s = max((case.ended_s for case in succeeded), default=0)
-    open_cases, solo = cluster_state.ledger.open_cases(), cluster_state.solo
+    open_cases = cluster_state.ledger.open_cases()
+    solo = cluster_state.solo
     if solo is not None and solo.running is not None:
         open_cases.append(solo.running)
     return {
@@ -221,7 +222,8 @@ def fencing_summary(
 
 def unresolved_failures(cluster_state: ClusterState) -> list[tuple[Fencing, int]]:
     """Return the last failure of each node that is still not fenced, and the number of failures."""
-    ledger, solo = cluster_state.ledger, cluster_state.solo
+    ledger = cluster_state.ledger
+    solo = cluster_state.solo
     failures = failed_fencings(ledger.fencings.values(), ledger.boots.admitted)
     if solo is None or solo.last_failure is None:
         return failures

@@ -36,7 +36,8 @@ class ChangeWaiters:
     """Replies to each waiting client once the state has changed or its timeout has expired."""
 
     def __init__(self, cluster_state: ClusterState, controller: Controller) -> None:
-        self._cluster_state, self._controller = cluster_state, controller
+        self._cluster_state = cluster_state
+        self._controller = controller
         self._waiters: list[ChangeWaiter] = []
         self._last_state: object = None
         self._revision = 0
@@ -64,15 +65,18 @@ class ChangeWaiters:
             return []
         state = self._current_state()
         if state != self._last_state:
-            self._last_state, self._revision = state, self._revision + 1
-        revision, still_waiting = str(self._revision), []
+            self._last_state = state
+            self._revision = self._revision + 1
+        revision = str(self._revision)
+        still_waiting = []
         effects: list[Effect] = []
         for waiter in self._waiters:
             if waiter.revision != revision or now.ms >= waiter.until_ms:
                 effects += waiter.answer({"revision": revision}, True)
             else:
                 still_waiting.append(waiter)
-        self._waiters, self._checked_ms = still_waiting, now.ms
+        self._waiters = still_waiting
+        self._checked_ms = now.ms
         self._check_ms = min([now.ms + IDLE_MS, *(waiter.until_ms for waiter in still_waiting)])
         return effects
 

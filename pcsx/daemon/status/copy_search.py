@@ -104,7 +104,8 @@ class CopySearch(MemberPart):
         member_port: MemberPort,
         job_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
-        self._cluster_state, self._controller = cluster_state, controller
+        self._cluster_state = cluster_state
+        self._controller = controller
         self._member_port = member_port
         self._jobs = job_ids(self._on_probes_planned)
         self._actions = count(FIRST_ACTION)
@@ -147,7 +148,8 @@ class CopySearch(MemberPart):
         return self._continue_search(self._round, now)
 
     def _next_round(self, is_full: bool, now: Now) -> _Round | None:
-        clients, self._waiting = self._waiting, []
+        clients = self._waiting
+        self._waiting = []
         if not clients and self._unavailable_reason():
             return None
         if clients or is_full:
@@ -195,7 +197,8 @@ class CopySearch(MemberPart):
                 self._queue_probes(search, now)
                 return []
             search.job = next(self._jobs)
-            situation, wall = state.situation(), now.wall
+            situation = state.situation()
+            wall = now.wall
             return [Search(search.job, "", lambda: search_probes(situation.document(), wall))]
         if busy:
             search.queue = [probe for probe in search.queue if self._is_settled(probe, busy)]
@@ -210,7 +213,8 @@ class CopySearch(MemberPart):
 
     def _is_settled(self, probe: GraphAction, busy: frozenset[str]) -> bool:
         # While a service moves or is renamed, it runs on nodes that have no record of it yet.
-        state, id = self._cluster_state, probe.resource or ""
+        state = self._cluster_state
+        id = probe.resource or ""
         node = state.node_table.nodes.get(state.id_of(probe.node or ""))
         has_record = node is not None and node.history.newest(id) is not None
         return has_record and id.partition(":")[0] not in busy
@@ -221,12 +225,14 @@ class CopySearch(MemberPart):
             return []
         if isinstance(event.result, PcsxError):
             return self._finish(search, str(event.result), now)
-        self._probes, self._probes_planned_for = event.result, search.planned_for
+        self._probes = event.result
+        self._probes_planned_for = search.planned_for
         self._queue_probes(search, now)
         return []
 
     def _queue_probes(self, search: _Round, now: Now) -> None:
-        search.job, self._due_ms = 0, now.ms
+        search.job = 0
+        self._due_ms = now.ms
         search.queue = [
             probe
             for probe in self._probes
@@ -235,12 +241,14 @@ class CopySearch(MemberPart):
         ]
 
     def _send_probes(self, search: _Round, now: Now) -> list[Effect]:
-        state, deferred = self._cluster_state, list[GraphAction]()
+        state = self._cluster_state
+        deferred = list[GraphAction]()
         assert state.view is not None
         load = Counter(probe.node for probe in search.open.values())
         messages = []
         for probe in search.queue:
-            node, resource = probe.node or "", probe.resource or ""
+            node = probe.node or ""
+            resource = probe.resource or ""
             if load[node] >= PROBES_PER_NODE:
                 deferred.append(probe)
             elif node not in search.unanswered:

@@ -36,8 +36,11 @@ def explain_quorum(
     cluster_state: ClusterState, ring: Ring, controller: Controller, pair: Pair, now: Now
 ) -> QuorumReply:
     """Return the state of quorum on this node, with reasons."""
-    config, voters = ring.log.voters.newest, ring.log.voters
-    quorum, tie, owed = cluster_state.quorum, tie_breaker(config), owed_votes(config)
+    config = ring.log.voters.newest
+    voters = ring.log.voters
+    quorum = cluster_state.quorum
+    tie = tie_breaker(config)
+    owed = owed_votes(config)
     nodes: list[VoterSummary] = [
         {
             "name": node.name,
@@ -103,7 +106,8 @@ def waits_of(cluster_state: ClusterState, controller: Controller, now: Now) -> l
 
 def describe_quorum(cluster_state: ClusterState, ring: Ring, pair: Pair, now: Now) -> list[str]:
     """Return sentences about the present quorum and about the loss of each node."""
-    voters, quorum = ring.log.voters, cluster_state.quorum
+    voters = ring.log.voters
+    quorum = cluster_state.quorum
     names = names_of(voters.newest)
     lines = []
     if quorum.quorate:

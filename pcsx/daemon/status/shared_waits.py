@@ -22,7 +22,8 @@ class SharedWaits(MemberPart):
     """Reports what *waits* returns, which is nothing on a node that is not the DC."""
 
     def __init__(self, own_report: OwnReport, waits: Callable[[], list[DcWait]]) -> None:
-        self._own_report, self._waits = own_report, waits
+        self._own_report = own_report
+        self._waits = waits
         self._due_ms: int | None = None
 
     @property

@@ -63,7 +63,8 @@ class WitnessLine:
     """One node's connection to the witness of its cluster."""
 
     def __init__(self, own: Credentials, numbers: Iterator[int]) -> None:
-        self._credentials, self._stream_ids = own, numbers
+        self._credentials = own
+        self._stream_ids = numbers
         self.is_reachable = False
         """Whether the witness is connected and responding."""
         self.fault = ""
@@ -99,7 +100,10 @@ class WitnessLine:
         effects: list[LineEffect] = []
         if config.witness != self._witness:
             effects += self._disconnect()
-            self._witness, self.fault, self._tries, self._reconnect_ms = config.witness, "", 0, 0
+            self._witness = config.witness
+            self.fault = ""
+            self._tries = 0
+            self._reconnect_ms = 0
         if self._witness is None:
             return effects
         self._silence_ms = max(config.timers.down_ms, 3 * PING_MS)
@@ -120,8 +124,10 @@ class WitnessLine:
 
     def drop(self) -> list[Effect]:
         """Close the connection, because this node is no longer in a cluster."""
-        self._witness, self.is_reachable = None, False
-        dialogue, self._dialogue = self._dialogue, None
+        self._witness = None
+        self.is_reachable = False
+        dialogue = self._dialogue
+        self._dialogue = None
         return dialogue.close() if dialogue is not None else []
 
     def send(self, payload: bytes) -> list[Effect]:
@@ -135,7 +141,8 @@ class WitnessLine:
             return []
         witness = self._witness
         assert witness is not None
-        self._last_reply_ms, self._sent_index = now.ms, 0
+        self._last_reply_ms = now.ms
+        self._sent_index = 0
         self._dialogue = Dialogue(
             self._stream_ids,
             [witness.addresses[self._tries % len(witness.addresses)]],
@@ -174,7 +181,9 @@ class WitnessLine:
         if "error" in message:
             return self._schedule_reconnect(str(message["error"]), now)
         if "attending" in message and not self.is_reachable:
-            self.is_reachable, self.fault, self._tries = True, "", 0
+            self.is_reachable = True
+            self.fault = ""
+            self._tries = 0
             self._ping_ms = now.ms
             return [WitnessReachability(True)]
         return []
@@ -186,7 +195,8 @@ class WitnessLine:
         return self._disconnect()
 
     def _disconnect(self) -> list[LineEffect]:
-        dialogue, self._dialogue = self._dialogue, None
+        dialogue = self._dialogue
+        self._dialogue = None
         effects: list[LineEffect] = list(dialogue.close()) if dialogue is not None else []
         if self.is_reachable:
             self.is_reachable = False
@@ -246,7 +256,8 @@ class Enrolment:
         if "error" in answer:
             return self._fail(str(answer["error"]))
         try:
-            key, nonce = hex_bytes(answer["key"]), natural(answer["nonce"])
+            key = hex_bytes(answer["key"])
+            nonce = natural(answer["nonce"])
         except (KeyError, ValueError):
             return self._fail("its response is incomplete")
         if key != self._dialogue.peer_key:

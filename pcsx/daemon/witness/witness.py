@@ -122,7 +122,9 @@ class WitnessServer:
         suites: CipherSuites = ALL_SUITES,
     ) -> None:
         self._suites = suites
-        self._identity, self._entropy, self._tokens = identity, entropy, tokens
+        self._identity = identity
+        self._entropy = entropy
+        self._tokens = tokens
         self._voters = {
             cluster: _ClusterVoter(Witness(state, now_ms), state)
             for cluster, state in states.items()
@@ -183,7 +185,8 @@ class WitnessServer:
     def _start_handshake(
         self, stream: int, client: _Client, first_message: bytes
     ) -> list[WitnessEffect]:
-        token, cluster = token_id(first_message), cluster_of(first_message)
+        token = token_id(first_message)
+        cluster = cluster_of(first_message)
         if token is None and cluster is None:
             return self._close(stream)
         client.credential_id = token or cluster or b""
@@ -295,7 +298,9 @@ class WitnessServer:
             fault = "the cluster's history has diverged from the one registered with this witness"
         if fault:
             return [*self._send(stream, {"error": fault}), *self._close(stream)]
-        client.cluster, client.node, client.boot = cluster, node.id, natural(message["boot"])
+        client.cluster = cluster
+        client.node = node.id
+        client.boot = natural(message["boot"])
         return list(self._send(stream, {"attending": node.id}))
 
     def _configure(
@@ -356,7 +361,8 @@ class WitnessServer:
             return []
         if voter.witness.state == voter.stored_state and not force:
             return list(self._seal(replies))
-        voter.writing, voter.held_replies = voter.witness.state, replies
+        voter.writing = voter.witness.state
+        voter.held_replies = replies
         return [WriteVoterState(cluster, voter.writing.to_bytes())]
 
     def _on_state_stored(self, cluster: str, failure: str, now_ms: int) -> list[WitnessEffect]:
@@ -371,7 +377,9 @@ class WitnessServer:
                 number for number, other in self._clients.items() if other.cluster == cluster
             ]
             return [note, *(effect for stream in streams for effect in self._close(stream))]
-        voter.stored_state, voter.writing = voter.writing, None
-        replies, voter.held_replies = voter.held_replies, []
+        voter.stored_state = voter.writing
+        voter.writing = None
+        replies = voter.held_replies
+        voter.held_replies = []
         # If the state changed during the write, some of the replies may depend on that change.
         return self._reply_when_stored(cluster, replies) + self._process_queue(cluster, now_ms)

@@ -103,7 +103,8 @@ def new_link(first: Action, then: Action, kind: int) -> bool:
     """
     if not kind or first is then:
         return False
-    after, before = first.after, then.before
+    after = first.after
+    before = then.before
     if len(after) <= len(before):
         for link in after:
             if link.then is then and link.given & kind:

@@ -64,7 +64,8 @@ def requirement_of(rsc: Resource, task: str) -> Requires:
 
 def update_runnable(work: WorkingSet, action: Action) -> None:
     """Update whether *action* can run: by its node, its requirements, and quorum."""
-    rsc, node = action.rsc, action.node
+    rsc = action.rsc
+    node = action.node
     assert rsc is not None
     if node is None:
         action.flags &= ~RUNNABLE

@@ -82,7 +82,8 @@ def _order_between_tasks(clone: Clone, markers: NotifyActions) -> None:
         for first in firsts:
             if markers.task not in (first, then):
                 continue
-            earlier, later = clone.notifications.get(first), clone.notifications.get(then)
+            earlier = clone.notifications.get(first)
+            later = clone.notifications.get(then)
             if earlier is not None and later is not None and later.pre is not None:
                 new_link(earlier.post_done, later.pre, ORDERED)
 

@@ -116,7 +116,8 @@ def create_actions(work: WorkingSet, rsc: Primitive) -> None:
 def _handle_multiple_active(plan: _Plan, current: Node | None, *, migrates: bool) -> bool:
     """Handle a resource that is active on several nodes. Return whether it can still migrate."""
     rsc = plan.rsc
-    source, target = rsc.partial_source, rsc.partial_target
+    source = rsc.partial_source
+    target = rsc.partial_target
     # A half-finished migration continues only if its target is still the chosen node. Otherwise the
     # resource is stopped on both nodes.
     if source is not None or target is not None:
@@ -188,7 +189,8 @@ def _create_step_action(plan: _Plan, role: Role, step_role: Role, *, required: b
 
 
 def _stop(plan: _Plan, required: bool) -> None:
-    work, rsc = plan.work, plan.rsc
+    work = plan.work
+    rsc = plan.rsc
     for node in rsc.active:
         if plan.is_expected_copy(node):
             continue
@@ -212,7 +214,8 @@ def _stop(plan: _Plan, required: bool) -> None:
 
 
 def _start(plan: _Plan, required: bool) -> None:
-    rsc, node = plan.rsc, plan.rsc.assigned
+    rsc = plan.rsc
+    node = plan.rsc.assigned
     start = ensure_action(plan.work, rsc, "start", node, required=False)
     if node is not None:
         order_after_unfencing(plan.work, rsc, node, start, FIRST_IMPLIES_THEN)
@@ -223,7 +226,9 @@ def _start(plan: _Plan, required: bool) -> None:
 
 
 def _promote(plan: _Plan, required: bool) -> None:
-    work, rsc, node = plan.work, plan.rsc, plan.rsc.assigned
+    work = plan.work
+    rsc = plan.rsc
+    node = plan.rsc.assigned
     if node is None:
         return
     starts = actions_on_node(rsc, key_of(rsc, "start"), node)

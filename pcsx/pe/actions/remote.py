@@ -25,7 +25,8 @@ def order_remote_actions(work: WorkingSet) -> None:
     if not any(node.is_pcmk_remote for node in work.nodes):
         return
     for action in reversed(list(work.actions)):
-        rsc, node = action.rsc, action.node
+        rsc = action.rsc
+        node = action.node
         if rsc is None:
             continue
         if rsc.is_connection and action.task == "clear_failcount":

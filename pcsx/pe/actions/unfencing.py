@@ -55,7 +55,8 @@ def order_after_unfencing(
 
 def _compare_devices(work: WorkingSet, node: Node, unfence: Action) -> None:
     """Store the digests of all unfencing devices, and require *unfence* if one has changed."""
-    stored, stored_secure = node.attrs.get("#digests-all"), node.attrs.get("#digests-secure")
+    stored = node.attrs.get("#digests-all")
+    stored_secure = node.attrs.get("#digests-secure")
     unfence.meta.update(definitions(work, node))
     if stored is None:
         return

@@ -57,7 +57,9 @@ def _assign_replica(work: WorkingSet, bundle: Bundle, replica: BundleReplica) ->
     """Assign the address, the connection and the service of one replica."""
     if replica.ip is not None:
         assign(work, replica.ip)
-    connection, child, bundle_node = replica.connection, replica.child, replica.node
+    connection = replica.connection
+    child = replica.child
+    bundle_node = replica.node
     if connection is None or child is None or bundle_node is None:
         return
     host = replica.container.assigned

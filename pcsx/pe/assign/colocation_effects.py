@@ -250,7 +250,8 @@ def _place_by_role(
     work: WorkingSet, dependent: Resource, clone: Clone, colocation: Colocation
 ) -> None:
     """Change the scores of *dependent* by the nodes of the instances planned for the role."""
-    role, score = colocation.primary_role, colocation.score
+    role = colocation.primary_role
+    score = colocation.score
     instances = [instance for instance in clone.children if planned_role(instance) == role]
     if score < INFINITY:
         for instance in instances:
@@ -333,7 +334,8 @@ def _forbid_promotion_without_primary(
     Restricting its nodes is not enough, because they are restored if none is left, so that it can
     at least run unpromoted.
     """
-    dependent_node, attribute = dependent.assigned, colocation.attribute
+    dependent_node = dependent.assigned
+    attribute = colocation.attribute
     if (
         dependent_node is None
         or colocation.dependent_role != Role.PROMOTED

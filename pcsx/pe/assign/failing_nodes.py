@@ -62,7 +62,8 @@ def _choose(work: WorkingSet, first: Need, scores: ScoreTable) -> Node:
         if failing_there < failing and _can_replace(work, needs, node, best):
             for rsc in (rsc for rsc, promoted in needs if promoted or not rsc.children):
                 note(work, Why.TRIED_LAST, rsc, chosen, min(failing - failing_there))
-            chosen, failing = node, failing_there
+            chosen = node
+            failing = failing_there
     return chosen
 
 
@@ -118,7 +119,8 @@ def _displaced(needs: Iterable[Need], node: Node) -> set[str]:
     displaced = set()
     for rsc, _ in needs:
         for colocation in with_this(rsc):
-            other, name = colocation.dependent, colocation.attribute
+            other = colocation.dependent
+            name = colocation.attribute
             if colocation.score >= 0 or -colocation.score < other.stickiness:
                 continue
             usable = {host for host, score in other.allowed.items() if is_usable(host, score)}

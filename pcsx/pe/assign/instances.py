@@ -73,7 +73,8 @@ def _current_placement(instance: Resource) -> tuple[Node | None, bool]:
 def _compare_nodes(collective: Collective, left: Node, right: Node) -> int:
     if left.available is not right.available:
         return -1 if left.available else 1
-    left_known, right_known = left in collective.allowed, right in collective.allowed
+    left_known = left in collective.allowed
+    right_known = right in collective.allowed
     if not (left_known and right_known):
         return right_known - left_known
     return collective.counts.get(left, 0) - collective.counts.get(right, 0)
@@ -93,10 +94,8 @@ def _compare_starts(
     work: WorkingSet, left: Resource, left_node: Node, right: Resource, right_node: Node
 ) -> int:
     """Return a negative number if *left* was started by an earlier transition than *right*."""
-    left_start, right_start = (
-        _start_transition(work, left, left_node),
-        _start_transition(work, right, right_node),
-    )
+    left_start = _start_transition(work, left, left_node)
+    right_start = _start_transition(work, right, right_node)
     if left_start is None or right_start is None or left_start[0] != right_start[0]:
         return 0  # the numbers come from different DCs
     return left_start[1] - right_start[1]
@@ -253,7 +252,8 @@ def _assign_within_limits(
     reversible: bool = False,
 ) -> Node | None:
     """Assign *instance*, but not to nodes that are full or banned for the whole collective."""
-    counts, collective_scores = collective.counts, collective.allowed
+    counts = collective.counts
+    collective_scores = collective.allowed
     for node in instance.allowed:
         if (
             instance.removed

@@ -50,7 +50,8 @@ def apply_network_checks(work: WorkingSet) -> None:
 def _apply_check(
     work: WorkingSet, constraint: LocationConstraint, rsc: Resource, results: dict[Node, str | None]
 ) -> None:
-    rule, id = constraint.rules[0], constraint.id or ""
+    rule = constraint.rules[0]
+    id = constraint.id or ""
     role = role_of(rule.role) or Role.UNKNOWN
     need = (rsc, role == Role.PROMOTED)
     current_nodes = present_nodes(need)

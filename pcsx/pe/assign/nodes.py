@@ -83,7 +83,8 @@ def best_node(
             else (0, node.assigned_count, node is not current, node.name)
         )
         if best_key is None or key < best_key:
-            best, best_key = node, key
+            best = node
+            best_key = key
     return best
 
 
@@ -123,7 +124,8 @@ def compare_capacity(left: Node, right: Node) -> int:
     """Compare free capacity: positive if *left* has more in the majority of attributes."""
     balance = 0
     for name in left.utilization.keys() | right.utilization.keys():
-        left_free, right_free = left.utilization.get(name, 0), right.utilization.get(name, 0)
+        left_free = left.utilization.get(name, 0)
+        right_free = right.utilization.get(name, 0)
         balance += (left_free > right_free) - (left_free < right_free)
     return balance
 

@@ -69,7 +69,8 @@ def _placement_order(work: WorkingSet) -> list[Resource]:
     def compare(left: Resource, right: Resource) -> int:
         if left.priority != right.priority:
             return right.priority - left.priority
-        left_scores, right_scores = scores_of(left), scores_of(right)
+        left_scores = scores_of(left)
+        right_scores = scores_of(right)
         on_current = _score_on(right_scores, current_node(right)) - _score_on(
             left_scores, current_node(left)
         )

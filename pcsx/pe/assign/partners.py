@@ -31,7 +31,8 @@ def needs_of(first: Need, counts: Callable[[Need], object] = present_nodes) -> d
     Each value says whether that resource would move along with *first*. A dependent resource
     is included only if it *counts*, which by default means that it is running.
     """
-    needs, pending = {first: True}, [first]
+    needs = {first: True}
+    pending = [first]
     while pending:
         for need, moves_along in _partners(pending.pop(), counts):
             if need not in needs:

@@ -113,7 +113,8 @@ def begin_turn(work: WorkingSet) -> None:
     paths = work.paths
     revisits = max(0, paths.revisits) + paths.revisits_later
     scans = max(0, paths.scans) + paths.scans_later
-    turn_revisits, turn_scans = min(TURN_MAX, revisits), min(TURN_MAX, scans)
+    turn_revisits = min(TURN_MAX, revisits)
+    turn_scans = min(TURN_MAX, scans)
     work.paths = FollowedPaths(
         turn_revisits, turn_scans, revisits - turn_revisits, scans - turn_scans, paths.recorded
     )
@@ -130,7 +131,9 @@ class _ColocationWalk:
     __slots__ = ("available", "has_no_guests", "paths", "seen", "target", "work")
 
     def __init__(self, work: WorkingSet, target: Resource) -> None:
-        self.work, self.paths, self.target = work, work.paths, target
+        self.work = work
+        self.paths = work.paths
+        self.target = target
         self.seen: set[Resource] = set()
         self.available = {node for node in work.nodes if node.available}
         if work.has_guests is None:
@@ -217,7 +220,8 @@ class _ColocationWalk:
             and not _represents_group(source, colocation)
             and colocation.attribute == "#uname"
         ):
-            available, score_on = self.available, source.allowed.get
+            available = self.available
+            score_on = source.allowed.get
             return {
                 node: old
                 if not (score := score_on(node, NEVER) if node in available else NEVER)
@@ -257,11 +261,13 @@ class _ColocationWalk:
         The scores are in the order of *table*.
         """
         scores = _scores_with_group(source, colocation)
-        attribute, target = colocation.attribute, self.target
+        attribute = colocation.attribute
+        target = self.target
         if attribute == "#uname" and (
             self.has_no_guests or not _uses_host_attributes(source, target, table)
         ):
-            available, score_on = self.available, scores.get
+            available = self.available
+            score_on = scores.get
             return [score_on(node, NEVER) if node in available else NEVER for node in table]
         best: dict[str | None, int] = {}
         for node, score in scores.items():

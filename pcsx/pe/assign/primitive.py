@@ -63,7 +63,8 @@ def assign_primitive(
 
 def _apply_colocations(work: WorkingSet, rsc: Primitive) -> None:
     """Apply the colocations of *rsc*: first the mandatory ones, then the others."""
-    primaries, dependents = this_with(rsc), with_this(rsc)
+    primaries = this_with(rsc)
+    dependents = with_this(rsc)
     if not primaries and not dependents:
         return
     for mandatory in (True, False):

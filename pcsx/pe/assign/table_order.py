@@ -74,7 +74,8 @@ class _HashTable:
                 continue
             self.slots[start] = None
             while moving is not None:
-                slot, step = self._home_slot(moving), 0
+                slot = self._home_slot(moving)
+                step = 0
                 while slot in settled:
                     step += 1
                     slot = (slot + step) & (len(self.slots) - 1)

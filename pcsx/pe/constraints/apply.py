@@ -42,7 +42,8 @@ def apply_orderings(work: WorkingSet) -> None:
 
 
 def _link_actions(work: WorkingSet, ordering: Ordering) -> None:
-    then_rsc, then_action = ordering.then_rsc, ordering.then_action
+    then_rsc = ordering.then_rsc
+    then_action = ordering.then_action
     if then_action is not None:
         then_actions = [then_action]
     elif then_rsc is not None:
@@ -61,7 +62,8 @@ def _first_actions(work: WorkingSet, ordering: Ordering) -> list[Action]:
     """Return the actions that come first in *ordering*. Create a missing one if it is needed."""
     if ordering.first_action is not None:
         return [ordering.first_action]
-    rsc, task = ordering.first_rsc, ordering.first_task
+    rsc = ordering.first_rsc
+    task = ordering.first_task
     assert rsc is not None
     existing = rsc.actions_by_key.get(f"{rsc.id}_{task}_0")
     if existing:

@@ -47,9 +47,11 @@ class _ColocationSet:
     """The resources that represent the set as dependent and as primary."""
 
     def __post_init__(self) -> None:
-        first, last = self.entries, self.entries
+        first = self.entries
+        last = self.entries
         if self.sequential:
-            first, last = first[:1], last[-1:]
+            first = first[:1]
+            last = last[-1:]
         self.as_dependent = [rsc for _, rsc in first if rsc]
         self.as_primary = [rsc for _, rsc in last if rsc]
 
@@ -201,7 +203,8 @@ def _add_explicit(
 ) -> None:
     """Create one configured colocation."""
     colocation = Colocation(constraint.id or "", score, dependent[0], primary[0])
-    colocation.dependent_role, colocation.primary_role = dependent[1], primary[1]
+    colocation.dependent_role = dependent[1]
+    colocation.primary_role = primary[1]
     colocation.attribute = attribute or "#uname"
     influence = parse_bool(constraint.influence) if constraint.influence else None
     colocation.influence = dependent[0].critical if influence is None else influence

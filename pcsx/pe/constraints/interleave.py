@@ -23,7 +23,8 @@ from pcsx.pe.model import (
 
 def interleaves(first: Action, then: Action) -> bool:
     """Return whether an order applies only between instances on the same node."""
-    first_rsc, then_rsc = first.rsc, then.rsc
+    first_rsc = first.rsc
+    then_rsc = then.rsc
     if (
         first_rsc is then_rsc
         or not isinstance(first_rsc, Clone | Bundle)

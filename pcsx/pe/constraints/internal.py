@@ -129,9 +129,11 @@ def _order_group(work: WorkingSet, group: ResourceGroup) -> None:
     last_active: Resource | None = None
     for member in group.children:
         order_internally(work, member)
-        group_to_member, member_to_group = THEN_FORCES_FIRST_IN, FIRST_FORCES_THEN_IN
+        group_to_member = THEN_FORCES_FIRST_IN
+        member_to_group = FIRST_FORCES_THEN_IN
         if group.ordered and previous is None:
-            group_to_member, member_to_group = THEN_FORCES_FIRST_IN | ORDERED, FIRST_IMPLIES_THEN
+            group_to_member = THEN_FORCES_FIRST_IN | ORDERED
+            member_to_group = FIRST_IMPLIES_THEN
         if promotable:
             order(work, group, "demote", member, "demote", group_to_member)
             order(work, member, "demote", group, "demoted", member_to_group)

@@ -80,7 +80,8 @@ def _add_location(
     scores: ScoreTable = {}
     role_text = role or constraint.role
     score_value = score or constraint.score
-    why, rule_id = Why.LOCATION, ""
+    why = Why.LOCATION
+    rule_id = ""
     if constraint.node is not None and score_value is not None:
         node = work.node_of(constraint.node)
         if node is not None:
@@ -91,7 +92,8 @@ def _add_location(
         # lifetime may have its role on the constraint only, and must mean the same as one without.
         is_move = (constraint.id or "").startswith(("cli-ban-", "cli-prefer-"))
         role_text = rule.role or (role_text if is_move else None)
-        why, rule_id = Why.LOCATION_RULE, rule.id or ""
+        why = Why.LOCATION_RULE
+        rule_id = rule.id or ""
         scores = _scores_by_rule(work, rule, rsc, matches)
     if not scores:
         return

@@ -86,10 +86,13 @@ def _order_options(
     work: WorkingSet, constraint: OrderConstraint, resource_set: ResourceSet | None = None
 ) -> _OrderOptions:
     """Return the options of *constraint*, or of one of its sets."""
-    kind, score, symmetrical = constraint.kind, constraint.score, constraint.symmetrical
+    kind = constraint.kind
+    score = constraint.score
+    symmetrical = constraint.symmetrical
     if resource_set is not None:
         if resource_set.kind is not None or resource_set.score is not None:
-            kind, score = resource_set.kind, resource_set.score
+            kind = resource_set.kind
+            score = resource_set.score
         if resource_set.symmetrical is not None:
             symmetrical = resource_set.symmetrical
     name = _MANDATORY
@@ -108,7 +111,8 @@ def _read_simple(work: WorkingSet, constraint: OrderConstraint) -> None:
     if not constraint.first or not constraint.then:
         work.notices.append(f"Ignoring {constraint.id}: both 'first' and 'then' are required")
         return
-    first, then = resolve_name(work, constraint.first), resolve_name(work, constraint.then)
+    first = resolve_name(work, constraint.first)
+    then = resolve_name(work, constraint.then)
     for rsc, name in ((first, constraint.first), (then, constraint.then)):
         if rsc is None:
             work.notices.append(f"Ignoring {constraint.id}: resource {name} does not exist")
@@ -145,7 +149,8 @@ def _order_inverse(
     """Store the inverse order: *then* is undone before *first*."""
     if not options.symmetric:
         return
-    undo_then, undo_first = _INVERSE.get(then_action), _INVERSE.get(first_action)
+    undo_then = _INVERSE.get(then_action)
+    undo_first = _INVERSE.get(first_action)
     if undo_then is None or undo_first is None:
         work.notices.append(
             f"{options.id}: the order '{first_action} then {then_action}' cannot be applied in "
@@ -261,7 +266,8 @@ def _find_set(
 
 
 def _order_within(work: WorkingSet, options: _OrderOptions, resource_set: _OrderSet) -> None:
-    resources, action = resource_set.members, resource_set.action
+    resources = resource_set.members
+    action = resource_set.action
     kind = options.forward(action)
     if options.kind == _SERIALIZE:
         for position, first in enumerate(resources):
@@ -305,7 +311,8 @@ def _order_between(
 def _order_sets_inverse(
     work: WorkingSet, options: _OrderOptions, first: _OrderSet, then: _OrderSet
 ) -> None:
-    undo_first, undo_then = _INVERSE.get(first.action), _INVERSE.get(then.action)
+    undo_first = _INVERSE.get(first.action)
+    undo_then = _INVERSE.get(then.action)
     if undo_first is None or undo_then is None:
         work.notices.append(
             f"{options.id}: the order '{first.action} then {then.action}' cannot be applied in "

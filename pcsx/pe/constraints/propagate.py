@@ -123,8 +123,10 @@ class Propagation:
 
     def _apply_link(self, link: OrderLink, then: Action) -> int:
         """Apply one link. Return `_FIRST_CHANGED` and `_THEN_CHANGED` as a bit mask."""
-        first, kind = link.first, link.kind
-        first_node, then_node = _node_of(first), _node_of(then)
+        first = link.first
+        kind = link.kind
+        first_node = _node_of(first)
+        then_node = _node_of(then)
         if (
             kind & SAME_NODE_ONLY
             and first_node is not None
@@ -151,7 +153,8 @@ class Propagation:
 
     def _apply_effects(self, link: OrderLink, first_flags: int, then_flags: int) -> int:
         """Apply the effects of *link*, given the flags of its actions."""
-        first, then = link.first, link.then
+        first = link.first
+        then = link.then
         node = then.node
         if link.kind & FIRST_IMPLIES_SAME_NODE_THEN:
             link.kind = link.kind & ~FIRST_IMPLIES_SAME_NODE_THEN | FIRST_IMPLIES_THEN
@@ -172,7 +175,8 @@ class Propagation:
         return changed
 
     def _apply_effect(self, effect: int, link: OrderLink, node: Node | None, flags: int) -> int:
-        first, then = link.first, link.then
+        first = link.first
+        then = link.then
         if effect == PROBE_BLOCKS_THEN:
             assert first.rsc is not None
             if not flags & RUNNABLE and first.rsc.active:
@@ -238,7 +242,8 @@ class Propagation:
         rule = _RULES.get(effect)
         if rule is None:
             return 0
-        old_first, old_then = first.flags, then.flags
+        old_first = first.flags
+        old_then = then.flags
         rule(first, then, flags)
         changed = _FIRST_CHANGED if first.flags != old_first else 0
         if then.flags != old_then:
@@ -351,7 +356,8 @@ def _loses_prerequisite(first: Action, then: Action, effect: int) -> bool:
 
     Pacemaker leaves it promoted, although the order calls for a demote before that stop.
     """
-    rsc, needed = then.rsc, first.rsc
+    rsc = then.rsc
+    needed = first.rsc
     if then.task != "promote" or rsc is None or needed is None or rsc.topmost is needed.topmost:
         return False
     if rsc.kind != ResourceKind.PRIMITIVE or rsc.role != Role.PROMOTED or not rsc.managed:

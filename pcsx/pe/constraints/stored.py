@@ -69,7 +69,8 @@ def order_actions(work: WorkingSet, first: Action, then: Action, kind: int) -> N
 def _store(work: WorkingSet, ordering: Ordering) -> None:
     """Store an order that has an action on one side, and the orders it implies for migrations."""
     work.orderings.append(ordering)
-    first, then = ordering.first_rsc, ordering.then_rsc
+    first = ordering.first_rsc
+    then = ordering.then_rsc
     if first is None or then is None or first is then or not then.allow_migrate:
         return
     _order_migrations(work, first, ordering.first_task, then, ordering.then_task, ordering.origin)

@@ -40,7 +40,8 @@ def _mark_clones_held(rsc: Resource | None) -> None:
 def _waiting_for_stop(stop: Action) -> Iterator[tuple[Resource, str]]:
     """Yield the resources whose stop or demote must wait for *stop*, each with that task."""
     assert stop.rsc is not None
-    completions, rsc = [stop], stop.rsc
+    completions = [stop]
+    rsc = stop.rsc
     while rsc.parent is not None:
         rsc = rsc.parent
         for task in ("stopped", "confirmed-post_notify_stopped"):

@@ -52,7 +52,8 @@ def _loss_policy(work: WorkingSet, text: str | None, role: Role) -> str:
 
 def _apply_loss_policy(work: WorkingSet, dependency: TicketEffect, rsc: Primitive) -> None:
     """Apply the loss policy of a missing ticket to *rsc*."""
-    ticket, policy = dependency.ticket, dependency.loss_policy
+    ticket = dependency.ticket
+    policy = dependency.loss_policy
     state = "in standby" if ticket.granted else "not granted"
     # The ticket is only in standby, or the resource is inactive: no fencing or freezing is needed.
     if ticket.granted or not rsc.active:

@@ -329,7 +329,8 @@ def _mounts_of(spec: _BundleSpec, number: int) -> tuple[list[str], list[str]]:
                     source_dir_root="/var/log/pacemaker/bundles", target_dir="/var/log"
                 )
             )
-    options, private_dirs = [], []
+    options = []
+    private_dirs = []
     for mapping in mappings:
         source = mapping.source_dir
         if mapping.source_dir_root is not None:

@@ -38,7 +38,9 @@ def add_running_operations(reader: HistoryReader, entries: list[HistoryOperation
 
 def apply_history_results(reader: HistoryReader) -> None:
     """Apply the results of one history to the resource and the node."""
-    work, rsc, node = reader.work, reader.rsc, reader.node
+    work = reader.work
+    rsc = reader.rsc
+    node = reader.node
     is_active = rsc.role > Role.STOPPED
     if rsc.role != Role.UNKNOWN:
         mark_known(rsc, node)

@@ -133,10 +133,12 @@ class HistoryReader:
         self, entry: HistoryOperation, *, masked: bool, expired: bool
     ) -> tuple[int, int]:
         """Return the effective status and exit code, and set the role that they imply."""
-        status, code = entry.status, entry.exit_code
+        status = entry.status
+        code = entry.exit_code
         code = _DEGRADED_CODES.get(code, code)
         if masked:
-            status, code = DONE, _RC_NOT_RUNNING
+            status = DONE
+            code = _RC_NOT_RUNNING
         if status in (_NO_DEVICE, _NO_SECRETS):
             status = _ERROR_HARD
         if status not in (DONE, ERROR):
@@ -212,7 +214,8 @@ class HistoryReader:
 
     def process_pending(self, entry: HistoryOperation) -> None:
         """Process an operation that is running, or was when the node last reported it."""
-        last, rsc = self.last_failure, self.rsc
+        last = self.last_failure
+        rsc = self.rsc
         # The operation has already failed, and the pending entry is only left over.
         if (
             last is not None
@@ -238,7 +241,8 @@ class HistoryReader:
 
     def process_success(self, entry: HistoryOperation, code: int, *, stopped: bool = False) -> None:
         """Process a successful operation."""
-        rsc, task = self.rsc, entry.task
+        rsc = self.rsc
+        task = entry.task
         clears_failure = True
         if code == _RC_NOT_INSTALLED or stopped:
             rsc.role = Role.STOPPED
@@ -284,7 +288,8 @@ class HistoryReader:
 
     def process_failure(self, entry: HistoryOperation, status: int, code: int) -> None:
         """Process a failed operation."""
-        work, rsc = self.work, self.rsc
+        work = self.work
+        rsc = self.rsc
         result = on_fail(work, rsc, entry.task, entry.interval_ms)
         if result == OnFail.FENCE and reason_to_spare(rsc, self.node):
             result = OnFail.BLOCK
@@ -321,7 +326,9 @@ class HistoryReader:
 
     def fail(self, entry: HistoryOperation, code: int, result: OnFail) -> None:
         """Record a failure whose `on-fail` value is *result*, and update the roles."""
-        work, rsc, task = self.work, self.rsc, entry.task
+        work = self.work
+        rsc = self.rsc
+        task = entry.task
         self.last_failure = entry
         if work.options.symmetric or code != _RC_NOT_INSTALLED:
             self.record(entry)
@@ -379,7 +386,8 @@ class HistoryReader:
         if not self.node.online:
             return
         if key := entry.get("operation_key"):
-            recorded, failure = self.work.failed_keys, (self.rsc, self.node, key)
+            recorded = self.work.failed_keys
+            failure = (self.rsc, self.node, key)
             if failure in recorded:
                 return
             recorded.add(failure)
@@ -389,7 +397,8 @@ class HistoryReader:
 
 
 def _is_same_operation(left: HistoryOperation, right: HistoryOperation) -> bool:
-    left_key, right_key = left.get("operation_key"), right.get("operation_key")
+    left_key = left.get("operation_key")
+    right_key = right.get("operation_key")
     if left_key and right_key:
         return left_key == right_key
     return left.task == right.task and left.interval_ms == right.interval_ms

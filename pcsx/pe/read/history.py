@@ -213,7 +213,9 @@ def _read_protected(
     reader: HistoryReader, entries: list[objects.HistoryOperation]
 ) -> list[objects.HistoryOperation]:
     """Read a history in which a failed migration is reported, but is no reason for a restart."""
-    work, rsc, node = reader.work, reader.rsc, reader.node
+    work = reader.work
+    rsc = reader.rsc
+    node = reader.node
     entries, failure = failed_migrations.split_history(work, rsc, node, entries)
     reader.read(entries)
     if failure is not None and not is_expired(work, rsc, node, failure, failure.status):

@@ -97,7 +97,8 @@ def compare(left: HistoryOperation, right: HistoryOperation) -> int:
     same_node = left.get("on_node").lower() == right.get("on_node").lower()
     if same_node and left.id == right.id:
         return 0
-    left_call, right_call = left.call_id, right.call_id
+    left_call = left.call_id
+    right_call = right.call_id
     if left_call == PENDING and right_call == PENDING:
         return 0
     if same_node:
@@ -114,13 +115,12 @@ def compare(left: HistoryOperation, right: HistoryOperation) -> int:
 
 def _compare_pending(left: HistoryOperation, right: HistoryOperation) -> int:
     """Compare two entries, one of which is pending, by their transitions."""
-    magic_left, magic_right = left.get("transition-magic"), right.get("transition-magic")
+    magic_left = left.get("transition-magic")
+    magic_right = right.get("transition-magic")
     if not magic_left or not magic_right:
         return 0
-    (left_number, _, left_uuid), (right_number, _, right_uuid) = (
-        transition_of(magic_left),
-        transition_of(magic_right),
-    )
+    left_number, _, left_uuid = transition_of(magic_left)
+    right_number, _, right_uuid = transition_of(magic_right)
     if not left_uuid or not right_uuid:
         return 0
     # The numbers cannot decide, so the pending entry counts as the newer one.

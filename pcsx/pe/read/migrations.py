@@ -15,7 +15,8 @@ from pcsx.pe.read.index import HistoryIndex
 
 
 def _source_and_target(entry: HistoryOperation) -> tuple[str, str] | None:
-    source, target = entry.get("migrate_source"), entry.get("migrate_target")
+    source = entry.get("migrate_source")
+    target = entry.get("migrate_target")
     return (source, target) if source and target else None
 
 

@@ -102,10 +102,8 @@ def _online_since_s(text: str | None) -> int:
 
 
 def _determine_online_status(work: WorkingSet, node: Node, state: NodeState) -> None:
-    member_since_s, online_since_s = (
-        _member_since_s(work, state.in_ccm),
-        _online_since_s(state.crmd),
-    )
+    member_since_s = _member_since_s(work, state.in_ccm)
+    online_since_s = _online_since_s(state.crmd)
     if not work.options.fencing_enabled:
         _determine_status_without_fencing(work, node, state, member_since_s, online_since_s)
         return

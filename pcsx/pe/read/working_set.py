@@ -85,8 +85,6 @@ def _is_within_lifetime(work: WorkingSet, constraint: Constraint) -> bool:
     """Return whether *constraint* applies now: it has no lifetime, or a lifetime rule is true."""
     if isinstance(constraint, TicketConstraint) or constraint.lifetime is None:
         return True
-    rules, context = (
-        constraint.lifetime.rules,
-        RuleContext(now=work.wall, turns=work.rule_changes_s),
-    )
+    rules = constraint.lifetime.rules
+    context = RuleContext(now=work.wall, turns=work.rule_changes_s)
     return not rules or any(passes(rule, context, work.cib) for rule in rules)

@@ -103,8 +103,10 @@ def device_tag(source: str) -> str:
 
 
 def _check_file_system(check: StartCheck, params: _Params, node: MachineFacts) -> Iterator[Unmet]:
-    source, fstype = params.get("device", ""), params.get("fstype", "")
-    directory, options = params.get("directory", ""), params.get("options", "").split(",")
+    source = params.get("device", "")
+    fstype = params.get("fstype", "")
+    directory = params.get("directory", "")
+    options = params.get("options", "").split(",")
     # The agent refuses this only when it starts, not in `validate-all`.
     is_forced = parse_bool(params.get("force_clones", ""))
     if check.is_clone and fstype in _SINGLE_HOST_FILE_SYSTEMS and not is_forced:
@@ -137,7 +139,8 @@ def check_mounted_device(check: StartCheck, node: MachineFacts) -> Iterator[Unme
     if check.agent[2] != "Filesystem" or "machine" in check.skipped:
         return
     params = dict(check.params)
-    device, directory = params.get("device", ""), params.get("directory", "")
+    device = params.get("device", "")
+    directory = params.get("directory", "")
     if {"bind", "loop"} & {*params.get("options", "").split(",")}:
         return
     if tag := device_tag(device):
@@ -236,7 +239,8 @@ def find_optional_ports(check: StartCheck, node: MachineFacts) -> tuple[int, ...
 
 def _check_guest(check: StartCheck, params: _Params, node: MachineFacts) -> Iterator[Unmet]:
     """Check that the guest of `ocf:pcsx:vm` or `VirtualDomain` can start and be migrated."""
-    config, remote_uri = params.get("config", ""), params.get("remoteuri") or REMOTE_URI
+    config = params.get("config", "")
+    remote_uri = params.get("remoteuri") or REMOTE_URI
     if check.agent == VIRTUAL_DOMAIN:
         remote_uri = virtual_machines.virtual_domain_remote_uri(params)
         if missing := list(needs.path(node, config, "file")):

@@ -190,9 +190,12 @@ def _escape(character: re.Match[str]) -> str:
 
 def indented_xml(xml: str) -> str:
     """Return well-formed *xml* with one element on each line."""
-    parts, depth, previous = [], 0, ""
+    parts = []
+    depth = 0
+    previous = ""
     for token in _tokens(xml):
-        is_tag, is_end = token[0] == "<", token.startswith("</")
+        is_tag = token[0] == "<"
+        is_end = token.startswith("</")
         if is_end:
             depth -= 1
         if is_tag and previous.startswith("<") and not (is_end and _is_start(previous)):

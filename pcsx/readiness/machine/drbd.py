@@ -98,7 +98,8 @@ def fence_handlers(mirror: DrbdResource, node: MachineFacts) -> Iterator[Unmet]:
     is_drbd9 = "DRBD_KERNEL_VERSION_CODE=0x09" in node.query("drbd-version").out
     section, suffix = ("net", ".9.sh") if is_drbd9 else ("disk", ".sh")
     unfence_handler = "unfence-peer" if is_drbd9 else "after-resync-target"
-    fence, unfence = f"crm-fence-peer{suffix}", f"crm-unfence-peer{suffix}"
+    fence = f"crm-fence-peer{suffix}"
+    unfence = f"crm-unfence-peer{suffix}"
     # With floating peers, the handler may not know whom to wait for, and sleeps the whole timeout.
     timeout = " --timeout 86400" if mirror.devices else ""
     handlers = {

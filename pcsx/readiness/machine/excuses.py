@@ -35,7 +35,9 @@ class ExcuseFinder:
     def __init__(
         self, check: StartCheck, node: MachineFacts, own_directories: Sequence[str] = ()
     ) -> None:
-        self._check, self._node, self._own_directories = check, node, own_directories
+        self._check = check
+        self._node = node
+        self._own_directories = own_directories
 
     def for_missing(self, kind: str, name: str) -> Excuse | None:
         """Return the excuse for a missing path, interface or address, as given in `Unmet.lacks`."""
@@ -50,7 +52,8 @@ class ExcuseFinder:
 
     def for_path(self, path: str) -> Excuse | None:
         """Return the excuse if *path* is known to exist only where the service is running."""
-        check, node = self._check, self._node
+        check = self._check
+        node = self._node
         for link, target in check.links:
             if needs.is_within(normpath(path), link) and not node.kind(path):
                 # Following the link shows whether the file will be there once the link exists.

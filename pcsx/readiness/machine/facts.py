@@ -168,7 +168,8 @@ class MachineFacts:
 
     def keepalived_addresses(self) -> set[str] | None:
         """Return the virtual IPs of the keepalived that is running; None if there is none."""
-        words, addresses = self._ask("keepalived", ""), set()
+        words = self._ask("keepalived", "")
+        addresses = set()
         for word in words or ():
             with suppress(ValueError):  # the lists also have options, such as `dev eth0`
                 addresses.add(str(ip_address(word.partition("/")[0])))
@@ -225,6 +226,7 @@ class MachineFacts:
 
 
 def _interface_address(interface: str, entry: _IpAddress) -> InterfaceAddress:
-    ip, prefix = ip_address(entry["local"]), entry["prefixlen"]
+    ip = ip_address(entry["local"])
+    prefix = entry["prefixlen"]
     is_added = entry.get("secondary") or prefix == ip.max_prefixlen
     return InterfaceAddress(interface, ip, prefix, bool(is_added and not entry.get("dynamic")))

@@ -68,7 +68,8 @@ def replication_settings(node: MachineFacts, ip: str = "", hosts: str = "") -> I
 
     A new cluster also needs its *hosts* in the settings.
     """
-    options, provider = read_options(node), _find_provider(node)
+    options = read_options(node)
+    provider = _find_provider(node)
     bound = options.get("bind_address", "*").split(",")
     wildcard = "::" if ":" in ip else "0.0.0.0"
     is_reachable = (

@@ -155,7 +155,8 @@ def _addresses_in_subnet(
 
 def interface(node: MachineFacts, ip: str, nic: str = "") -> Iterator[Unmet]:
     """Require that the interface *nic*, or else the one in the subnet of *ip*, is connected."""
-    links, nic = node.interfaces(), node.interface_name(nic.partition(":")[0])
+    links = node.interfaces()
+    nic = node.interface_name(nic.partition(":")[0])
     if not links:
         yield Unmet(
             "its interface was not checked, because the ip command is not installed",
@@ -219,7 +220,8 @@ def block_device(
         return
     if (output := node.query("file-system", device)).status < 127:
         properties = dict(line.partition("=")[::2] for line in output.out.splitlines())
-        actual, lacks = properties.get("TYPE", fstype), (PATH, device)
+        actual = properties.get("TYPE", fstype)
+        lacks = (PATH, device)
         # The ext4 driver also mounts ext2 and ext3.
         if fstype not in ("", "auto", actual) and (fstype, actual[:3]) != ("ext4", "ext"):
             yield Unmet(f"{device} has a file system of type {actual}, not {fstype}", lacks=lacks)

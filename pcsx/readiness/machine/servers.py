@@ -210,7 +210,8 @@ def apache_default_config(node: MachineFacts) -> str:
 
 
 def _read_haproxy(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
-    config, certificate_base = ServerConfig(), ""
+    config = ServerConfig()
+    certificate_base = ""
     has_socket_prefix = False  # with a prefix, the paths of sockets are not the real ones
     for path in _option_values(argv, "-f"):
         pattern = join(path, "*.cfg") if node.kind(path) == "directory" else _escape_glob(path)

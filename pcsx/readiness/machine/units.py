@@ -34,7 +34,8 @@ class UnitNeeds:
     """The requirements of the unit *name*, as loaded by systemd on *node*."""
 
     def __init__(self, node: MachineFacts, name: str) -> None:
-        self._node, self._name = node, name
+        self._node = node
+        self._name = name
         self._properties: dict[str, list[str]] = {}
         for line in node.query("unit-start", name).out.splitlines():
             key, _, value = line.partition("=")
@@ -89,7 +90,9 @@ class UnitNeeds:
 
     def unmet(self, *, is_clone: bool, stop_timeout_ms: int = 0) -> Iterator[Unmet]:
         """Yield what would make the start fail, or makes the unit unsuitable for a cluster."""
-        node, name, state = self._node, self._name, self._get("LoadState")
+        node = self._node
+        name = self._name
+        state = self._get("LoadState")
         if not state:
             yield Unmet("systemd is not responding", is_unknown=True)
             return
@@ -123,7 +126,8 @@ class UnitNeeds:
             yield from self._unmet_by_process()
 
     def _unmet_by_process(self) -> Iterator[Unmet]:
-        node, user = self._node, "" if self._get("DynamicUser") == "yes" else self._get("User")
+        node = self._node
+        user = "" if self._get("DynamicUser") == "yes" else self._get("User")
         yield from needs.process(node, self.programs, user, self._get("WorkingDirectory"))
         for key, path in self._start_conditions():
             if key in _PATH_CONDITIONS and re.fullmatch(r"/[^%]*", path) and not node.kind(path):
@@ -149,7 +153,8 @@ class UnitNeeds:
 
     def start_command(self) -> StartCommand | None:
         """Return the command that the unit starts, or None if it cannot be run outside systemd."""
-        commands, user = self._commands("ExecStart"), self._get("User")
+        commands = self._commands("ExecStart")
+        user = self._get("User")
         if len(commands) != 1 or self._has_own_root:
             return None
         program, argv, _ = commands[0]

@@ -36,7 +36,8 @@ def virtual_domain_remote_uri(params: _Params) -> str:
     local = re.fullmatch(r"(.*)://[^/:]*(:?\d*)/(.*)", params.get("hypervisor") or LOCAL_URI)
     if local is None:
         return ""
-    transport, user = params.get("migration_transport"), params.get("migration_user")
+    transport = params.get("migration_transport")
+    user = params.get("migration_user")
     host = f"{f'{user}@' if user else ''}%n{params.get('migration_network_suffix', '')}"
     return f"{local[1]}{f'+{transport}' if transport else ''}://{host}{local[2]}/{local[3]}"
 
@@ -74,7 +75,8 @@ def backing_chains(node: MachineFacts, domain: GuestDomain) -> Iterator[Unmet]:
 
 
 def _check_file(node: MachineFacts, file: GuestFile) -> Iterator[Unmet]:
-    description, lacks = f"the guest's {file.role} {file.path}", (needs.PATH, file.path)
+    description = f"the guest's {file.role} {file.path}"
+    lacks = (needs.PATH, file.path)
     kind = node.kind(file.path)
     if not kind and not file.is_optional:
         yield Unmet(f"{description} does not exist", lacks=lacks)

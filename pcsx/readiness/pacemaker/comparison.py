@@ -71,7 +71,8 @@ def find_regressions(theirs: PacemakerForecast, probed: Cib) -> Iterator[Failove
 
 
 def _find_obstacle(cib: Cib, id: int, node: str) -> tuple[RegressionCause, str] | None:
-    options, others = cluster_options(cib), [name for _, name in members_of(cib) if name != node]
+    options = cluster_options(cib)
+    others = [name for _, name in members_of(cib) if name != node]
     if options.fencing_enabled:
         config = devices_of(cib)
         devices = {

@@ -96,16 +96,21 @@ def predict_failovers(cib: Cib, wall: datetime, stack: StackFacts) -> PacemakerF
         readiness["text"] = "tolerates 1 node failure (simulated)"
         if not readiness["services"]:
             readiness["text"] = "no service to fail over"
-        readiness["answer"], readiness["why"] = "unverified", "no agent or fence device was run"
+        readiness["answer"] = "unverified"
+        readiness["why"] = "no agent or fence device was run"
     return PacemakerForecast(
         readiness, facts, plans, analysis.stranded, pending, analysis.stale_nodes
     )
 
 
 def _withdraw_verdict(readiness: Readiness, why: str) -> None:
-    readiness["state"], readiness["text"] = "unknown", "failover readiness unknown"
-    readiness["answer"], readiness["why"] = "unverified", why
-    readiness["problems"], readiness["services"], readiness["fencing"] = [], [], []
+    readiness["state"] = "unknown"
+    readiness["text"] = "failover readiness unknown"
+    readiness["answer"] = "unverified"
+    readiness["why"] = why
+    readiness["problems"] = []
+    readiness["services"] = []
+    readiness["fencing"] = []
     readiness["nodes"] = [
         {**loss, "survives": None, "answer": "unverified", "why": why, "down": [], "next": ""}
         for loss in readiness["nodes"]
@@ -116,7 +121,9 @@ class _Analysis:
     """Finds what quorum and fencing mean for the loss of each node."""
 
     def __init__(self, plans: DetailedForecast, stack: StackFacts) -> None:
-        self._plans, self._stack, self._work = plans, stack, plans.work
+        self._plans = plans
+        self._stack = stack
+        self._work = plans.work
         self._members = [node.name for node in plans.work.nodes if not node.is_pcmk_remote]
         self.online = [n.name for n in plans.work.nodes if n.online and not n.is_pcmk_remote]
         known = stack.votes.votes.keys() if stack.votes else set[str]()
@@ -132,14 +139,17 @@ class _Analysis:
 
     def analyse(self, node: Node) -> LossFacts:
         others = [name for name in self.online if name != node.name]
-        obstacle, fencing, is_unfenceable = self._find_obstacle(node, others), None, False
+        obstacle = self._find_obstacle(node, others)
+        fencing = None
+        is_unfenceable = False
         if self._work.options.fencing_enabled:
             fencing = self._fencing.assess(node.name, others)
             if obstacle is None and fencing.grade is Grade.FAILS:
                 # The status already warns of a cluster that has no device at all.
                 command = fencing.next if self._work.fencing_available else ""
                 why = f"it cannot be fenced, because {fencing.why}"
-                obstacle, is_unfenceable = Obstacle(why, command), True
+                obstacle = Obstacle(why, command)
+                is_unfenceable = True
         if obstacle is not None:
             self.stranded.setdefault(node.name, services_only_on(self._plans, node.name))
         return LossFacts(
@@ -154,7 +164,8 @@ class _Analysis:
         )
 
     def _find_obstacle(self, node: Node, others: list[str]) -> Obstacle | None:
-        options, votes = self._work.options, self._votes
+        options = self._work.options
+        votes = self._votes
         needs_quorum = options.no_quorum_policy is not QuorumPolicy.IGNORE
         if not others:
             return Obstacle("no other node is online")
@@ -199,7 +210,8 @@ class _Analysis:
                 yield Assessment(Grade.SUSPECT, why, f"pcsx why {service}")
 
     def list_unchecked(self) -> Iterator[str]:
-        work, stack = self._work, self._stack
+        work = self._work
+        stack = self._stack
         if stack.votes is None and work.options.no_quorum_policy is not QuorumPolicy.IGNORE:
             rule = "two_node" if self._votes.is_two_node else "one vote for each node"
             yield f"corosync.conf is not available, so {rule} is assumed"

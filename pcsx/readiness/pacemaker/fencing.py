@@ -41,7 +41,9 @@ class PacemakerFencing:
         sbd: SbdDaemonConfig | None,
         missing_agents: Collection[tuple[str, str]],
     ) -> None:
-        self._options, self._broken, self._sbd = work.options, broken, sbd
+        self._options = work.options
+        self._broken = broken
+        self._sbd = sbd
         self._missing_agents = missing_agents
         self.devices = tuple(_registered_devices(work))
         self._config = replace(devices_of(work.cib.cib, work.wall), devices=self.devices)
@@ -71,7 +73,8 @@ class PacemakerFencing:
         levels = self._config.levels_for(target)
         shared = next((why for nodes, why in self._shared.items() if target in nodes), "")
         grader = grader_for(target, executors, levels, devices, shared)
-        assessment, usable = grader.assess(), grader.usable_levels
+        assessment = grader.assess()
+        usable = grader.usable_levels
         if assessment.grade is not Grade.FAILS:
             disk_devices = [id for id in usable[0] if devices[id].is_sbd]
             return self._assess_disks(disk_devices[0]) if disk_devices else NOT_QUERIED

@@ -48,7 +48,8 @@ class Leader:
 
     def propose(self, ticket: int, payload: bytes, *, awaited: bool) -> None:
         """Append *payload* if this node is the leader. *awaited*: a remote client is waiting."""
-        state, leading = self._state, self._state.role
+        state = self._state
+        leading = self._state.role
         # Until its first entry is committed, a leader may not have applied all earlier changes, so
         # the proposal could have been checked against an outdated state.
         if not isinstance(leading, Leading) or not leading.noop_committed:
@@ -138,7 +139,8 @@ class Leader:
 
     def on_app_resp(self, sender: int, message: AppResp, now: Now) -> None:
         """Handle a follower's response to entries, a round, or both."""
-        leading, state = self._role_if_leader(message.term, now), self._state
+        leading = self._role_if_leader(message.term, now)
+        state = self._state
         progress = leading.progress.get(sender) if leading is not None else None
         if leading is None or progress is None:
             return
@@ -185,7 +187,8 @@ class Leader:
 
     def on_snap_resp(self, sender: int, message: SnapResp, now: Now) -> None:
         """Handle a follower's response to a snapshot chunk."""
-        leading, state = self._role_if_leader(message.term, now), self._state
+        leading = self._role_if_leader(message.term, now)
+        state = self._state
         progress = leading.progress.get(sender) if leading is not None else None
         if leading is None or progress is None or message.index != progress.snapshot:
             return
@@ -303,7 +306,8 @@ class Follower:
 
     def _apply(self, committed: int, leader_commit: int, now: Now) -> None:
         """Apply the entries up to *committed*; the leader has committed up to *leader_commit*."""
-        state, role = self._state, self._state.role
+        state = self._state
+        role = self._state.role
         if committed > state.commit_index:
             self._applier.apply(committed, now, leader_commit)
         if state.commit_index >= leader_commit:

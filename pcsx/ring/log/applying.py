@@ -73,7 +73,9 @@ class SnapshotAssembly:
             chunk.config,
         )
         if not is_same_snapshot:
-            self.index, self.term, self.total = chunk.index, chunk.last_term, chunk.total
+            self.index = chunk.index
+            self.term = chunk.last_term
+            self.total = chunk.total
             self.config = chunk.config
             self.received = bytearray()
         if chunk.offset == len(self.received):
@@ -135,7 +137,8 @@ class Snapshots:
 
     def _store_snapshot(self, snapshot: Snapshot) -> None:
         """Store *snapshot* and compact the log, keeping the most recent entries."""
-        entries, index = self._state.entries, snapshot.index
+        entries = self._state.entries
+        index = snapshot.index
         self._requested_index = 0
         self._state.snapshot = snapshot
         self._state.snapshot_lacks_node = False
@@ -239,7 +242,8 @@ class Snapshots:
 
     def _install(self, snapshot: Snapshot) -> None:
         """Replace the entries up to *snapshot*, and later ones that conflict with it."""
-        state, entries = self._state, self._state.entries
+        state = self._state
+        entries = self._state.entries
         has_same_entry = entries.term_at(snapshot.index) == snapshot.term
         if state.amnesiac:
             self._out.truncate(1)

@@ -34,7 +34,8 @@ class DiskFaults:
     """Monitors the disk that stores *log*, and exchanges disk reports with the other members."""
 
     def __init__(self, log: Log) -> None:
-        self._log, self._out = log, log.out
+        self._log = log
+        self._out = log.out
         self._stalled_since_ms: int | None = None
         """Since when writes have been pending without any of them completing."""
         self._report_ms: int | None = None
@@ -64,7 +65,8 @@ class DiskFaults:
 
     def settle(self, now: Now) -> None:
         """At the end of a step, detect a hang, and send a report if one is due."""
-        log, out = self._log, self._out
+        log = self._log
+        out = self._out
         if self._stalled_since_ms is None and out.is_writing:
             self._stalled_since_ms = now.ms
         due_ms = self.deadline_ms

@@ -172,7 +172,8 @@ class Elections:
             if node != state.me and node in reachable and node not in candidate.granted
         ]
         message_type = PreVote if candidate.pre else Vote
-        last_term, last_index = state.entries.last_term, state.last_index
+        last_term = state.entries.last_term
+        last_index = state.last_index
         self._out.send(
             targets, message_type(candidate.term, last_term, last_index, candidate.resigned)
         )

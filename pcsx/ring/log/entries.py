@@ -26,7 +26,8 @@ def decode_joint_payload(payload: bytes) -> Voters:
     """
     (length,) = _LENGTH.unpack_from(payload)
     body = payload[_LENGTH.size :]
-    old, new = RingConfig.from_bytes(body[:length]), RingConfig.from_bytes(body[length:])
+    old = RingConfig.from_bytes(body[:length])
+    new = RingConfig.from_bytes(body[length:])
     return Voters(old, new)
 
 
@@ -137,12 +138,14 @@ class Entries:
         assert term is not None
         voters = self.voters_at(index)
         del self._entries[: index - self.base_index]
-        self.base_index, self.base_term = index, term
+        self.base_index = index
+        self.base_term = term
         self._voters = [(index, voters), *(item for item in self._voters if item[0] > index)]
 
     def reset(self, index: int, term: int, config: RingConfig) -> None:
         """Drop all entries, and continue after *index*."""
-        self.base_index, self.base_term = index, term
+        self.base_index = index
+        self.base_term = term
         self._entries = []
         self._voters = [(index, Voters(config))]
 

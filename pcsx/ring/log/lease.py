@@ -52,7 +52,10 @@ class Promises:
         """Promise *leader*, in its current *boot*, not to elect another node before *until_ms*."""
         # A delayed round must not shorten a promise that a newer lease depends on.
         if (term, until_ms) >= (self.term, self.until_ms):
-            self.leader, self.term, self.until_ms, self.leader_boot = leader, term, until_ms, boot
+            self.leader = leader
+            self.term = term
+            self.until_ms = until_ms
+            self.leader_boot = boot
 
     def holds_later_boot(self, node: int, boot: int, now_ms: int) -> bool:
         """Return whether a boot of *node* later than *boot* holds an unexpired promise."""
@@ -164,7 +167,8 @@ class Rounds:
             default=None,
         )
         sent = self._open_rounds[newest]
-        self.confirmed, self.confirmed_ms = newest, sent.sent_ms
+        self.confirmed = newest
+        self.confirmed_ms = sent.sent_ms
         if shortest_ms is not None:
             self.lease_ms = shortest_ms * LEASE_PERCENT // 100
         # The lease counts from when the round was sent. Counted from the answer, a delay in the
@@ -190,7 +194,8 @@ class SeenLease:
         """Record that the lease in *term* lasts for *lease_ms* from this node's *stamp*."""
         # A lease belongs to one leader. Carried over, it would validate a leader without a quorum.
         if term > self.term:
-            self.term, self.until_ms = term, 0
+            self.term = term
+            self.until_ms = 0
         if term == self.term:
             self.until_ms = max(self.until_ms, stamp + lease_ms)
             self.confirmed_ms = max(self.confirmed_ms, stamp)

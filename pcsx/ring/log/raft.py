@@ -137,7 +137,8 @@ class Log(RaftState):
 
         Only then may this node execute that leader's orders.
         """
-        role, seen = self.role, self.seen_lease
+        role = self.role
+        seen = self.seen_lease
         if isinstance(role, Leading):
             # Orders without a lease could start a service that a newer leader starts elsewhere.
             return role.noop_committed and term == self.term and now.ms < role.rounds.lease_until_ms
@@ -147,18 +148,21 @@ class Log(RaftState):
     @property
     def confirmed_ms(self) -> int | None:
         """The latest time at which a quorum is known to have confirmed a leader, or None."""
-        own_ms, role = 0, self.role
+        own_ms = 0
+        role = self.role
         if isinstance(role, Leading) and role.noop_committed:
             own_ms = role.rounds.confirmed_ms
         return max(own_ms, self.seen_lease.confirmed_ms) or None
 
     def status(self, now: Now) -> LogStatus:
         """Return the state of the log as administrators see it."""
-        role, until_ms = "follower", self.seen_lease.until_ms
+        role = "follower"
+        until_ms = self.seen_lease.until_ms
         followers: tuple[tuple[int, int], ...] = ()
         match self.role:
             case Leading() as leading:
-                role, until_ms = "leader", leading.rounds.lease_until_ms
+                role = "leader"
+                until_ms = leading.rounds.lease_until_ms
                 followers = tuple((n, p.match) for n, p in sorted(leading.progress.items()))
             case Candidate(pre=pre):
                 role = "precandidate" if pre else "candidate"
@@ -186,7 +190,8 @@ class Log(RaftState):
     @property
     def deadline_ms(self) -> int | None:
         """When `tick` is due."""
-        due_ms, role = earlier(self.reads.deadline_ms, self.tickets_due_ms), self.role
+        due_ms = earlier(self.reads.deadline_ms, self.tickets_due_ms)
+        role = self.role
         if isinstance(role, Following):
             due_ms = earlier(due_ms, role.deferred_until_ms)
             return earlier(due_ms, role.due_ms) if self._elections.can_campaign else due_ms

@@ -183,7 +183,8 @@ def held_back(
     This considers voters, learners that are owed votes, and members. After the change, the cluster
     would refuse any of them that does not support the level.
     """
-    owed, reasons = owed_votes(config), {}
+    owed = owed_votes(config)
+    reasons = {}
     for node in config.nodes:
         if node.id not in members:
             if node.votes or node.id in owed:
@@ -217,7 +218,8 @@ class Reconfiguration:
         self, ticket: int, config: RingConfig, *, base: RingConfig | None = None
     ) -> None:
         """Change the configuration to *config*, unless it has changed since *base*."""
-        state, leading = self._state, self._state.role
+        state = self._state
+        leading = self._state.role
         if (
             state.is_leading
             and base is not None
@@ -235,7 +237,8 @@ class Reconfiguration:
             self._append_change(with_former_timeout(config, state.voters.newest), ticket)
 
     def _check_change(self, config: RingConfig) -> str:
-        state, leading = self._state, self._state.role
+        state = self._state
+        leading = self._state.role
         # A change before the first commit of a term could compete with an uncommitted change of an
         # earlier leader, and the two could have disjoint quorums.
         if not isinstance(leading, Leading) or not leading.noop_committed:
@@ -274,7 +277,8 @@ class Reconfiguration:
         return ""
 
     def _append_change(self, config: RingConfig, ticket: int) -> None:
-        state, leading = self._state, self._state.role
+        state = self._state
+        leading = self._state.role
         assert isinstance(leading, Leading)
         current = state.voters.newest
         admitted = {node.id: node.boot for node in current.nodes}
@@ -310,7 +314,8 @@ class Reconfiguration:
     def next_change(self, leading: Leading) -> None:
         """Start the queued change, or the next automatic one."""
         if leading.queued_change is not None and not self._state.is_changing:
-            (ticket, config), leading.queued_change = leading.queued_change, None
+            ticket, config = leading.queued_change
+            leading.queued_change = None
             self.reconfigure(ticket, config)
         else:
             self.make_automatic_changes()
@@ -333,7 +338,8 @@ class Reconfiguration:
 
     def make_automatic_changes(self) -> None:
         """Start the next automatic change, and send snapshots to learners that have no log."""
-        state, leading = self._state, self._state.role
+        state = self._state
+        leading = self._state.role
         if not isinstance(leading, Leading) or not leading.noop_committed:
             return
         reports = state.log_states.items()
@@ -366,7 +372,8 @@ class Reconfiguration:
 
     def disk_failed(self, node: int) -> None:
         """Remove the vote of *node*, whose disk has failed. It is sent entries, but no snapshot."""
-        state, leading = self._state, self._state.role
+        state = self._state
+        leading = self._state.role
         if isinstance(leading, Leading) and node in leading.progress:
             leading.progress[node] = FollowerProgress(state.flushed_index + 1)
             self.make_automatic_changes()

@@ -112,7 +112,8 @@ class Replication:
         self, leading: Leading, first: int, group: list[int], now: Now, round_: int
     ) -> None:
         """Send the entries from *first* on to the nodes in *group*."""
-        flushed, commit = self._state.flushed_index, self._state.commit_index
+        flushed = self._state.flushed_index
+        commit = self._state.commit_index
         while True:
             entries: tuple[LogEntry, ...] = ()
             if first <= flushed:
@@ -143,7 +144,8 @@ class Replication:
         prev = first - 1
         term = self._entries.term_at(prev) if prev else 0
         assert term is not None
-        rounds, state = leading.rounds, self._state
+        rounds = leading.rounds
+        state = self._state
         # Followers act on a lease, so a leader must not offer one until it knows all commits.
         stamps = tuple(sorted(rounds.lease_from.items())) if leading.noop_committed else ()
         return App(
@@ -153,7 +155,8 @@ class Replication:
     def send_commit(self, leading: Leading) -> None:
         """Send the commit index to the followers that have all entries; no answer is needed."""
         groups: dict[int, list[int]] = {}
-        commit, members = self._state.commit_index, self._state.members
+        commit = self._state.commit_index
+        members = self._state.members
         for node, progress in sorted(leading.progress.items()):
             caught_up = node in members and not progress.snapshot
             if caught_up and progress.commit_sent < commit and progress.next > commit:
@@ -257,13 +260,16 @@ class Replication:
 
     def send_snapshot_chunk(self, node: int, progress: FollowerProgress) -> None:
         """Send the next chunk of the newest snapshot to *node*."""
-        state, snapshot = self._state, self._state.snapshot
+        state = self._state
+        snapshot = self._state.snapshot
         if not snapshot.config.has(node):  # the node would conclude that it was removed
             state.snapshot_lacks_node = state.committed_config.has(node)
             return
         if progress.snapshot != snapshot.index:
-            progress.snapshot, progress.offset = snapshot.index, 0
-        offset, config = progress.offset, state.committed_config
+            progress.snapshot = snapshot.index
+            progress.offset = 0
+        offset = progress.offset
+        config = state.committed_config
         chunk = InstallSnap(
             state.term,
             snapshot.index,

@@ -229,7 +229,8 @@ class SoloRule:
             self._out.emit(Proposed(event.ticket, 0, refusal))
             return
         state.note(f"restarting the cluster with the new history ID {event.lineage:016x}")
-        state.blocked, state.known_commit_index = False, 0
+        state.blocked = False
+        state.known_commit_index = 0
         for node, _ in event.boots:
             state.promises.void_boot(node)
         config = forced(

@@ -87,7 +87,8 @@ class FollowerProgress:
         """Record that the follower has the entries up to *index* in memory; return True if new."""
         if index <= self.in_memory:
             return False
-        self.in_memory, self.bytes_sent = index, 0
+        self.in_memory = index
+        self.bytes_sent = 0
         self.retry.stop()
         return True
 
@@ -98,12 +99,15 @@ class FollowerProgress:
 
     def begin_snapshot(self, index: int, now_ms: int) -> None:
         """Send the snapshot of *index* from its start."""
-        self.snapshot, self.offset = index, 0
+        self.snapshot = index
+        self.offset = 0
         self.retry.restart(now_ms)
 
     def end_snapshot(self, now_ms: int, *, last_index: int) -> None:
         """Continue with the entries after the snapshot, which the follower has installed."""
-        index, self.snapshot, self.offset = self.snapshot, 0, 0
+        index = self.snapshot
+        self.snapshot = 0
+        self.offset = 0
         self.next = index + 1
         self.bytes_sent = 0
         self.acknowledged(index, now_ms, last_index=last_index)
@@ -328,7 +332,8 @@ class RaftState:
         """Return whether *node*, a member, reported in this boot that it lost its log or disk."""
         if self.has_failed_disk(node):
             return True
-        reported, member = self.log_states.get(node), self.members.get(node)
+        reported = self.log_states.get(node)
+        member = self.members.get(node)
         if reported is None or member is None:
             return False
         return self.log_state_boots.get(node) == member.counter and reported.amnesiac
@@ -395,7 +400,8 @@ class RaftState:
         """The timers of the committed or the newest configuration, whichever are shorter."""
         # An uncommitted entry may never reach the other nodes. If it let this node keep quorum for
         # longer, they would take over its services while those are still running.
-        newest, committed = self.entries.voters.timers, self.committed_config.timers
+        newest = self.entries.voters.timers
+        committed = self.committed_config.timers
         return newest if newest.down_ms <= committed.down_ms else committed
 
     @property
@@ -418,7 +424,8 @@ class RaftState:
         """
         timers = self.timers
         # A longer timeout does not slow the rounds, or nodes that lack it would lose their lease.
-        calm_ms, down_ms = timers.calm_ms, min(timers.down_ms, PROFILES[timers.name].down_ms)
+        calm_ms = timers.calm_ms
+        down_ms = min(timers.down_ms, PROFILES[timers.name].down_ms)
         beats = max(1, round(down_ms / (ROUNDS_PER_DOWN * calm_ms)))
         return beats * calm_ms - timers.beat_ms // 16
 

@@ -32,7 +32,8 @@ def with_former_timeout(new: RingConfig, current: RingConfig) -> RingConfig:
 
 def track_former_timeout(state: RaftState, leading: Leading, now: Now) -> bool:
     """Note since when all nodes have the new timeout; return whether the former one has expired."""
-    config, index = state.voters.newest, state.entries.voters_index
+    config = state.voters.newest
+    index = state.entries.voters_index
     if option(config, FORMER_TIMEOUT) is None or state.is_changing or not leading.noop_committed:
         return False
     # A node without the entry on its disk uses the former timeout, also after a restart. One that

@@ -317,7 +317,10 @@ class Replay:
 
 def replay(segments: Sequence[bytes], *, slot: Slot | None, snapshot: tuple[int, int]) -> Replay:
     """Replay *segments* in order, and return the entries after *snapshot* (index, term)."""
-    damage, batch, end, newest_slot_number = Damage.CLEAN, 0, 0, 0
+    damage = Damage.CLEAN
+    batch = 0
+    end = 0
+    newest_slot_number = 0
     records: list[Record] = []
     for position, data in enumerate(segments):
         segment = scan(data)

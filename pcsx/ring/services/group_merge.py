@@ -50,7 +50,10 @@ class GroupMerge:
 
     def view_ends(self) -> list[Heard]:
         """Abandon an incomplete merge, and return the held messages of this partition."""
-        held, self._held, self._reports, self._unreported = self._held, [], {}, set()
+        held = self._held
+        self._held = []
+        self._reports = {}
+        self._unreported = set()
         return [message for message in held if message.sender in self.partition]
 
     def view_begins(self, nodes: Collection[int], together: Collection[int]) -> None:
@@ -72,5 +75,8 @@ class GroupMerge:
         if self._unreported:
             return []
         self.partition = frozenset(self._reports)
-        reports, held, self._reports, self._held = self._reports, self._held, {}, []
+        reports = self._reports
+        held = self._held
+        self._reports = {}
+        self._held = []
         return [Merged(reports), *held]

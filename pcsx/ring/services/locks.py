@@ -189,7 +189,8 @@ class Locks:
             return []
         assert token > lock.token, f"the token decreased from {lock.token} to {token}"
         lock.waiting.remove(process)
-        lock.holder, lock.token = process, token
+        lock.holder = process
+        lock.token = token
         return [Grant(name, process, token)]
 
     def _apply_release(self, name: str, process: Process) -> list[LocksEffect]:
@@ -244,7 +245,8 @@ class Locks:
         lock = self._locks.setdefault(holding.name, LockState(None, (0, 0), []))
         token = (holding.epoch, holding.place)
         if token > lock.token:
-            lock.holder, lock.token = holding.process, token
+            lock.holder = holding.process
+            lock.token = token
 
     def _drop_unused_locks(self) -> list[LocksEffect]:
         """Forget locks without a holder or waiting clients.

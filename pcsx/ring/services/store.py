@@ -74,7 +74,8 @@ def _is_valid_value(kind: StoredType, value: str) -> bool:
             case StoredType.DOUBLE:
                 float(value)
             case _:
-                bits, signed = int(kind[1:]), kind.startswith("i")
+                bits = int(kind[1:])
+                signed = kind.startswith("i")
                 low = -(1 << bits - 1) if signed else 0
                 return low <= int(value) < low + (1 << bits)
     except (ValueError, OverflowError):
@@ -143,7 +144,8 @@ class Store:
             for key in sorted(self._entries)
             if key.startswith(NODE) and not key.startswith(member_prefixes)
         ]
-        self._unreported, self._reports = set(nodes), {}
+        self._unreported = set(nodes)
+        self._reports = {}
         return [self._put(key, "", "") for key in stale_keys]
 
     def hear(self, sender: int, name: str, message: Written | ServiceState) -> list[StoreEffect]:
@@ -179,7 +181,8 @@ class Store:
         )
         effects = self._replace_prefix(SHARED, shared)
         self._reports = {}
-        held_back, self._held_back = self._held_back, []
+        held_back = self._held_back
+        self._held_back = []
         for write in held_back:
             effects += self._write(write, SHARED)
         return effects

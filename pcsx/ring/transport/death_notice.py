@@ -79,7 +79,8 @@ def _verify_and_unpack(
 ) -> tuple[int, ...]:
     if len(data) != HEADER_SIZE + layout.size + _TAG_SIZE:
         raise Dropped("malformed")
-    body, tag = data[:-_TAG_SIZE], data[-_TAG_SIZE:]
+    body = data[:-_TAG_SIZE]
+    tag = data[-_TAG_SIZE:]
     if not hmac.compare_digest(compute_mac(suite, key, body, _TAG_SIZE), tag):
         raise Dropped("seal")
     return layout.unpack_from(body, HEADER_SIZE)

@@ -64,12 +64,16 @@ class DirectPath:
 
     def use(self, frame: DirectSessions) -> None:
         """Replace the sessions with those in *frame*. Unchanged sessions keep their state."""
-        old_routes, self._routes, self._routes_by_node = self._routes, {}, {}
+        old_routes = self._routes
+        self._routes = {}
+        self._routes_by_node = {}
         for session in frame.sessions:
-            address, route = Address(session.host, session.port), old_routes.get(session.mine)
+            address = Address(session.host, session.port)
+            route = old_routes.get(session.mine)
             if route is None or route.session.keys != session.keys:
                 route = _Route(session, address, self._create_channel(session), Reassembly())
-            route.session, route.address = session, address
+            route.session = session
+            route.address = address
             self._routes[session.mine] = route
             if session.is_read:
                 self._routes_by_node[session.node] = route

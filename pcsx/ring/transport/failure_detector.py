@@ -168,7 +168,8 @@ class Detector:
             health.boot = boot
             health.beat = None
             health.number = 0
-            health.fresh, health.fresh_ms = 0, -1
+            health.fresh = 0
+            health.fresh_ms = -1
             health.brain_age_ms = 0
         health.heard_ms = now_ms
         health.expired_at_ms = health.vouched_ms = health.no_power_ms = None
@@ -206,11 +207,14 @@ class Detector:
         health.brain_age_ms = age_ms
         # After a pause of the whole machine, the first heartbeat reports a brain of that age.
         if age_ms > max(BRAIN_FAILED_MS, self.timers.down_ms + BRAIN_SLOW_MS):
-            reach, why = Reach.DOWN, ReachReason.BRAIN
+            reach = Reach.DOWN
+            why = ReachReason.BRAIN
         elif age_ms > BRAIN_SLOW_MS:
-            reach, why = Reach.SUSPECT, ReachReason.BRAIN
+            reach = Reach.SUSPECT
+            why = ReachReason.BRAIN
         else:
-            reach, why = Reach.UP, ReachReason.HEARD
+            reach = Reach.UP
+            why = ReachReason.HEARD
         if reach is health.reach:
             return []
         return [self._set_state(health, reach, why, now_ms)]
@@ -291,7 +295,9 @@ class Detector:
             or late_ms > self.timers.beat_ms
         ):
             return False
-        since_ms, own_bit, hears = now_ms - self.fresh_within_ms, 1 << (self.me - 1), 0
+        since_ms = now_ms - self.fresh_within_ms
+        own_bit = 1 << (self.me - 1)
+        hears = 0
         for node, health in self.health_of.items():
             if health.heard_ms < since_ms or health.reach is not Reach.UP:
                 return False
@@ -322,7 +328,9 @@ class Detector:
 
     def _is_unheard_by_majority(self, now_ms: int) -> bool:
         """Return whether most reachable peers, and at least two, do not hear this node."""
-        own_bit, reachable_count, deaf_count = 1 << (self.me - 1), 0, 0
+        own_bit = 1 << (self.me - 1)
+        reachable_count = 0
+        deaf_count = 0
         since_ms = now_ms - self.fresh_within_ms
         for health in self.health_of.values():
             if health.fresh_ms >= since_ms and health.reach is Reach.UP:
@@ -364,10 +372,13 @@ class Detector:
         The first of them waits up to two heartbeats for other silent peers, so that a network
         partition causes a single membership change.
         """
-        reports, self._suspected = self._suspected, []
+        reports = self._suspected
+        self._suspected = []
         if self.silent_until_ms:
             return reports
-        expired, has_other_suspects, first_ms = [], False, now_ms
+        expired = []
+        has_other_suspects = False
+        first_ms = now_ms
         for health in self.health_of.values():
             if health.reach is not Reach.SUSPECT or health.why is not ReachReason.SILENCE:
                 continue
@@ -440,6 +451,8 @@ class Detector:
     def _set_state(
         self, health: PeerHealth, reach: Reach, why: ReachReason, now_ms: int
     ) -> PeerState:
-        health.reach, health.why, health.since_ms = reach, why, now_ms
+        health.reach = reach
+        health.why = why
+        health.since_ms = now_ms
         health.expired_at_ms = None
         return health.state()

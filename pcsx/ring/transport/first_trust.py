@@ -157,7 +157,8 @@ class Token:
             decoded = base64.b32decode(encoded + "=" * (-len(encoded) % 8))
         except binascii.Error:
             raise ValueError("it contains invalid characters") from None
-        data, checksum = decoded[:-4], decoded[-4:]
+        data = decoded[:-4]
+        checksum = decoded[-4:]
         if len(data) < 49:
             raise ValueError("it is incomplete")
         suite = next((suite for suite in CipherSuite if _TOKEN_VERSIONS[suite] == data[0]), None)
@@ -205,7 +206,8 @@ def _parse_first_message(first_message: bytes) -> tuple[TrustMethod | None, byte
 
     The method is None if the message is invalid.
     """
-    magic, rest = first_message[:_MAGIC_SIZE], first_message[_MAGIC_SIZE:]
+    magic = first_message[:_MAGIC_SIZE]
+    rest = first_message[_MAGIC_SIZE:]
     method = next((candidate for candidate in TrustMethod if rest[:1] == bytes((candidate,))), None)
     if magic not in _MAGICS.values():
         return None, b""
@@ -247,8 +249,11 @@ class TrustChannel:
         self.suite = suites[0]
         """The cipher suite of the handshake."""
         self._is_suite_refused = False
-        self._opener, self._identity, self._entropy = opener, identity, entropy
-        self._shared, self._token = shared, token
+        self._opener = opener
+        self._identity = identity
+        self._entropy = entropy
+        self._shared = shared
+        self._token = token
         self._handshake: TcpHandshake | None = None
         self._is_answered = False
         """Whether the other end has sent anything during this handshake."""
@@ -334,7 +339,8 @@ class TrustChannel:
         reason = data.partition(b":")[2].decode(errors="replace") or "refused"
         for cause, sentence in _CAUSES.items():
             if match := sentence.search(reason):
-                self.refusal, self.peer_cluster = cause, match.groupdict().get("cluster", "")
+                self.peer_cluster = match.groupdict().get("cluster", "")
+                self.refusal = cause
         self._is_suite_refused = self.refusal is RefusalCause.WRONG_SUITE and not self._is_answered
         self._is_answered = True
         return reason

@@ -42,7 +42,8 @@ def pack_messages(messages: Iterable[bytes], packet_size: int) -> Iterator[bytes
         size = _LENGTH.size + len(message)
         if size > space_left and chunks:
             yield b"".join(chunks)
-            chunks, space_left = [], limit
+            chunks = []
+            space_left = limit
         chunks += (_LENGTH.pack(len(message)), message)
         space_left -= size
     if chunks:
@@ -51,7 +52,9 @@ def pack_messages(messages: Iterable[bytes], packet_size: int) -> Iterator[bytes
 
 def unpack_messages(plain: bytes) -> list[bytes] | None:
     """Return the messages in a WHOLE packet, or None if it is invalid."""
-    messages, offset, end = [], 0, len(plain)
+    messages = []
+    offset = 0
+    end = len(plain)
     while offset < end:
         if end - offset < _LENGTH.size:
             return None

@@ -131,7 +131,8 @@ class Handshakes:
         """Tell *association* whether the peer's current incarnation is still sending packets."""
         peer = self._state.peers.get(association.peer.id)
         if peer is not None:
-            heard_ms, suspect_ms = peer.health.heard_ms, self._state.detector.timers.suspect_ms
+            heard_ms = peer.health.heard_ms
+            suspect_ms = self._state.detector.timers.suspect_ms
             association.rivals.update(heard_ms, is_silent=now_ms - heard_ms >= suspect_ms)
 
     # --- outcomes ---------------------------------------------------------------------------------
@@ -162,7 +163,8 @@ class Handshakes:
             return
         if peer.refused != refusal or now_ms - peer.refused_ms > REFUSAL_REPORT_GAP_MS:
             report([RefusedByPeer(node, refusal.verdict, refusal.reason)], out)
-        peer.refused, peer.refused_ms = refusal, now_ms
+        peer.refused = refusal
+        peer.refused_ms = now_ms
 
     def _report_offer(self, peer: Peer | None, now_ms: int, out: list[HeartEffect]) -> None:
         """Report a peer's feature levels to the brain when they change, and periodically."""

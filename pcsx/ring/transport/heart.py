@@ -107,7 +107,8 @@ class Heart:
     def step(self, event: HeartEvent, now: Now) -> list[HeartEffect]:
         """Handle *event*; return the effects."""
         out: list[HeartEffect] = []
-        now_ms, ring = now.ms, self.ring
+        now_ms = now.ms
+        ring = self.ring
         if ring is not None and now_ms > ring.latest_ms:
             ring.latest_ms = now_ms
         if event.__class__ is Datagram:
@@ -143,7 +144,8 @@ class Heart:
         """Report the direct path sessions to the brain if they or their links have changed."""
         sessions: tuple[DirectSession, ...] = ()
         if self.ring is not None:
-            self.ring.reads_direct, sessions = True, self.ring.direct_sessions(now_ms)
+            sessions = self.ring.direct_sessions(now_ms)
+            self.ring.reads_direct = True
         if sessions != self._reported_sessions:
             self._reported_sessions = sessions
             out.append(ReportToBrain(DirectSessions(sessions)))
@@ -220,7 +222,8 @@ class Heart:
 
     def _set_watchdog_mode(self, watch: Watch, now_ms: int, out: list[HeartEffect]) -> None:
         """Arm or disarm the watchdog if the requested mode has changed."""
-        previous, self._watchdog_mode = self._watchdog_mode, watch
+        previous = self._watchdog_mode
+        self._watchdog_mode = watch
         self._arm_watchdog(now_ms, out)
         if watch is Watch.DISARM and previous is not watch:
             self._watchdog_ms = 0
@@ -247,7 +250,8 @@ class Heart:
         ring.changes.apply(config, local, now_ms, out, behind=frame.behind)
 
     def _new_ring(self, config: RingConfig, local: LocalIdentity, now_ms: int) -> RingHeart:
-        previous, last_row_seq = self.ring, 0
+        previous = self.ring
+        last_row_seq = 0
         if previous is not None and previous.detector.boot == local.boot:
             # After force-new the boot continues, and peers would ignore lower row numbers.
             last_row_seq = previous.detector.row.seq
@@ -267,7 +271,9 @@ class Heart:
 
     def _leave(self, out: list[HeartEffect]) -> None:
         """Forget all peers and close all sockets."""
-        self.ring, self.deadline_ms, self._payload = None, None, b""
+        self.ring = None
+        self.deadline_ms = None
+        self._payload = b""
         out += (Bind(()), StoreDeathNotices(Boot(0, 0), ()))
 
     def _stats(self, now_ms: int) -> bytes:

@@ -36,7 +36,8 @@ class HeartCounters:
 
     def stats(self) -> TransportStats:
         """Return all counters, and reset the longest delay."""
-        worst_ms, self._worst_ms = self._worst_ms, 0
+        worst_ms = self._worst_ms
+        self._worst_ms = 0
         return {
             "received": self.received,
             "sent": self.sent,

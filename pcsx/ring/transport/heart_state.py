@@ -63,7 +63,8 @@ class Peer:
 
     def stats(self, now_ms: int) -> PeerStats:
         """Return the state of the peer and of each link to it."""
-        heard_ms, channel = self.health.heard_ms, self.association.current
+        heard_ms = self.health.heard_ms
+        channel = self.association.current
         return {
             "reach": self.health.reach.name,
             "why": self.health.why.name,
@@ -110,7 +111,8 @@ class HeartState:
         """Return the current session and the best link of each peer, for the direct path."""
         sessions = []
         for peer in self.peers.values():
-            channel, link = peer.association.current, self.best_link(peer, now_ms)
+            channel = peer.association.current
+            link = self.best_link(peer, now_ms)
             if channel is None or channel.direct_keys is None:
                 continue
             # While a peer's address is changing, only the heart sends to both addresses.

@@ -132,7 +132,8 @@ class Heartbeats:
 
     def send(self, peer: Peer, tail: bytes, now_ms: int, out: list[HeartEffect]) -> None:
         """Send a heartbeat to *peer* on every link."""
-        state, detector = self._state, self._state.detector
+        state = self._state
+        detector = self._state.detector
         flags = packets.REALTIME if self._realtime else 0
         if detector.row.doubtful:
             flags |= packets.DOUBTFUL

@@ -36,7 +36,8 @@ class Incoming:
 
     def take(self, event: Datagram, now_ms: int, out: list[HeartEffect]) -> None:
         """Handle a datagram whose header is complete. If it raises `Dropped`, nothing changed."""
-        state, data = self._state, event.data
+        state = self._state
+        data = event.data
         header = HEADER.unpack_from(data)
         _, kind, _, _, session, counter = header
         if packets.BEAT <= kind < packets.DEATH_NOTICE:
@@ -117,7 +118,8 @@ class Incoming:
         now_ms: int,
         out: list[HeartEffect],
     ) -> None:
-        detector, health = self._state.detector, peer.health
+        detector = self._state.detector
+        health = peer.health
         fields, payload = packets.unpack_beat(plain)
         (
             flags,
@@ -169,12 +171,15 @@ class Incoming:
         channel = self._state.directory.get(session)
         if not isinstance(channel, SealedChannel):
             raise Dropped("session")
-        key, suite = channel.notice_key_in, channel.suite
+        key = channel.notice_key_in
+        suite = channel.suite
         if kind == packets.DEATH_NOTICE:
-            why, (boot, status) = ReachReason.DIED, open_death_notice(data, key, suite)
+            why = ReachReason.DIED
+            boot, status = open_death_notice(data, key, suite)
             text = f"the daemon of node {channel.node} died with status {status}"
         else:
-            why, boot = ReachReason.PANIC, open_panic_notice(data, panic_key(key, suite), suite)
+            why = ReachReason.PANIC
+            boot = open_panic_notice(data, panic_key(key, suite), suite)
             text = f"the kernel of node {channel.node} panicked"
         peer = self._state.peers.get(channel.node)
         # A replayed notice about an earlier incarnation must not take down the current one.

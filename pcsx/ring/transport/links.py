@@ -89,9 +89,11 @@ class Link:
 
     def inherit_from(self, previous: Link) -> None:
         """Take over from the link *previous*, whose address may differ."""
-        self.sent_bytes, self.received_bytes = previous.sent_bytes, previous.received_bytes
+        self.sent_bytes = previous.sent_bytes
+        self.received_bytes = previous.received_bytes
         if self.address != previous.address:
-            self.alternate, self.alternate_packets_left = previous.address, MAX_ALTERNATE_PACKETS
+            self.alternate = previous.address
+            self.alternate_packets_left = MAX_ALTERNATE_PACKETS
 
     def send(self, packet: bytes, out: list[HeartEffect]) -> None:
         """Send *packet* to the peer."""
@@ -114,7 +116,8 @@ class Link:
         if source == self.address:
             self.alternate = None
         elif source == self.alternate or not self.reaches:
-            self.alternate, self.alternate_packets_left = source, MAX_ALTERNATE_PACKETS
+            self.alternate = source
+            self.alternate_packets_left = MAX_ALTERNATE_PACKETS
 
     def next_alternate(self) -> Address | None:
         """Return the alternate address for the next packet, if any, and count that packet."""

@@ -43,7 +43,8 @@ class MessageQueue:
 
     def add(self, frame: Transmit, now_ms: int) -> None:
         """Collect a small message with others of this step, or queue a large one in fragments."""
-        state, payload = self._state, frame.payload
+        state = self._state
+        payload = frame.payload
         assert len(payload) <= MESSAGE_MAX, "the message exceeds 1 MB"
         fragments_by_size: dict[int, list[bytes]] = {}
         for node in frame.nodes:

@@ -115,7 +115,8 @@ class _SymmetricState:
     """The chaining key, the handshake hash and the current cipher key."""
 
     def __init__(self, name: bytes, cipher: _Cipher, algorithm: hashes.HashAlgorithm) -> None:
-        self._cipher_type, self._algorithm = cipher, algorithm
+        self._cipher_type = cipher
+        self._algorithm = algorithm
         self.hash = name.ljust(KEY_BYTES, b"\0") if len(name) <= KEY_BYTES else self._digest(name)
         self._chain = self.hash
         self.cipher: CipherState | None = None
@@ -180,7 +181,9 @@ class Handshake:
             self._messages[0].insert(0, "psk")
         elif psk_position:
             self._messages[int(psk_position) - 1].append("psk")
-        self._initiator, self._entropy, self._psk = initiator, entropy, psk
+        self._initiator = initiator
+        self._entropy = entropy
+        self._psk = psk
         self._own = {} if static is None else {"s": static}
         self._theirs = {"s": peer_key} if peer_key else {}
         """Both are keyed by token: `s` is the static key, and `e` the ephemeral key."""
@@ -236,7 +239,8 @@ class Handshake:
         if self._is_own_turn or self.is_done or len(message) > MESSAGE_MAX:
             raise BadMessage("the message is out of sequence or too long")
         saved_state = self._state, self._theirs
-        self._state, self._theirs = copy(self._state), dict(self._theirs)
+        self._state = copy(self._state)
+        self._theirs = dict(self._theirs)
         self._state.cipher = copy(self._state.cipher)
         try:
             payload = self._read(message)
@@ -257,7 +261,8 @@ class Handshake:
             if len(rest) < size:
                 raise BadMessage("the message is truncated")
             read_key = self._mix_ephemeral if token == "e" else state.decrypt_and_hash
-            self._theirs[token], rest = read_key(rest[:size]), rest[size:]
+            self._theirs[token] = read_key(rest[:size])
+            rest = rest[size:]
         return state.decrypt_and_hash(rest)
 
     def _mix_ephemeral(self, public: bytes) -> bytes:

@@ -46,7 +46,8 @@ class PeerChanges:
         state = self._state
         state.detector.set_timers(config.timers)
         rekey = state.local.psks[0] != local.psks[0]
-        state.config, state.local = config, local
+        state.config = config
+        state.local = local
         own_node = config.node(local.me)
         for node in config.nodes:
             if node.id != local.me:
@@ -96,7 +97,8 @@ class PeerChanges:
         if old_links != [(link.address, link.priority) for link in paths.links]:
             for link, previous in zip(paths.links, peer.links, strict=False):
                 link.inherit_from(previous)
-            peer.paths, peer.links = paths, paths.links
+            peer.paths = paths
+            peer.links = paths.links
         peer.node = peer.association.peer = node
         peer.association.local = state.local
         peer.refusal = None
@@ -122,7 +124,8 @@ class PeerChanges:
 
     def _reject_incompatible_version(self, peer: Peer, now_ms: int, out: list[HeartEffect]) -> None:
         """Reject a peer that does not support the cluster's new feature level."""
-        local, offer = self._state.local, peer.association.offer
+        local = self._state.local
+        offer = peer.association.offer
         if offer is None or peer.association.current is None or offer.boot != peer.health.boot:
             return
         if reason := speaks(local.features, local.level) and level_mismatch(

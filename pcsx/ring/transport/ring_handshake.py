@@ -45,7 +45,8 @@ class RingHandshake:
     """
 
     def __init__(self, parties: Parties, head: bytes) -> None:
-        self._is_initiator, static = parties.calls, parties.static
+        self._is_initiator = parties.calls
+        static = parties.static
         self._noise = Handshake(
             protocol_name(PATTERN, static.suite),
             initiator=parties.calls,

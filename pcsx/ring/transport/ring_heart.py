@@ -101,7 +101,8 @@ class RingHeart(HeartState):
 
     def tick(self, now_ms: int, out: list[HeartEffect]) -> None:
         """Send queued fragments, run the failure detector, and send a heartbeat if one is due."""
-        detector, beats = self.detector, self.beats
+        detector = self.detector
+        beats = self.beats
         if self.messages.parts:
             self.messages.send_parts(now_ms, out)
         if now_ms >= beats.due_ms:
@@ -157,6 +158,7 @@ class RingHeart(HeartState):
         for node in sorted(self.peers) if self.leave_notices_left is None else ():
             peer = self.peers[node]
             for channel in peer.association.channels[:1]:
-                key, suite = channel.notice_key_out, channel.suite
+                key = channel.notice_key_out
+                suite = channel.suite
                 notices.append(DeathNotice(peer.node.addresses, channel.theirs, key, suite))
         return StoreDeathNotices(self.local.boot, tuple(notices))

@@ -40,7 +40,8 @@ class Rivals:
         if current is None or boot == current or self._heard_ms is None:
             return None
         if boot != self._rival:
-            self._rival, self._sightings = boot, []
+            self._rival = boot
+            self._sightings = []
         if len(self._sightings) >= REQUIRED_SIGHTINGS:
             return Refusal("COPY", "another machine is sending heartbeats as this node")
         if not self._sightings or self._heard_ms >= self._sightings[-1] + SIGHTING_INTERVAL_MS:

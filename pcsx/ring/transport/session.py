@@ -298,11 +298,9 @@ class Association:
     def inherit_from(self, previous: Association) -> None:
         """Replace *previous*, whose keys are outdated, but keep the peer's boot history."""
         previous.close()
-        self.newest_boot, self.ended, self._highest_handshake = (
-            previous.newest_boot,
-            previous.ended,
-            previous._highest_handshake,
-        )
+        self.newest_boot = previous.newest_boot
+        self.ended = previous.ended
+        self._highest_handshake = previous._highest_handshake
 
     # --- scheduling -------------------------------------------------------------------------------
 
@@ -311,7 +309,8 @@ class Association:
         # A machine that supports none of the cluster's suites has no usable key.
         if now_ms < self._next_try_ms or not self.local.suites:
             return False
-        channel, self._is_urgent = self.current, True
+        channel = self.current
+        self._is_urgent = True
         if channel is None or silent:
             return True
         if not self.is_initiator:
@@ -337,7 +336,8 @@ class Association:
     def renew(self) -> None:
         """Rekey as soon as possible, because a key has changed."""
         self._requested_psk = self._own_key_used = b""
-        self._must_renew, self._next_try_ms = True, 0
+        self._must_renew = True
+        self._next_try_ms = 0
 
     def end_if_expired(self, now_ms: int) -> bool:
         """Expire the current session if it is over its age or packet limit; return True if so."""
@@ -347,7 +347,8 @@ class Association:
             now_ms - channel.created_ms < EXPIRE_MS and channel.packet_count < EXPIRE_PACKETS
         ):
             return False
-        self._expired, self.current = channel, None
+        self._expired = channel
+        self.current = None
         self._expired.expire()
         return True
 
@@ -393,8 +394,11 @@ class Association:
             del self._directory[session_id]
         self._forget_expired()
         self.current = None
-        self._older, self._pending, self._attempts = [], [], {}
-        self._tries, self._next_try_ms = 0, 0
+        self._older = []
+        self._pending = []
+        self._attempts = {}
+        self._tries = 0
+        self._next_try_ms = 0
 
     # --- initiator --------------------------------------------------------------------------------
 
@@ -492,7 +496,8 @@ class Association:
             return False
         # The attempt counter selects the key pair for the next handshake.
         self._tries = [pair.key for pair in self.local.key_pairs].index(key_pair.key)
-        self._requested_psk, self._is_urgent = psk, True
+        self._requested_psk = psk
+        self._is_urgent = True
         return True
 
     def answer(self, data: bytes, header: Header, now_ms: int) -> CallReply:
@@ -566,7 +571,8 @@ class Association:
         ) <= end + _MAC_SIZE:
             raise Dropped("malformed")
         _, _, theirs = _RESPONSE.unpack_from(data, HEADER_SIZE)
-        handshake, local = attempt.handshake, self.local
+        handshake = attempt.handshake
+        local = self.local
         welcome = self._read(handshake, data[:end], data[end:-_MAC_SIZE])
         if not isinstance(welcome, Welcome):
             raise Dropped("malformed")
@@ -635,9 +641,11 @@ class Association:
                 channels.remove(old)
                 del self._directory[old.mine]
         self._forget_expired()
-        self.current, self._must_renew = channel, False
+        self.current = channel
+        self._must_renew = False
         self.newest_boot = channel.boot
-        self._tries, self._next_try_ms = 0, now_ms + RETRY_MS[-1]
+        self._tries = 0
+        self._next_try_ms = now_ms + RETRY_MS[-1]
 
     def _forget_expired(self) -> None:
         if self._expired is not None:
@@ -715,7 +723,8 @@ class Association:
 
     def _create_handshake(self, head: bytes, key_pair: KeyPair, psk: bytes) -> RingHandshake:
         """Return this node's end of the handshake whose first packet starts with *head*."""
-        local, peer_key = self.local, self._peer_key(key_pair.suite)
+        local = self.local
+        peer_key = self._peer_key(key_pair.suite)
         parties = Parties(self.is_initiator, local.cluster, key_pair, peer_key, psk, local.entropy)
         return RingHandshake(parties, head)
 
@@ -760,7 +769,8 @@ class Association:
 
     def take_cookie(self, data: bytes, now_ms: int) -> None:
         """Store the cookie that an overloaded peer has sent, and retry the handshake soon."""
-        sealed, nonce = data[HEADER_SIZE + 12 :], data[HEADER_SIZE : HEADER_SIZE + 12]
+        sealed = data[HEADER_SIZE + 12 :]
+        nonce = data[HEADER_SIZE : HEADER_SIZE + 12]
         if len(sealed) != 2 * _MAC_SIZE:
             raise Dropped("malformed")
         for suite, psk, mac in product(self.local.suites, self.local.psks, self._last_macs):
@@ -769,7 +779,8 @@ class Association:
                 cookie = cipher.decrypt(nonce, sealed, mac)
             except InvalidTag:
                 continue
-            self._cookie, self._cookie_ms = cookie, now_ms
+            self._cookie = cookie
+            self._cookie_ms = now_ms
             self._next_try_ms = min(self._next_try_ms, now_ms)
             return
         raise Dropped("cookie")
@@ -824,9 +835,11 @@ class Gate:
     def admits(self, data: bytes, source: Address, now_ms: int) -> bool:
         """Return whether to answer the initiation *data*, and count it if so."""
         if now_ms // 1000 != self._second:
-            self._second, self._count = now_ms // 1000, 0
+            self._second = now_ms // 1000
+            self._count = 0
         if now_ms - self._secret_ms > COOKIE_MS * 2:
-            self._secret, self._secret_ms = self._entropy(32), now_ms
+            self._secret = self._entropy(32)
+            self._secret_ms = now_ms
         if self._count >= self.BUSY:
             suite = _suite_of(data)
             proof = compute_mac(suite, self._cookie(source, suite), data[:-_MAC_SIZE], _MAC_SIZE)
@@ -840,7 +853,8 @@ class Gate:
     ) -> bytes:
         """Return a cookie packet for *source*, if the initiation proves the cluster key."""
         psk, key_pair = association.keys_of(data)
-        nonce, suite = self._entropy(12), key_pair.suite
+        nonce = self._entropy(12)
+        suite = key_pair.suite
         cipher = _cookie_cipher(suite, psk, key_pair.key, nonce)
         mac = data[-2 * _MAC_SIZE : -_MAC_SIZE]
         sealed = cipher.encrypt(nonce, self._cookie(source, suite), mac)

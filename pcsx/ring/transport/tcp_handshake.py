@@ -52,7 +52,8 @@ class TcpHandshake:
         shared: bytes,
         entropy: Callable[[int], bytes],
     ) -> None:
-        self._head, self._opener = head, opener
+        self._head = head
+        self._opener = opener
         self._static = static
         self._salt = entropy(KEY_BYTES) if opener else b""
         self._commitment = b""
@@ -102,7 +103,8 @@ class TcpHandshake:
         salt = noise.read(data)
         if not hmac.compare_digest(_commitment(noise.peer_key, salt), self._commitment):
             raise BadMessage("the message does not match the commitment")
-        self._ciphers, self.is_open = noise.split(), True
+        self._ciphers = noise.split()
+        self.is_open = True
         return [self.seal(b"")]
 
     def seal(self, payload: bytes) -> bytes:

@@ -92,7 +92,8 @@ class Batches:
         """Record that *node* has sent new messages, and is waiting for them to be ordered."""
         member = self._by_node[node]
         is_busy = now_ms - member.heard_ms < BUSY_MS and now_ms >= member.no_hold_until_ms
-        member.heard_ms, member.is_answered = now_ms, False
+        member.heard_ms = now_ms
+        member.is_answered = False
         member.expected_ms = now_ms + BUSY_MS if is_busy else 0
         if member.held_until_ms is not None:
             member.no_hold_ms = NO_HOLD_MIN_MS
@@ -115,11 +116,10 @@ class Batches:
         Collecting also pays off while only local clients are waiting, because their messages have
         already been delivered.
         """
-        count, last = self._batch_count, self._last_seq
-        only_group_messages, is_full = (
-            self._last_broadcast_seq <= last - count,
-            count >= BATCH_MESSAGES,
-        )
+        count = self._batch_count
+        last = self._last_seq
+        only_group_messages = self._last_broadcast_seq <= last - count
+        is_full = count >= BATCH_MESSAGES
         ready = []
         for member in self._members:
             if last - member.sent >= BATCH_MESSAGES or self._size - member.sent_size >= BATCH_BYTES:
@@ -149,7 +149,8 @@ class Batches:
         late = []
         for member in self._members:
             if member.held_until_ms is not None and member.held_until_ms <= now_ms:
-                member.expected_ms, member.no_hold_until_ms = 0, now_ms + member.no_hold_ms
+                member.expected_ms = 0
+                member.no_hold_until_ms = now_ms + member.no_hold_ms
                 member.no_hold_ms = min(4 * member.no_hold_ms, NO_HOLD_MAX_MS)
                 late.append(member.node)
         if self._unread_due_ms is not None and self._unread_due_ms <= now_ms:
@@ -163,17 +164,21 @@ class Batches:
 
     def _flush(self, ready: Sequence[_MemberProgress], now_ms: int) -> Sends:
         """Return the sends that bring the members in *ready* up to date, and schedule the rest."""
-        last, size = self._last_seq, self._size
+        last = self._last_seq
+        size = self._size
         sends: Sends = {}
         for member in ready:
             if (sent := member.sent) < last:
                 is_small = last - sent <= BATCH_MESSAGES and size - member.sent_size <= BATCH_BYTES
                 is_direct = is_small and sent >= self._last_broadcast_seq
                 sends.setdefault((sent + 1, is_direct), []).append(member.node)
-                member.sent, member.sent_size = last, size
-            member.is_answered, member.held_until_ms = True, None
+                member.sent = last
+                member.sent_size = size
+            member.is_answered = True
+            member.held_until_ms = None
         if ready and self._batch_count:
-            self._was_large, self._flushed_ms = self._awaited_count >= BATCH_FROM, now_ms
+            self._was_large = self._awaited_count >= BATCH_FROM
+            self._flushed_ms = now_ms
         self._batch_count = self._awaited_count = 0
         self._waiting_nodes.clear()
         due_ms = unread_ms = None
@@ -188,5 +193,6 @@ class Batches:
                 until_ms = unread_ms = self._unread_due_ms
             if due_ms is None or until_ms < due_ms:
                 due_ms = until_ms
-        self._unread_due_ms, self.deadline_ms = unread_ms, due_ms
+        self._unread_due_ms = unread_ms
+        self.deadline_ms = due_ms
         return sends

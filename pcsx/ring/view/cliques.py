@@ -18,7 +18,8 @@ def pair(x: int, y: int) -> tuple[int, int]:
 def component(me: int, nodes: Iterable[int], cuts: frozenset[tuple[int, int]]) -> tuple[int, ...]:
     """Return the connected component of *me* in the graph without the *cuts*, sorted."""
     remaining = set(nodes) | {me}
-    reached, frontier = {me}, [me]
+    reached = {me}
+    frontier = [me]
     remaining.discard(me)
     while frontier:
         current = frontier.pop()

@@ -80,7 +80,8 @@ class CoordinatorOrder(TotalOrder):
             return
         self._queue_due_ms = None
         while queue and (room := self._free_window(now_ms)):
-            first, messages = self._next_send_number, [queue.popleft()]
+            first = self._next_send_number
+            messages = [queue.popleft()]
             while queue and len(messages) < room:
                 messages.append(queue.popleft())
             self._next_send_number += len(messages)
@@ -104,7 +105,8 @@ class CoordinatorOrder(TotalOrder):
         self, sender: int, first: int, messages: Sequence[UnorderedMessage]
     ) -> list[UnorderedMessage]:
         """Buffer the new *messages*, and return those from *sender* that are now in sequence."""
-        buffered, expected = self._out_of_order, self._next_numbers[sender]
+        buffered = self._out_of_order
+        expected = self._next_numbers[sender]
         for number, message in enumerate(messages, first):
             if expected <= number < expected + WINDOW_MESSAGES:
                 buffered[sender, number] = message
@@ -119,7 +121,8 @@ class CoordinatorOrder(TotalOrder):
         """Assign the next sequence numbers to *messages*, and deliver and send those that are
         ready.
         """
-        batches, is_own = self._batches, sender == self._me
+        batches = self._batches
+        is_own = sender == self._me
         previous = sequence = self._received_upto
         items = []
         for safe, payload in messages:
@@ -146,7 +149,8 @@ class CoordinatorOrder(TotalOrder):
             self._update_stable()
 
     def _send(self, sends: Sends, now_ms: int) -> None:
-        items, last = self._items, self._received_upto
+        items = self._items
+        last = self._received_upto
         for (first, is_direct), nodes in sends.items():
             if is_direct:
                 new = map(items.__getitem__, range(first, last + 1))

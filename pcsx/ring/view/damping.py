@@ -48,7 +48,8 @@ class Damping:
         record.lost_ms = [loss_ms for loss_ms in record.lost_ms if now_ms - loss_ms < WINDOW_MS] + [
             now_ms
         ]
-        record.until_ms, record.boot = None, boot
+        record.until_ms = None
+        record.boot = boot
 
     def is_exempt(self, node: int, boot: Boot) -> bool:
         """Return whether *node* is never held out in its present *boot*."""

@@ -97,14 +97,16 @@ class MemberOrder(TotalOrder):
             return
         self._queue_due_ms = None
         first = number = self._next_send_number
-        batch, is_direct = [], True
+        batch = []
+        is_direct = True
         while queue:
             safe, payload = message = queue[0]
             size = self._window_bytes + len(payload)
             unordered = number - 1 - self._ordered_upto
             if unordered and (unordered >= WINDOW_MESSAGES or size > WINDOW_BYTES):
                 break
-            self._undelivered[number], self._window_bytes = queue.popleft(), size
+            self._undelivered[number] = queue.popleft()
+            self._window_bytes = size
             number += 1
             batch.append(message)
             if is_direct and (safe or not self._is_group_message(payload)):
@@ -146,7 +148,8 @@ class MemberOrder(TotalOrder):
     ) -> None:
         """Store ordered messages, deliver the next ones, and schedule requests for missing ones."""
         is_ack_request = not items and stable <= self._stable < self._received_upto
-        old_acked, old_received_upto = self._acked, self._received_upto
+        old_acked = self._acked
+        old_received_upto = self._received_upto
         self.store(first, items)
         self._highest_seq = max(self._highest_seq, first + len(items) - 1)
         for sender, number, _, _ in items:
@@ -174,7 +177,8 @@ class MemberOrder(TotalOrder):
         if not (items and first - 1 == sequence == self._highest_seq):
             self.on_ordered(first, stable, items, now_ms)
             return
-        stored, me = self._items, self._me
+        stored = self._items
+        me = self._me
         for item in items:
             sequence += 1
             stored[sequence] = item

@@ -165,7 +165,8 @@ class Views:
     @property
     def members_due_ms(self) -> int | None:
         """Return when `tick` is due for membership timers, ignoring those of message ordering."""
-        due_ms, state = self.peers.review_ms, self._state
+        due_ms = self.peers.review_ms
+        state = self._state
         for held_ms in self.peers.held.values():
             due_ms = earlier(due_ms, held_ms)
         if isinstance(state, Operational):
@@ -393,12 +394,14 @@ class Views:
 
     def _propose(self, state: Gathering, now: Now) -> None:
         """Propose this node's group, and commit if all its nodes propose the same."""
-        joins, proposed = self.peers.joins, self.peers.group(now, now.ms - self._forming_since_ms)
+        joins = self.peers.joins
+        proposed = self.peers.group(now, now.ms - self._forming_since_ms)
         self.proposed = proposed
         if proposed != state.proposed:
             # A few ms later, so that one JOIN answers several.
             state.join_due_ms = min(state.join_due_ms, state.sent_ms + len(proposed))
-            state.proposed, state.repeats = proposed, 0
+            state.proposed = proposed
+            state.repeats = 0
         if now.ms >= state.join_due_ms:
             self._send_join(state, now)
         self.has_new_joins = True
@@ -714,7 +717,8 @@ class Views:
 
     def _install(self, install: Install, now: Now) -> None:
         """End the old view at its cut and begin the new one."""
-        view, old = install.view, self.view
+        view = install.view
+        old = self.view
         assert old is None or old.id < view.id, "view ids must increase"
         unsent = self._finish_old_view(install)
         self.view = view
@@ -727,7 +731,8 @@ class Views:
         self.peers.delay_invitations(view, now)
         self.peers.joins.clear()
         self.proposed = view.nodes
-        old_members, self.members = self.members, self._members_of(view)
+        old_members = self.members
+        self.members = self._members_of(view)
         joined = tuple(m.node for m in view.members if old_members.get(m.node) != m.boot)
         left = tuple(
             Departed(node, boot, self.peers.departure_reason(node, boot))
@@ -748,7 +753,8 @@ class Views:
         self.peers.silent = set(self.peers.outside())
         self._report_exclusion(view)
         self.has_new_view = True
-        waiting, self._waiting = [*unsent, *self._waiting], []
+        waiting = [*unsent, *self._waiting]
+        self._waiting = []
         for safe, payload in waiting:
             self.order.multicast(payload, safe=safe, now_ms=now.ms)
 

@@ -175,7 +175,8 @@ class Peers:
         Its peers accept the new boot at different times. Those that have not yet done so learn of
         it from its row, which the others pass on.
         """
-        entered, row = self.inside_boots.get(member), self.rows.get(member)
+        entered = self.inside_boots.get(member)
+        row = self.rows.get(member)
         boots = (self._boot_of(member), row.boot if row else None)
         return entered is not None and any(boot is not None and boot > entered for boot in boots)
 
@@ -207,7 +208,8 @@ class Peers:
         """
         damping = self.damping
         heard = [id for id in self.reachable() if not damping.is_exempt(id, self.states[id].boot)]
-        previously_held, self.held = self.held, damping.held(heard, now.ms)
+        previously_held = self.held
+        self.held = damping.held(heard, now.ms)
         for node in [node for node in self.held if node in self.inside]:
             del self.held[node]
         if not self.held:
@@ -299,7 +301,8 @@ class Peers:
             for node in join.silent
             if node not in view.nodes
         }
-        previous, self._invite_again = self._invite_again, {}
+        previous = self._invite_again
+        self._invite_again = {}
         for node in sorted(refused):
             wait_ms = INVITE_MS
             if node in previous:

@@ -46,7 +46,8 @@ class EffectOutlet:
     """The default outlet, which emits these outputs as effects too."""
 
     def __init__(self, view: ViewId, out: Outbox) -> None:
-        self._view, self._out = view, out
+        self._view = view
+        self._out = out
 
     def deliver(self, first: int, items: Sequence[OrderedMessage]) -> None:
         """Emit a `Deliver` for each of *items*."""
@@ -150,7 +151,8 @@ class TotalOrder(ABC):
 
     def _deliver(self) -> None:
         """Deliver up to the first message that is missing, or is SAFE and not stable."""
-        first, ready = self._delivered + 1, []
+        first = self._delivered + 1
+        ready = []
         for sequence in range(first, self._received_upto + 1):
             sender, number, safe, _ = item = self._items[sequence]
             if safe and sequence > self._stable:
@@ -164,7 +166,8 @@ class TotalOrder(ABC):
 
     def _discard_stable(self) -> None:
         """Drop the messages that all members hold and this one has delivered."""
-        items, end = self._items, min(self._stable, self._delivered) + 1
+        items = self._items
+        end = min(self._stable, self._delivered) + 1
         for sequence in range(self._kept_from, end):
             del items[sequence]
         self._kept_from = max(self._kept_from, end)
@@ -179,7 +182,8 @@ class TotalOrder(ABC):
             if chunk and (len(chunk) >= BATCH_MESSAGES or size + len(payload) > BATCH_BYTES):
                 self._out.send(targets, Ordered(self.view.id, first, self._stable, tuple(chunk)))
                 first += len(chunk)
-                chunk, size = [], 0
+                chunk = []
+                size = 0
             chunk.append(item)
             size += len(payload)
         self._out.send(targets, Ordered(self.view.id, first, self._stable, tuple(chunk)))

@@ -29,9 +29,11 @@ def read_journal(run: Run, primitive: Primitive, node: str, facts: MachineFacts)
     """Return the journal of *primitive* from the *facts* of *node*, or raise a `PcsxError`."""
     agent = primitive.agent[2]
     if unit := unit_of_resource(primitive.agent, primitive.base_id):
-        query, source = "unit-journal", unit if primitive.agent == APP_AGENT else agent
+        query = "unit-journal"
+        source = unit if primitive.agent == APP_AGENT else agent
     else:  # the tag under which OCF agents write to syslog
-        query, source = "tag-journal", f"{agent}({primitive.base_id})"
+        query = "tag-journal"
+        source = f"{agent}({primitive.base_id})"
     output = facts.query(query, source)
     if output.status:
         raise Failed(output.err.strip() or f"journalctl exited with status {output.status}")

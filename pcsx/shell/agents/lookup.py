@@ -213,10 +213,8 @@ class Agents:
         load_errors = self.load_errors.get(str(name), "it is not installed on this node")
         hint = self._package_hint(name) or self.near(str(name))
         if is_systemd_target(name):
-            load_errors, hint = (
-                TARGET_REFUSED,
-                "Create a group with one resource for each of the target's services.",
-            )
+            load_errors = TARGET_REFUSED
+            hint = "Create a group with one resource for each of the target's services."
         return Finding.error(
             "agent-not-installed",
             str(name),

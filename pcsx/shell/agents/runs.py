@@ -39,7 +39,9 @@ def run_without_daemon(request: RunAgent) -> AgentReply:
     from pcsx.agents.types import Outcome
 
     host = Host(ocf_root=ocf_root_of(os.environ))
-    task, params, timeout_ms = request.task, request.params, request.timeout_ms
+    task = request.task
+    params = request.params
+    timeout_ms = request.timeout_ms
     if (name := parse_agent(request.agent)) is None:
         raise Failed(f"'{request.agent}' is not a valid agent name")
     if name.standard == "stonith":

@@ -54,7 +54,9 @@ class _RunFacts:
     """The `ReviewFacts` of a command. Each imports its code only when a rule asks for it."""
 
     def __init__(self, run: CommandContext) -> None:
-        self._run, self.wall, self.is_live = run, datetime.now(UTC), run.source.live
+        self._run = run
+        self.wall = datetime.now(UTC)
+        self.is_live = run.source.live
 
     @cached_property
     def agents(self) -> AgentCatalog:

@@ -33,7 +33,8 @@ def guard_operation(
 
     if not run.is_live:  # a dry run on a file lists the actions instead
         return
-    base, rules = run.cib(), FindingRules(target, evacuates, frozenset(restarts))
+    base = run.cib()
+    rules = FindingRules(target, evacuates, frozenset(restarts))
 
     def guard(present: Cib, planned: PlannedOperation) -> None:
         review = Review(pending_change(run, present, planned.new))

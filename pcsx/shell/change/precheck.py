@@ -56,7 +56,8 @@ def check_starts(new: Cib, resources: Collection[str]) -> Precheck:
                 unchecked[id, node] = reports[node][UNCHECKED][id]
     for why in sorted(set(unchecked.values())):
         places = [place for place in unchecked if unchecked[place] == why]
-        names, nodes = sorted({id for id, _ in places}), sorted({node for _, node in places})
+        names = sorted({id for id, _ in places})
+        nodes = sorted({node for _, node in places})
         text = f"{listed(names)} could not be checked on {listed(nodes)} beforehand ({why})"
         warnings.append(Finding.warning("not-checked", nodes[0], text))
     return Precheck(faults, frozenset(fatal), unanswered, warnings, frozenset(unchecked))

@@ -45,9 +45,14 @@ class Shortfalls:
         committed.
         """
         before = after if wanted.before is None else wanted.before
-        self._wanted, self._now, self._wall = wanted, now, wall
-        self._state_before, self._state_now = working_set(before, wall), working_set(now, wall)
-        self._before, self._after, self._elements = before, after, _elements(now)
+        self._wanted = wanted
+        self._now = now
+        self._wall = wall
+        self._state_before = working_set(before, wall)
+        self._state_now = working_set(now, wall)
+        self._before = before
+        self._after = after
+        self._elements = _elements(now)
         self._names = sorted(wanted.names | changed_ids(before, after))
 
     def findings(self) -> list[Finding]:
@@ -115,7 +120,8 @@ class Shortfalls:
         return list(dict.fromkeys(primitives))
 
     def _check_expectation(self, expectation: Expectation) -> list[Finding]:
-        name, running = expectation.id, expectation.running
+        name = expectation.id
+        running = expectation.running
         members = self._expand_to_primitives([name])
         enabled = [id for id in members if not _is_stopped_on_purpose(self._instances(id))]
         if running is None:
@@ -133,7 +139,8 @@ class Shortfalls:
         instances = [instance for id in members for instance in self._instances(id)]
         if expectation.promoted:
             instances = [instance for instance in instances if instance.role is Role.PROMOTED]
-        nodes, verb = active_nodes(instances), "promoted" if expectation.promoted else "running"
+        nodes = active_nodes(instances)
+        verb = "promoted" if expectation.promoted else "running"
         if running and not nodes:
             return [_error(name, f"is not {verb} on any node")]
         if running and expectation.on and expectation.on not in nodes:
@@ -173,7 +180,8 @@ class Shortfalls:
         return _error(id, f"has failed on: {', '.join(failed)}") if failed else None
 
     def _wrong_state(self, id: str, *, running: bool) -> Finding | None:
-        instances, work = self._instances(id), self._state_now
+        instances = self._instances(id)
+        work = self._state_now
         nodes = active_nodes(instances)
         if not running:
             return _error(id, f"is still running on: {', '.join(nodes)}") if nodes else None
@@ -222,7 +230,8 @@ class Shortfalls:
         affected = {*self._newly_failed(), *self._expand_to_primitives(moved)}
         for id, migration in self._stuck_migrations.items():
             if id in affected or migration["source"] in self._wanted.empty_nodes:
-                text, hint = describe_migration(migration), next_commands(migration)
+                text = describe_migration(migration)
+                hint = next_commands(migration)
                 yield Finding.error("failed", id, text, hint=hint)
 
     def _check_empty_nodes(self) -> Iterator[Finding]:
@@ -327,7 +336,8 @@ def _references(element: Element) -> list[str]:
 
 def changed_ids(before: Cib, after: Cib) -> set[str]:
     """Return the resources and constraints that differ; a group does not if only a member does."""
-    old, new = _elements(before), _elements(after)
+    old = _elements(before)
+    new = _elements(after)
     return {
         id
         for id, element in (old | new).items()

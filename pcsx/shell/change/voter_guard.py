@@ -37,7 +37,8 @@ def guard_voters(
         removed = [*removed, *stopped]
     votes = {}
     for node in quorum["nodes"]:
-        name, owed = node["name"], node["owed"] if node["present"] else 0
+        name = node["name"]
+        owed = node["owed"] if node["present"] else 0
         count = parse_count(settings.get(f"votes.{name}", str(node["votes"] or owed)) or "1")
         if count and name not in removed:
             votes[name] = count

@@ -47,7 +47,8 @@ def _require_wanted(run: Run, spent_s: float) -> None:
         return
     run.require_newest()
     run.has_acted |= run.changed
-    wanted, run.wanted = run.wanted, WantedState()
+    wanted = run.wanted
+    run.wanted = WantedState()
     if Intent.ANNOTATES not in run.intent:
         wanted.name_arguments(run.words[len(run.path) :])
     wanted.only_warns = is_called("pcs", "crm")
@@ -65,7 +66,8 @@ def _require_wanted(run: Run, spent_s: float) -> None:
 
 def wait_only_for_affected(run: Run, wanted: WantedState) -> None:
     """Have `run.settle` ignore unrelated services. Scripts for pcs and crm expect it not to."""
-    after, wanted.is_repeated = run.cib(), not run.changed
+    after = run.cib()
+    wanted.is_repeated = not run.changed
     if not is_called("pcs", "crm"):
         limit_waits(
             run.source, cache(lambda: Shortfalls(wanted, after, after, datetime.now(UTC)).scope)
@@ -74,7 +76,8 @@ def wait_only_for_affected(run: Run, wanted: WantedState) -> None:
 
 def require_members(run: Run, id: str) -> None:
     """Raise `Failed` if a member of the service *id* is down, even if it was before the command."""
-    wanted, cib = WantedState(), run.source.cib()
+    wanted = WantedState()
+    cib = run.source.cib()
     wanted.names.add(id)
     for error in _errors(Shortfalls(wanted, cib, cib, datetime.now(UTC)).findings()):
         if not (run.force or is_called("pcs", "crm")):
@@ -90,7 +93,8 @@ def _wait_until_idle(
     Another change may arrive just after the cluster became idle, so errors count only if they are
     found twice in a row.
     """
-    began, after = time.monotonic() - spent_s, run.cib()
+    began = time.monotonic() - spent_s
+    after = run.cib()
     previous_result = None
     wait_only_for_affected(run, wanted)
     while True:
@@ -101,7 +105,8 @@ def _wait_until_idle(
         now = run.source.cib()
         shortfalls = Shortfalls(wanted, after, now, datetime.now(UTC))
         findings = shortfalls.findings()
-        errors, waited_s = _errors(findings), time.monotonic() - began
+        errors = _errors(findings)
+        waited_s = time.monotonic() - began
         if not errors or waited_s >= wait_s:
             return now, findings
         if shortfalls.awaits_promotion() and waited_s < PROMOTION_TIMEOUT_S:

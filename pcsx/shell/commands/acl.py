@@ -83,7 +83,9 @@ def create_role(run: Run, words: list[str]) -> None:
     Example:
         pcsx acl role create operator description=Operators read xpath /cib
     """
-    id, rest, description = words[0], words[1:], ""
+    id = words[0]
+    rest = words[1:]
+    description = ""
     if rest and rest[0].startswith("description="):
         description = rest.pop(0).partition("=")[2]
     requested = parse_permissions(rest)
@@ -100,7 +102,9 @@ def parse_permissions(words: Sequence[str]) -> list[Permission]:
                 f"missing permission arguments after '{' '.join(rest)}'",
                 hint="A permission is: read|write|deny xpath|id VALUE",
             )
-        kind, scope, query = rest[0].lower(), rest[1].lower(), rest[2]
+        kind = rest[0].lower()
+        scope = rest[1].lower()
+        query = rest[2]
         if kind not in KINDS:
             raise wrong_words(f"'{rest[0]}' is not a valid permission; use {args.listed(KINDS)}")
         if scope not in SCOPES:
@@ -242,7 +246,8 @@ def can(run: Run, words: list[str]) -> None:
     from pcsx.cib.access import permissions_by_element
     from pcsx.cib.subject import Subject
 
-    user, path = words[0], words[1]
+    user = words[0]
+    path = words[1]
     modes = words[2:] or ["read", "write"]
     groups = _groups_of(user)
     access_by_path = permissions_by_element(run.cib(), Subject.of_account(user, groups), path)

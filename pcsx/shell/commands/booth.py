@@ -46,7 +46,8 @@ KEY_BYTES: Final = 64
 
 def _paths(run: Run) -> tuple[Path, Path, str]:
     """Return the paths of the configuration and the key, and the key's path for `authfile`."""
-    conf, key = run.option("booth-conf"), run.option("booth-key")
+    conf = run.option("booth-conf")
+    key = run.option("booth-key")
     if bool(conf) != bool(key):
         present, missing = ("booth-conf", "booth-key") if conf else ("booth-key", "booth-conf")
         raise wrong_words(f"When --{present} is specified, --{missing} must be specified as well")
@@ -104,7 +105,8 @@ def setup(run: Run, words: list[str]) -> None:
     parts = args.sections(words, ("sites", "arbitrators"))
     if not words or args.flat(parts.get("")):
         raise args.misused(run.usage)
-    sites, arbitrators = args.flat(parts.get("sites")), args.flat(parts.get("arbitrators"))
+    sites = args.flat(parts.get("sites"))
+    arbitrators = args.flat(parts.get("arbitrators"))
     run.judge(peer_findings(sites, arbitrators))
     conf, key, authfile = _paths(run)
     present = [path for path in (conf, key) if path.exists()]
@@ -180,7 +182,8 @@ def add_ticket(run: Run, words: list[str]) -> None:
     Example:
         pcsx booth ticket add sales expire=600 timeout=10
     """
-    name, options = words[0], args.pairs(words[1:])
+    name = words[0]
+    options = args.pairs(words[1:])
     run.judge(ticket_findings(name, options))
     booth_conf = _read_conf(run)
     if name in booth_conf.tickets:

@@ -104,7 +104,8 @@ def _setup_request(
 
 def _run_setup(run: Run, client: Client, request: ClusterSetup) -> SetupReply:
     """Send *request*, print its progress and warnings, and return the daemon's answer."""
-    began, wait_s = time.monotonic(), request.timeout_ms / 1000
+    began = time.monotonic()
+    wait_s = request.timeout_ms / 1000
     prompter = _CodePrompter(run)
 
     def show_progress(line: ProgressMessage) -> None:
@@ -289,7 +290,8 @@ def _check_and_stop(run: Run, words: list[str]) -> None:
 
 def _stop_nodes(run: Run, names: list[str], me: str, limit_s: float, *, shows_names: bool) -> None:
     client = _client(run)
-    stopping, failures = [], list[Failed]()
+    stopping = []
+    failures = list[Failed]()
     earlier_fencings = completed_fencings(client)
     for name in names:
         run.note(f"Stopping Cluster{' on ' + name if shows_names else ''}...")

@@ -138,7 +138,8 @@ def _install_in_sbin(run: Run, program: str) -> None:
 
 def _restore_sbin(run: Run, program: str) -> None:
     """Restore the displaced programs, unless the links belong to another installed pcsx."""
-    keeper, displaced = displacing.keeper(program), []
+    keeper = displacing.keeper(program)
+    displaced = []
     for link in filter(keeper.is_displaced, (SBIN / name for name in SBIN_NAMES)):
         is_foreign = _is_foreign(link, program)
         if obstacle := keeper.obstacle(link, is_foreign=is_foreign):

@@ -378,7 +378,8 @@ def view_checkpoint(run: Run, words: list[str]) -> None:
     from pcsx.shell.agents.secrets import shown_cib
     from pcsx.shell.crm.formats import write
 
-    cib, form = _read_checkpoint(run, words[0]), _format_to_write(run, "")
+    cib = _read_checkpoint(run, words[0])
+    form = _format_to_write(run, "")
     run.print(write(shown_cib(run, cib) if form == "crm" else cib, form).rstrip("\n"))
 
 

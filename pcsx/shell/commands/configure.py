@@ -71,7 +71,8 @@ class ConfigureCommand(click.Group):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Extract the global options. That is safe, because no crm keyword begins with `--`."""
         run: Run = ctx.obj
-        ctx.args, rest = [], list(args)
+        ctx.args = []
+        rest = list(args)
         while rest:
             word = rest.pop(0)
             option = _OPTIONS.get(word.partition("=")[0])
@@ -360,7 +361,8 @@ class ConfigureLevel:
                 order = list(members)
                 if order.index(member) - order.index(other) == (1 if side == "after" else -1):
                     return self.run.is_settled(f"{member} is already in {group.id}")
-                present, workspace = self.session.document(), self.session.workspace
+                present = self.session.document()
+                workspace = self.session.workspace
                 workspace.remove_from_group(group.id, member)
                 workspace.add_to_group(group.id, member, **{side: other})
                 require_update(self.run, group.id, present, self.session.document())
@@ -440,7 +442,9 @@ class ConfigureLevel:
         """
         from pcsx.shell.crm.other_authors import catch_up, follow
 
-        session, options, saved_options = self.session, _commit_options(words), dict(self.run.given)
+        session = self.session
+        options = _commit_options(words)
+        saved_options = dict(self.run.given)
         confirm = None if options.keys() & {"yes", "force"} else self.confirm
         if session.changed:
             catch_up(session)
@@ -458,7 +462,8 @@ class ConfigureLevel:
             raise
         finally:
             self.run.end_progress()
-            self.run.given, session.agreement = saved_options, None
+            self.run.given = saved_options
+            session.agreement = None
             self.run.verification = None  # or the cluster would undo a later, ordinary commit
             if not session.changed:  # a later --wait covers only later changes
                 self.run.wanted = WantedState()
@@ -467,7 +472,8 @@ class ConfigureLevel:
         """Commit once the user confirms the plan; ask again after a concurrent change."""
         from pcsx.shell.crm.other_authors import catch_up
 
-        session, tries = self.session, 0
+        session = self.session
+        tries = 0
         while not session.changed or confirm(session):
             try:
                 return session.commit(agreed=True)

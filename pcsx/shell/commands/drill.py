@@ -69,7 +69,8 @@ def drill(run: Run, words: list[str]) -> None:
             _show_plan(run, plan, result)
             _confirm(run)
             work.carry_out(plan)
-            at, scope = timestamp(), _scope(plan)
+            at = timestamp()
+            scope = _scope(plan)
             session.commit(
                 lambda cib: with_move_results(with_last_drill(cib, at, scope), work.results)
             )
@@ -94,7 +95,8 @@ def drill(run: Run, words: list[str]) -> None:
 def _plan(session: ProcedureSession, named: Sequence[str]) -> DrillPlan:
     from pcsx.shell.procedures.drill_plan import plan_drill
 
-    run, me = session.run, session.me
+    run = session.run
+    me = session.me
     fenced = _nodes_to_fence(session) if run.flag("fence") else []
     wall = datetime.now(UTC)
     plan = plan_drill(session.cib(), wall, named=named, fenced=fenced, moves=not run.option("node"))
@@ -113,7 +115,8 @@ def _plan(session: ProcedureSession, named: Sequence[str]) -> DrillPlan:
 
 
 def _nodes_to_fence(session: ProcedureSession) -> list[str]:
-    status, chosen = session.status(), session.run.option("node")
+    status = session.status()
+    chosen = session.run.option("node")
     online = [
         node["name"] for node in status["nodes"] if node["online"] and node["type"] != "guest"
     ]
@@ -162,9 +165,11 @@ def _show_outages(run: Run, rows: Sequence[DrillRow]) -> None:
     table = [("step", "service", "from", "outage", "measured by", "result")]
     for row in rows:
         step = f"{row['action']}{' to' * (row['action'] != 'fence')} {row['node']}"
-        outage, by = f"at most {row['took_s']:.2f} s", "duration of the step"
+        outage = f"at most {row['took_s']:.2f} s"
+        by = "duration of the step"
         if row["outage_s"] is not None:
-            outage, by = f"{row['outage_s']:.2f} s", row["measured_by"]
+            outage = f"{row['outage_s']:.2f} s"
+            by = row["measured_by"]
         elif not row["service"] or not row["passed"]:
             outage = by = ""
         verdict = "passed" if row["passed"] else "FAILED"

@@ -132,7 +132,8 @@ def command(run: Run, remove: bool, root: str, restart: bool, now: bool, force: 
 
 def _install(run: Run, files: list[installing.File], root: Path, program: list[str]) -> list[Path]:
     """Install pcsx below *root*, and return the changed paths."""
-    paths, is_this_machine = [], root == Path("/")
+    paths = []
+    is_this_machine = root == Path("/")
     mask = os.umask(0o022)  # other users must be able to enter the new directories
     try:
         if binary := standalone.running_binary():

@@ -22,7 +22,8 @@ def show_logs(run: Run, words: list[str]) -> None:
     from pcsx.shell.output.running import primitives_of, read_now
 
     run.live_only("it queries the nodes")
-    resource, node = words[0], (words[1:] or [""])[0]
+    resource = words[0]
+    node = (words[1:] or [""])[0]
     instances = primitives_of(read_now(run.cib()), resource)
     if not instances:
         raise _unknown_resource_error(run.cib(), resource)

@@ -89,7 +89,8 @@ def turn_off(run: Run, words: list[str]) -> None:
 
 def _edits(run: Run, value: str) -> list[Callable[[Cib], Cib]]:
     """Return an edit for each maintenance setting that the options select."""
-    node, resource = run.option("node"), run.option("resource")
+    node = run.option("node")
+    resource = run.option("resource")
     edits: list[Callable[[Cib], Cib]] = []
     if node:
         edits.append(lambda cib: nodes.set_on_all(cib, [node], {"maintenance": value}))

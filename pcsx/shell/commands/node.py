@@ -219,7 +219,8 @@ def drain(run: Run, words: list[str]) -> None:
     from pcsx.shell.procedures.rollback import verified
 
     run.live_only("it waits for the cluster", previews=True)
-    names, run.changed = list(dict.fromkeys(words)), False
+    names = list(dict.fromkeys(words))
+    run.changed = False
 
     def set_standby(base: Cib) -> Cib:
         return nodes.set_on_all(base, names, {"standby": "on"})

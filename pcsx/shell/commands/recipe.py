@@ -176,7 +176,8 @@ def run_recipe(run: Run, words: list[str]) -> None:
         values |= servers.values
         findings += servers.findings(session.base)
     gathered, gather_findings = survey.gather(values, session.base)
-    values, findings = recipe.template_variables({**values, **gathered}), findings + gather_findings
+    values = recipe.template_variables({**values, **gathered})
+    findings = findings + gather_findings
     text = _choose_agents(run, recipe.render(values), session.base)
     names = defined_in(text)
     existing = [name for name in names if session.workspace.find(name)]

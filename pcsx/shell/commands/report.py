@@ -63,7 +63,9 @@ def write(run: Run, words: list[str]) -> None:
     path = name if is_directory or name.endswith((SUFFIX, ".tgz")) else name + SUFFIX
     if os.path.exists(path) and not run.force:
         raise Failed(f"{path} already exists", "Choose another file name, or use --force.")
-    secrets, missing, parts = _secrets(run), [], {}
+    secrets = _secrets(run)
+    missing = []
+    parts = {}
     for name, produce in _report_parts(run):
         try:
             data = without_values(produce().encode(errors="replace"), secrets)
@@ -199,7 +201,9 @@ def _write_archive(path: str, parts: dict[str, str]) -> None:
         for name, text in sorted(parts.items()):
             data = text.encode(errors="replace")
             entry = tarfile.TarInfo(f"{top}/{name}")
-            entry.size, entry.mtime, entry.mode = len(data), int(time.time()), 0o600
+            entry.size = len(data)
+            entry.mtime = int(time.time())
+            entry.mode = 0o600
             tar.addfile(entry, io.BytesIO(data))
     write_bytes(path, packed.getvalue())
 

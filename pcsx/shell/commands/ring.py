@@ -84,7 +84,8 @@ def status(run: Run, words: list[str]) -> None:
     is_changing = cluster.get("cipher_stage", "settled") != "settled"
     run.print(f"Cipher suite: {suite}{' (a change is in progress)' if is_changing else ''}")
     feature = ring["feature"]
-    level, (lowest, highest) = feature["level"], feature["speaks"]
+    level = feature["level"]
+    lowest, highest = feature["speaks"]
     supported = str(highest) if lowest == highest else f"{lowest} to {highest}"
     run.print(f"Feature level: {level} (this version of pcsx supports {supported})")
     for name, text in feature["held_back"].items():
@@ -105,7 +106,8 @@ def status(run: Run, words: list[str]) -> None:
         )
         run.print(f"  {name}: {peer['reach'].lower()} ({peer['why'].lower()}), {silent}{slow}")
         for link in _traffic(peer["links"]):
-            sent, received = _format_size(link["sent_bytes"]), _format_size(link["received_bytes"])
+            sent = _format_size(link["sent_bytes"])
+            received = _format_size(link["received_bytes"])
             run.print(f"    link {link['link']}: sent {sent}, received {received}")
 
 

@@ -69,7 +69,8 @@ def _contexts_by_node(run: Run, words: list[str]) -> list[tuple[str, Rule, RuleC
     """Return the rule and its context for each node to test, or once with "" for the node."""
     if not words:
         raise args.misused(run.usage)
-    rule, now = _find_or_parse_rule(run, words), _evaluation_time(run)
+    rule = _find_or_parse_rule(run, words)
+    now = _evaluation_time(run)
     document = Document(run.cib())
     names = [run.option("node")] if run.option("node") else []
     if not names and depends_on_node(rule, document):

@@ -215,13 +215,15 @@ def _read_cib(run: Run, options: dict[str, Any]) -> Cib:
 def plan_of(cib: Cib, options: dict[str, Any], *, is_file: bool) -> ReplayPlan:
     """Return the simulation that the options ask for."""
     now = datetime.now().astimezone()
-    wall, time_line = now, ""
+    wall = now
+    time_line = ""
     recorded = integer_of(cib.tree.get("execution-date"))
     if options["set_datetime"] is not None:
         moment = moment_of(options["set_datetime"], now.tzinfo, now)
         if moment is None:
             raise Usage(f"'{options['set_datetime']}' is not a valid ISO 8601 time")
-        wall, time_line = moment, f"Setting effective cluster time: {options['set_datetime']}"
+        wall = moment
+        time_line = f"Setting effective cluster time: {options['set_datetime']}"
     elif recorded is not None:
         wall = datetime.fromtimestamp(recorded, UTC)
         time_line = f"Using the original execution date of: {wall:%Y-%m-%d %H:%M:%SZ}"

@@ -122,7 +122,8 @@ def _show_one(run: Run, name: str) -> None:
             "--check and --watch apply to the whole cluster, so you cannot specify a resource or "
             "node"
         )
-    ids, names = [*read.resource_ids(run.cib()), *read.tags(run.cib())], read.node_names(run.cib())
+    ids = [*read.resource_ids(run.cib()), *read.tags(run.cib())]
+    names = read.node_names(run.cib())
     if name not in (*ids, *names):
         commands = sorted(
             word for word, subcommand in command.commands.items() if not subcommand.hidden
@@ -137,7 +138,8 @@ def _render(run: Run, value: Status, work: WorkingSet) -> str:
     from pcsx.shell.output.status import is_brief, screen, signs, status_lines
     from pcsx.status.build import running_lines
 
-    hides, full = run.flag("hide-inactive"), run.flag("full")
+    hides = run.flag("hide-inactive")
+    full = run.flag("full")
     if is_brief() and not (hides or full or run.as_json):
         return "\n".join(screen(value, signs=signs()))
     running = running_lines(work, hide_inactive=hides)
@@ -179,7 +181,8 @@ def _report_check(run: Run, value: Status) -> None:
     texts = [problem["text"] for problem in value["problems"]]
     # A resource that is waiting for its start is no problem yet, but clients are without it.
     if not run.exit_status and (names := stopped_resources(value)):
-        run.exit_status, texts = 1, [f"Not running yet: {', '.join(names)}."]
+        texts = [f"Not running yet: {', '.join(names)}."]
+        run.exit_status = 1
     if run.flag("quiet"):
         return
     level = ("OK", "WARNING", "CRITICAL")[run.exit_status]

@@ -94,7 +94,8 @@ def update(run: Run, words: list[str]) -> None:
     parts = args.sections(words[1:], ("add", "remove", "delete"))
     add = args.flat(parts.get("add"))
     remove = args.flat(parts.get("remove")) + args.flat(parts.get("delete"))
-    before, after = run.option("before"), run.option("after")
+    before = run.option("before")
+    after = run.option("after")
     if args.flat(parts[""]) or not (add or remove):
         raise args.misused(run.usage)
     if before and after:

@@ -184,7 +184,8 @@ def replay(run: Run, words: list[str]) -> None:
             f"Transition {past.number}: the result is identical ({len(replayed.actions)} actions)."
         )
         return
-    before, after = graph_xml(past.transition).splitlines(), graph_xml(replayed).splitlines()
+    before = graph_xml(past.transition).splitlines()
+    after = graph_xml(replayed).splitlines()
     import difflib
 
     run.print(f"Transition {past.number}: the results differ:")

@@ -107,7 +107,8 @@ def _publish_size(run: Run, id: str, xml: str) -> None:
     from pcsx.shell.nodes.transient import set_transient, transient_value
     from pcsx.shell.output.running import nodes_of, read_now
 
-    name, hosts = f"pcsx-memory-{id}", nodes_of(run.cib(), id)
+    name = f"pcsx-memory-{id}"
+    hosts = nodes_of(run.cib(), id)
     for node in read_now(run.cib()).nodes:
         if node.online and node.name not in hosts and transient_value(run.cib(), node.name, name):
             set_transient(run, node.name, name, str(memory_mib(xml)))

@@ -27,7 +27,8 @@ def crm_shadow(call: ToolCall) -> ToolResult:
         raise ToolError("no option was specified")
     if command in _ACTIVE_COMMANDS:
         return _run_on_active_shadow(call, command)
-    name, force = options[command], ["--force"] if "force" in options else []
+    name = options[command]
+    force = ["--force"] if "force" in options else []
     active = call.env.get(shadows.VARIABLES[1]) or name
     if command in ("commit", "delete") and active != name and not force:
         raise ToolError(
@@ -65,12 +66,14 @@ def _run_on_active_shadow(call: ToolCall, command: str) -> ToolResult:
     if command == "edit":
         return call.host.command("-f", path, "cluster", "edit", captured=False)
     shadow = Cib.from_bytes(call.host.read(path))
-    tag, text = "content", shadow.to_bytes().decode()
+    tag = "content"
+    text = shadow.to_bytes().decode()
     if command == "diff":
         live = Run(())
         live.ignores_copies = True
         patchset = difference(plain_tree(live.cib()), plain_tree(shadow))
-        tag, text = "xml-patchset", "" if patchset is None else text_of(patchset)
+        tag = "xml-patchset"
+        text = "" if patchset is None else text_of(patchset)
     xml = element("shadow", {"instance": name}, element(tag, text=text))
     return ToolResult(ERROR if command == "diff" and text else OK, text, xml=xml)
 

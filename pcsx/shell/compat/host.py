@@ -51,7 +51,8 @@ class LocalHost:
     """The `CallerHost` of one call. *file* overrides the file that the environment selects."""
 
     def __init__(self, shell: Shell, file: str = "") -> None:
-        self._shell, self._file = shell, file
+        self._shell = shell
+        self._file = file
         self.is_terminal = sys.stdout.isatty()
 
     def run(self, name: str, words: Sequence[str]) -> ToolResult:
@@ -144,7 +145,8 @@ class LocalHost:
         """Run a pcsx command. Unless its output is *captured*, it is printed directly."""
         if not captured:
             return ToolResult(self._shell(list(words)))
-        out, err = io.StringIO(), io.StringIO()
+        out = io.StringIO()
+        err = io.StringIO()
         with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
             status = self._shell(list(words))
         return ToolResult(status, out.getvalue(), err.getvalue())

@@ -42,7 +42,8 @@ def main(argv: Sequence[str]) -> int | None:
 
 def _summary(run: Run) -> list[str]:
     """Return the summary without the time of day: Ansible compares it to detect changes."""
-    cib, chosen = run.cib(), Selection(SUMMARY | {"nodes"}, shows_clock=False)
+    cib = run.cib()
+    chosen = Selection(SUMMARY | {"nodes"}, shows_clock=False)
     view = MonitorView(cib, working_set(cib, datetime.now(UTC)), chosen)
     text = status_text(view, Arguments(), mask_secrets=True)
     return ["Cluster Status:", textwrap.indent(text.rstrip("\n"), " ")]

@@ -114,7 +114,8 @@ class LineAdviser:
                 return Advice()
             if not above.is_level or above.rest:
                 return Advice()
-            match, level = above, above.command
+            match = above
+            level = above.command
         assert isinstance(level, click.Group)
         offers = [
             Suggestion(prefix + name, text)
@@ -182,7 +183,8 @@ class LineAdviser:
         self, item: UsageItem, cursor: CursorPosition, *, may_query: bool
     ) -> Iterator[Suggestion]:
         """Yield the suggestions for a placeholder, which the usage spells in capitals."""
-        placeholder, noun = item.placeholder, cursor.match.path[:1]
+        placeholder = item.placeholder
+        noun = cursor.match.path[:1]
         if placeholder == "AGENT":
             for agent in self.facts.agent_names(may_query=may_query):
                 if (agent.standard == "stonith") == (noun == ("stonith",)) or noun == (

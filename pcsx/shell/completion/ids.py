@@ -24,7 +24,8 @@ def main(words: Sequence[str]) -> int:
     rest = list(words)
     file = os.environ.get(_FILE_VARIABLE, "")
     while rest[:1] == ["-f"]:
-        file, rest = rest[1] if len(rest) > 1 else "", rest[2:]
+        file = rest[1] if len(rest) > 1 else ""
+        rest = rest[2:]
     kinds = set(rest)
     try:
         document = _read_file(file) if file else _read_from_daemon()

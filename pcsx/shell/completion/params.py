@@ -32,7 +32,9 @@ def main(words: Sequence[str]) -> int | None:
         or os.environ.get(_METADATA_VARIABLE)
     ):
         return None
-    agent, arguments, current = words[3], words[4:-1], words[-1]
+    agent = words[3]
+    arguments = words[4:-1]
+    current = words[-1]
     has_no_options = not any(word.startswith("-") for word in words)
     if not has_no_options or agent.count(":") != 2 or agent[:4] != "ocf:" or "=" in current:
         return None

@@ -168,7 +168,8 @@ def placeholder_help(placeholder: str, path: Path = ()) -> str:
 
 def kinds_of(placeholder: str, path: Path) -> tuple[str, ...]:
     """Return the kinds of objects that *placeholder* accepts; none for a new id or free text."""
-    noun, verb = (path[0] if path else ""), (path[-1] if path else "")
+    noun = path[0] if path else ""
+    verb = path[-1] if path else ""
     if noun == "configure":
         if verb in ("show", "edit", "delete", "rename", "save", "filter") and placeholder in (
             "WHAT",
@@ -207,7 +208,8 @@ def kinds_of(placeholder: str, path: Path) -> tuple[str, ...]:
 
 def option_table_name(item: UsageItem, cursor: CursorPosition) -> str:
     """Return the name of the option table for the `name=value` argument *item*."""
-    section, path = cursor.reading.section, cursor.match.path
+    section = cursor.reading.section
+    path = cursor.match.path
     match item.name_placeholder:
         case "META":
             return "meta"
@@ -327,7 +329,8 @@ def can_complete_to(text: str, word: str) -> bool:
     """Return whether *word* can be completed to *text*, as a prefix or a substring of it."""
     if text.startswith(word):
         return True
-    lower_text, lower_word = text.lower(), word.lower()
+    lower_text = text.lower()
+    lower_word = word.lower()
     if lower_text.startswith(lower_word):
         return True
     head, equals, value = lower_word.partition("=")

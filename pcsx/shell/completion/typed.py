@@ -80,10 +80,12 @@ class _Scanner:
                 return TypedLine(tuple(words), False, after_blank)
             if char == "\\" and self.text[self.position + 1 : self.position + 2] in ("\n", ""):
                 self.position += 2
-                is_continued, after_blank = self.position >= len(self.text), True
+                is_continued = self.position >= len(self.text)
+                after_blank = True
             elif char.isspace():
                 self.position += 1
-                is_continued, after_blank = False, True
+                is_continued = False
+                after_blank = True
             else:
                 word, is_continued = self.word()
                 words.append(word)
@@ -92,7 +94,9 @@ class _Scanner:
 
     def word(self) -> tuple[TypedWord, bool]:
         """Return the word that begins here, and whether it has an open quote."""
-        start, chars, quote = self.position, [], ""
+        start = self.position
+        chars = []
+        quote = ""
         while self.position < len(self.text):
             char = self.text[self.position]
             following = self.text[self.position + 1 : self.position + 2]

@@ -107,7 +107,8 @@ class Grammar:
         return Reading(tuple(items_by_word), tuple(expected), self._end in states)
 
     def _closure(self, states: set[int]) -> set[int]:
-        reachable, todo = set(states), list(states)
+        reachable = set(states)
+        todo = list(states)
         while todo:
             for target in self._jumps[todo.pop()]:
                 if target not in reachable:
@@ -154,7 +155,9 @@ def argument_error(usage: str, words: Sequence[str]) -> str:
 
 def required_usage(usage: str) -> str:
     """Return *usage* without its optional parts."""
-    kept, depth, before = "", 0, " "
+    kept = ""
+    depth = 0
+    before = " "
     for char in usage:
         depth += char == "[" and (depth > 0 or before in " (")
         kept += "" if depth else char
@@ -269,7 +272,8 @@ def items_of(token: str) -> list[UsageItem]:
             return [UsageItem(token, literal=name)]
         return [UsageItem(token, placeholder=name)]
     if pair is not None:
-        name, value = pair["name"], pair["value"].strip("[]")
+        name = pair["name"]
+        value = pair["value"].strip("[]")
         if _PLACEHOLDER.fullmatch(name):
             return [UsageItem(token, placeholder=value, name_placeholder=name, is_pair=True)]
         return [UsageItem(token, literal=name, placeholder=value, is_pair=True)]

@@ -253,7 +253,8 @@ class CommandContext:
 
     def use_source(self, source: Source) -> None:
         """Work on *source* from now on, whatever the options say."""
-        self._source, self._cib = source, None
+        self._source = source
+        self._cib = None
 
     @property
     def is_live(self) -> bool:

@@ -139,10 +139,12 @@ def _compare_existing(
         name = (
             id if by_id(requested.tree, id) is not None else new_ids[0] if len(new_ids) == 1 else ""
         )
-        current, desired = by_id(changed.tree, id), by_id(requested.tree, name)
+        current = by_id(changed.tree, id)
+        desired = by_id(requested.tree, name)
         if current is None or desired is None or current.tag != desired.tag:
             return Refused(errors)
-        before, after = run.option("before"), run.option("after")
+        before = run.option("before")
+        after = run.option("after")
         changed = placed_like(changed, requested, id, before=before, after=after)
         requested = completed(changed, requested, id, name)
         if not is_like(changed, requested, id, name):

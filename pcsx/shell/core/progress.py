@@ -24,7 +24,8 @@ class WaitingLine:
         """Show *text* on a new line, followed by the elapsed seconds."""
         self.end()
         with self._lock:
-            self._text, self._began = text, time.monotonic()
+            self._began = time.monotonic()
+            self._text = text
             self._write(text)
         if self._ticker is None:
             self._ticker = threading.Thread(target=self._tick, daemon=True)

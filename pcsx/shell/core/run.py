@@ -126,7 +126,8 @@ class Run(CommandContext):
             review = self._conclude(review, shown, exact=exact, undo_s=undo_s)
             if review.change.base is not base:
                 newest = review.change.base
-            base, new = review.change.base, review.change.new
+            base = review.change.base
+            new = review.change.new
         if new == base:
             _require_same_version(base, newest)
         self.changed = bool(self.changed) or new != base
@@ -179,12 +180,14 @@ class Run(CommandContext):
                 is_bound = False
 
     def _commit(self, review: Review, *, exact: bool, undo_s: float | None) -> None:
-        base, new = review.change.base, review.change.new
+        base = review.change.base
+        new = review.change.new
         self.is_unchecked |= bool(review.unchecked)
         # A command that makes a temporary change verifies the services itself.
         if not self.verification and (self.rollback_s or (self.is_unchecked and undo_s is None)):
             self.verification = self.begin_verification(self)
-        verification, self.is_unchecked = self.verification, False
+        verification = self.verification
+        self.is_unchecked = False
         verified_s = verification.prepare_commit(base, new) if verification else None
         confirm_s = undo_s or self.confirm_s or verified_s
         try:
@@ -195,8 +198,10 @@ class Run(CommandContext):
             if self.flag("idempotent"):
                 self.was_overtaken = self.source.cib().version.epoch != base.version.epoch
             raise
-        self._cib, self.has_acted = new.with_version(version), True
-        self.was_overtaken, self.guard_again = False, None
+        self._cib = new.with_version(version)
+        self.has_acted = True
+        self.was_overtaken = False
+        self.guard_again = None
         if old := self.source.old_schema:
             self.note(f"{self.file} was written for {old}, and was converted to the current schema")
         if verification:
@@ -217,7 +222,8 @@ class Run(CommandContext):
         self.begin(self.argv)
         self.findings.clear()
         self.changed = self._cib = self._before = None
-        self.wanted, self.was_overtaken = WantedState(), False
+        self.wanted = WantedState()
+        self.was_overtaken = False
 
     @property
     def _stale_reason(self) -> str:
@@ -347,7 +353,8 @@ class Run(CommandContext):
             from pcsx.shell.preview import change
 
             preview = change.as_json(*self._difference_and_plan())
-            envelope["diff"], envelope["plan"] = preview["diff"], preview["plan"]
+            envelope["diff"] = preview["diff"]
+            envelope["plan"] = preview["plan"]
             envelope["warnings"] = [
                 redacted(finding.text, self.private)
                 for finding in self.findings

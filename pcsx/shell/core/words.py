@@ -433,7 +433,8 @@ class LazyCommands(MutableMapping[str, click.Command]):
             files = [f".{file.name}" for file in iter_modules(import_module(package).__path__)]
             for module in (*self.index, *files):
                 self.register(import_module(module, package))
-            self.package, self.index = "", {}
+            self.package = ""
+            self.index = {}
 
     def __getitem__(self, name: str) -> click.Command:
         with self._import_lock:
@@ -489,7 +490,8 @@ class CommandGroup(WordsCommand, click.Group):
         *index* lists commands by relative module name. For a command that it lists, only that
         module is imported, which makes the command start faster.
         """
-        self._lazy.package, self._lazy.index = package, index
+        self._lazy.package = package
+        self._lazy.index = index
 
     def add_module(self, module: ModuleType, *sublevels: CommandGroup) -> None:
         """Add the commands of *module* now; its function `register` also gets *sublevels*."""
@@ -523,9 +525,11 @@ class CommandGroup(WordsCommand, click.Group):
             return None
         command = self.get_command(ctx, words[0]) if words else None
         if command is not None:
-            name, rest = words[0], words[1:]
+            name = words[0]
+            rest = words[1:]
         elif self.default and (not words or self.takes_default(words)):
-            name, rest = self.default, words
+            name = self.default
+            rest = words
             command = self.get_command(ctx, name)
         else:
             raise self.unknown(ctx, words)

@@ -95,12 +95,15 @@ def read_topology(cursor: Cursor, _: FindAgent) -> Definition:
         kind, _colon, value = word.partition(":")
         value = value.removesuffix(":")  # accept a colon, as after a node's name
         if kind == "pattern" and value:
-            target, level = {"target-pattern": value}, 0
+            target = {"target-pattern": value}
+            level = 0
         elif kind == "attr" and "=" in value:
             name, _equals, attribute_value = value.partition("=")
-            target, level = {"target-attribute": name, "target-value": attribute_value}, 0
+            target = {"target-attribute": name, "target-value": attribute_value}
+            level = 0
         elif word.endswith(":") and len(word) > 1:
-            target, level = {"target": word[:-1]}, 0
+            target = {"target": word[:-1]}
+            level = 0
         else:
             level += 1
             topology.children.append(
@@ -121,7 +124,8 @@ def read_topology(cursor: Cursor, _: FindAgent) -> Definition:
 def format_node(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of a node."""
     formatter.allow_attributes(element, ("id", "uname", "type", "description"))
-    name, kind = element.get("uname"), element.get("type")
+    name = element.get("uname")
+    kind = element.get("type")
     if not name or (name.rpartition(":")[2] in _NODE_TYPES and ":" in name):
         raise Inexpressible
     words = ["node"]

@@ -110,7 +110,8 @@ def read_order(cursor: Cursor, _: FindAgent) -> Definition:
     element = Element("rsc_order", {"id": cursor.take_id()})
     word = cursor.peek()
     if word.endswith(":"):
-        kind, score = _ORDER_KINDS.get(word[:-1].lower()), normalize_score(word[:-1])
+        kind = _ORDER_KINDS.get(word[:-1].lower())
+        score = normalize_score(word[:-1])
         if kind is None and score is None:
             cursor.fail("expected Mandatory:, Optional:, Serialize: or a score")
         cursor.take()
@@ -139,7 +140,8 @@ def read_ticket(cursor: Cursor, _: FindAgent) -> Definition:
 def _read_resources(cursor: Cursor, element: Element) -> None:
     """Read the resources: as attributes of a plain constraint if the count fits, else as sets."""
     split_brackets(cursor)
-    attribute_pairs, suffix = _RESOURCE_ATTRIBUTES[element.tag], _SUFFIX_MEANING[element.tag]
+    attribute_pairs = _RESOURCE_ATTRIBUTES[element.tag]
+    suffix = _SUFFIX_MEANING[element.tag]
     as_sets = cursor.accept(_AS_SETS)
     start = cursor.position
     name_count = 0
@@ -203,7 +205,8 @@ def format_location(formatter: CrmFormatter, element: Element) -> str:
 
 def format_linked(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of a colocation, order or ticket constraint."""
-    attribute_pairs, suffix = _RESOURCE_ATTRIBUTES[element.tag], _SUFFIX_MEANING[element.tag]
+    attribute_pairs = _RESOURCE_ATTRIBUTES[element.tag]
+    suffix = _SUFFIX_MEANING[element.tag]
     known = {"id", "score", "score-attribute", "kind", "ticket", *_OPTIONS[element.tag]}
     formatter.allow_attributes(
         element, known | {name for attributes in attribute_pairs for name in attributes}

@@ -71,7 +71,8 @@ def within(cib: Cib, other: Cib) -> Cib:
     """Return *cib* with its configuration section replaced by that of *other*."""
 
     def change(tree: etree._Element) -> None:
-        old, new = tree.find("configuration"), other.tree.find("configuration")
+        old = tree.find("configuration")
+        new = other.tree.find("configuration")
         assert old is not None and new is not None, "every document has one"
         tree.replace(old, deepcopy(new))
 
@@ -164,7 +165,8 @@ def _from_json(text: str) -> Element:
 
 
 def _element_from_json(value: Any, tags: Collection[str] = ()) -> Element:
-    tag, attributes = value["tag"], value.get("attributes", {})
+    tag = value["tag"]
+    attributes = value.get("attributes", {})
     if not isinstance(tag, str) or (tags and tag not in tags):
         raise ValueError(f"unexpected tag {tag!r}")
     if not all(isinstance(part, str) for pair in attributes.items() for part in pair):

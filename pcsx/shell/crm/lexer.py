@@ -83,7 +83,8 @@ def lines(text: str) -> Iterator[LogicalLine]:
     scan = _Scanner(text.replace("\r\n", "\n"))
     comments: list[str] = []
     while scan.position < len(scan.text):
-        start, number = scan.position, scan.number
+        start = scan.position
+        number = scan.number
         rest_of_line = scan.text[start : _end_of_line(scan.text, start)]
         if rest_of_line.lstrip().startswith("#"):
             comments.append(rest_of_line.strip())

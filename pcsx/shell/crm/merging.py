@@ -35,11 +35,9 @@ class MergedCopy:
 def merged(base: Element, mine: Element, theirs: Element, *, mine_wins: bool = True) -> MergedCopy:
     """Return the configuration with the changes from *base* to both *mine* and *theirs*."""
     merge = _Merge(mine_wins)
-    flat_base, flat_mine, flat_theirs = (
-        _FlatConfiguration(base),
-        _FlatConfiguration(mine),
-        _FlatConfiguration(theirs),
-    )
+    flat_base = _FlatConfiguration(base)
+    flat_mine = _FlatConfiguration(mine)
+    flat_theirs = _FlatConfiguration(theirs)
     root = merge.element(flat_base.root, flat_mine.root, flat_theirs.root, "")
     assert root is not None
     resources = {}
@@ -76,7 +74,8 @@ class _FlatConfiguration:
     def _extract_resources(self, container: Element) -> None:
         for n, child in enumerate(container.children):
             if child.tag in RESOURCES:
-                self.resources[child.id], self.containers[child.id] = child, container.id
+                self.resources[child.id] = child
+                self.containers[child.id] = container.id
                 container.children[n] = Element(_PLACEHOLDER, {"id": child.id})
                 self._extract_resources(child)
 
@@ -213,7 +212,8 @@ def _interleaved(first: list[_Key], second: list[_Key]) -> list[_Key]:
     waiting: list[_Key] = []
     for key in second:
         if key in known:
-            before[key], waiting = waiting, []
+            before[key] = waiting
+            waiting = []
         else:
             waiting.append(key)
     return [*(item for key in first for item in (*before.get(key, ()), key)), *waiting]

@@ -45,7 +45,8 @@ def catch_up(session: Session) -> None:
 
     Raises `BothChanged` on a conflict, or `NoQuorum` if this node's copy may be stale.
     """
-    base, present = session.base, session.read_again(newest=True)
+    base = session.base
+    present = session.read_again(newest=True)
     if conflicts := session.merge(present):
         details = tuple(_conflict_details(session, present, conflicts))
         raise BothChanged(str(base.version), str(present.version), ", ".join(conflicts), details)
@@ -78,7 +79,8 @@ def _report_merged(session: Session, base: Cib) -> None:
 
 def _changes_between(session: Session, base: Cib, present: Cib) -> list[Record]:
     """Return the changes from *base* to *present* that the history shows this user."""
-    first, last = base.version, present.version
+    first = base.version
+    last = present.version
     if (first.admin_epoch, first.epoch) != (last.admin_epoch, last.epoch):
         with suppress(PcsxError):
             records = reversed(history_of(session.run).newest())

@@ -246,7 +246,8 @@ def _round_trips(piece: _Piece, text: str, nodes: list[str]) -> bool:
 
 
 def _matches_definition(piece: _Piece, definition: Definition, nodes: list[str]) -> bool:
-    original, parsed = piece.element.copy(), definition.element
+    original = piece.element.copy()
+    parsed = definition.element
     members = tuple(c.id for c in original.children if c.tag in RESOURCES)
     if definition.section != piece.section or definition.members != members:
         return False

@@ -47,7 +47,8 @@ class Pruner:
 
     def __init__(self, root: Element, section: Callable[[str], Element]) -> None:
         """Work on the configuration *root*; *section* finds or creates a section of it."""
-        self._root, self._section = root, section
+        self._root = root
+        self._section = section
         self._originals: dict[tuple[str, str], str] = {}
         """For an element and a member that it now refers to, the container that it referred to."""
 

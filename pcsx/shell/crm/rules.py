@@ -233,7 +233,8 @@ def _format_bare_expression(formatter: CrmFormatter, element: Element) -> str:
 
 def _format_comparison(formatter: CrmFormatter, element: Element) -> str:
     formatter.allow_attributes(element, {"id", "attribute", "operation", "type", "value"})
-    operation, attribute = element.get("operation"), quote_attribute(element.get("attribute"))
+    operation = element.get("operation")
+    attribute = quote_attribute(element.get("attribute"))
     if operation in ("defined", "not_defined"):
         return f"{operation} {attribute}"
     kind = f"{element.get('type')}:" if "type" in element.attributes else ""
@@ -251,7 +252,8 @@ def quote_attribute(name: str) -> str:
 
 def _format_date(formatter: CrmFormatter, element: Element) -> str:
     formatter.allow_attributes(element, {"id", "operation", "start", "end"})
-    start, end = element.get("start"), element.get("end")
+    start = element.get("start")
+    end = element.get("end")
     match element.get("operation"), element.children:
         case "lt", []:
             return f"date lt {quote(end)}"

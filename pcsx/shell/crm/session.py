@@ -157,9 +157,11 @@ class Session:
         *waits* is false, `--wait` is deferred to the next commit.
         """
         if self.findings:
-            findings, self.findings = self.findings, []
+            findings = self.findings
+            self.findings = []
             raise Refused(findings)
-        base, new = self.base, self.pending().new
+        base = self.base
+        new = self.pending().new
         if new == base:
             if self.run.flag("dry-run"):
                 self.run.change(lambda cib: cib)  # the run reports that nothing would change
@@ -198,9 +200,11 @@ class Session:
 
     def begin_with(self, base: Cib, new: Cib | None = None) -> None:
         """Start again from *base*, with the uncommitted changes that lead to *new*."""
-        self.base, self.workspace = base, Workspace(unseal(base if new is None else new))
+        self.workspace = Workspace(unseal(base if new is None else new))
+        self.base = base
         self._undo_stack.clear()
-        self.waived, self.intent = set(), Intent.NONE
+        self.waived = set()
+        self.intent = Intent.NONE
         self._has_saved_text = False
 
     def refresh(self) -> None:
@@ -208,7 +212,8 @@ class Session:
         self.base = self.read_again(newest=False)
         self.workspace = Workspace(unseal(self.base))
         self.findings.clear()
-        self.waived, self.intent = set(), Intent.NONE
+        self.waived = set()
+        self.intent = Intent.NONE
 
     # --- concurrent changes
 
@@ -235,7 +240,8 @@ class Session:
 
         If there are conflicts and *mine_wins* is None, nothing changes.
         """
-        before, theirs = unseal(self.base), unseal(present)
+        before = unseal(self.base)
+        theirs = unseal(present)
         if before.same(theirs):
             self.base = present
             return ()
@@ -243,7 +249,8 @@ class Session:
         if result.conflicts and mine_wins is None:
             return result.conflicts
         was_changed = self.changed
-        self.base, self.workspace = present, Workspace(result.root)
+        self.workspace = Workspace(result.root)
+        self.base = present
         # Our own commit succeeded but its reply was lost, so there is nothing left to undo.
         if was_changed and not (self.changed or result.conflicts):
             self._undo_stack.clear()
@@ -288,7 +295,8 @@ class Session:
         self.run.wanted.names.add(definition.name)
         trial = Workspace(self.workspace.root.copy())
         trial.define([definition], replace=True)
-        present, desired = self.document(), seal(self.base, trial.root.copy())
+        present = self.document()
+        desired = seal(self.base, trial.root.copy())
         name = definition.name
         if name and is_like(present, desired, name):
             self.run.note(f"Nothing to do: {name} already exists", code="id-exists", subject=name)
@@ -396,12 +404,14 @@ class Session:
     @contextmanager
     def one_line(self, line: str) -> Iterator[None]:
         """Run *line* as one step for `undo_line`, and roll it back if it fails."""
-        base, before = self.base, self.workspace.root.copy()
+        base = self.base
+        before = self.workspace.root.copy()
         try:
             yield
             self.document()  # raises for values that XML cannot hold
         except BaseException:
-            self.base, self.workspace = base, Workspace(before)
+            self.workspace = Workspace(before)
+            self.base = base
             raise
         if not before.same(self.workspace.root):
             self._undo_stack.append((line, base, before))
@@ -523,7 +533,8 @@ class Session:
         """Write the copy, or the elements *names*, to a file, including secrets."""
         from pcsx.shell.sources.lasting import without_temporary_changes
 
-        saved, document = copy(self), self.document()
+        saved = copy(self)
+        document = self.document()
         if (lasting := without_temporary_changes(self.run, document)) is not document:
             saved.workspace = Workspace(unseal(lasting))
         text = saved.xml() if xml else saved.text(self.wanted(names) if names else None)

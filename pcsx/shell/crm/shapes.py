@@ -81,7 +81,8 @@ def _spare_nodes(values: Values) -> Iterator[str]:
 
 
 def _n_to_1(values: Values) -> Iterator[str]:
-    services, homes = _split_list(values["services"]), _split_list(values["nodes"])
+    services = _split_list(values["services"])
+    homes = _split_list(values["nodes"])
     if len(services) != len(homes):
         text = f"each service needs its own node (services: {len(services)}, nodes: {len(homes)})"
         raise Refused([Finding.error("recipe-value", "nodes", text)])

@@ -180,7 +180,8 @@ class Workspace:
 
     def add_to_group(self, name: str, member: str, *, after: str = "", before: str = "") -> None:
         """Add the primitive *member* to the group *name*: at the end, or beside another member."""
-        group, primitive = self._require_group(name), self._require(member)
+        group = self._require_group(name)
+        primitive = self._require(member)
         if primitive.tag != "primitive":
             raise Refused([_error("group-member", member, f"{member} is not a primitive")])
         parent_element = self.root.parent_of(primitive)
@@ -424,7 +425,8 @@ class _DefinitionApplier:
                 _merge_pairs(existing, attributes)
 
     def merge_options(self, definition: Definition) -> None:
-        element, section = definition.element, self.workspace.section(definition.section)
+        element = definition.element
+        section = self.workspace.section(definition.section)
         default = _DEFAULT_IDS[definition.section]
         existing = self.set_to_merge(section, element, default)
         if existing is None:

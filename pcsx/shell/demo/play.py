@@ -308,7 +308,8 @@ def _parse_stage(line: str, victim: str) -> tuple[str, str] | None:
     match = _LOG_LINE.match(line)
     if match is None:
         return None
-    code, text = match[4], match[5]
+    code = match[4]
+    text = match[5]
     stages = {
         "gathering": ("silence", f"{victim} missed too many heartbeats and is considered lost"),
         "view": ("view", f"new {text}"),

@@ -57,7 +57,9 @@ class BoothConf:
     @classmethod
     def parsed(cls, text: str, path: str) -> BoothConf:
         """Return the settings in *text* (from *path*); raises `Refused` with all invalid lines."""
-        config, errors, ticket = cls(), [], ""
+        config = cls()
+        errors = []
+        ticket = ""
         comments: list[str] = []
         for number, line in enumerate(text.splitlines(), 1):
             if line.lstrip().startswith("#"):
@@ -72,7 +74,8 @@ class BoothConf:
                 )
                 errors.append(Finding.error("booth-line", path, message))
                 continue
-            name, value = match[1], _unquote(match[2])
+            name = match[1]
+            value = _unquote(match[2])
             if name == "ticket":
                 ticket = value
                 config.tickets.setdefault(value, [])

@@ -266,9 +266,11 @@ def split_by_name(words: list[str]) -> list[list[str]]:
     """Split a crm command with several names into one for each, where pcsx takes only one."""
     match words:
         case ["resource" | "rsc", "status" | "show" | "list" | "locate", _, *_]:
-            names, last = words[2:], []
+            names = words[2:]
+            last = []
         case ["node", "standby", _, *_, "reboot" | "forever"]:
-            names, last = words[2:-1], words[-1:]
+            names = words[2:-1]
+            last = words[-1:]
         case _:
             return [words]
     if any(name.startswith("-") or "=" in name for name in names):
@@ -285,7 +287,9 @@ def split_options(words: Sequence[str]) -> tuple[list[str], list[str]]:
         word = queue.pop(0)
         name, attached, value = word.partition("=")
         if not word.startswith("--") and len(word) > 2:  # -Fw, -fFILE
-            name, attached, value = word[:2], "=", word[2:].removeprefix("=")
+            name = word[:2]
+            attached = "="
+            value = word[2:].removeprefix("=")
             if name in _FLAGS:
                 queue.insert(0, f"-{value}")
         if name in _WITH_VALUE and not attached:

@@ -132,7 +132,8 @@ def _translate_create(
     With --future and after `master`, `meta` applies to the clone, as `clone NAME=VALUE` does here.
     """
     is_future = any(option.name == "future" for option in options)
-    translated, id = arguments[:_CREATE_WORDS], arguments[2]
+    translated = arguments[:_CREATE_WORDS]
+    id = arguments[2]
     remaining = _with_clone_keywords(arguments, options)[_CREATE_WORDS:]
     options = _without(options, "future", "master", "clone")
     in_clone = False

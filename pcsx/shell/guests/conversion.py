@@ -51,7 +51,8 @@ _OBSOLETE: Final = r"(auto|un)set_utilization_.*|sync_config_on_stop|trace_.*"
 
 def translate_parameters(old: _Params) -> dict[str, str]:
     """Return the parameters that make `ocf:pcsx:vm` behave like `VirtualDomain` with *old*."""
-    suffix, speed = old.get("migration_network_suffix", ""), old.get("migration_speed", "0")
+    suffix = old.get("migration_network_suffix", "")
+    speed = old.get("migration_speed", "0")
     port = f":{old['migrateport']}" if old.get("migrateport") else ""
     options = (old.get("migrate_options", ""), f"--bandwidth {speed}" if speed != "0" else "")
     stream = old.get("migrateuri", "").replace("%n", f"%n{'' if old.get('remoteuri') else suffix}")
@@ -93,7 +94,8 @@ def _require_plain_primitive(cib: Cib, id: str) -> None:
 
 def _new_parameters(run: Run, id: str, nodes: Sequence[MachineFacts]) -> dict[str, str]:
     old = read.every_parameter(run.cib(), id)
-    config, uri = old.get("config", ""), old.get("hypervisor") or LOCAL_URI
+    config = old.get("config", "")
+    uri = old.get("hypervisor") or LOCAL_URI
     if not re.fullmatch(LOCAL_QEMU, uri):
         raise Failed(f"{id} uses {uri}, but ocf:pcsx:vm supports only the local QEMU driver")
     run.judge(_lost_parameters(id, old))
@@ -126,7 +128,8 @@ def with_new_agent(cib: Cib, id: str, params: _Params) -> Cib:
 
 def convert_guests(run: Run, ids: Sequence[str]) -> None:
     """Convert the resources *ids* in one change."""
-    cib, params = run.cib(), {}
+    cib = run.cib()
+    params = {}
     nodes = [
         facts_of(node.name) for node in read_now(cib).nodes if node.online and not node.is_bundle
     ]

@@ -182,7 +182,8 @@ def _undo_or_redo_transient(
     A completed move is such a command, because its constraint is gone. The resource is moved back
     (or moved again).
     """
-    command, moved = record.command_line, record.move
+    command = record.command_line
+    moved = record.move
     if moved and (node := moved.source if back else moved.target):
         from pcsx.shell.commands.resource.move import move
 
@@ -341,7 +342,8 @@ def compare(run: Run, words: list[str]) -> None:
     if len(words) > 2:
         raise args.misused(run.usage)
     if words:
-        old, new = state_of(run, words[0]), state_of(run, words[1] if len(words) == 2 else "")
+        old = state_of(run, words[0])
+        new = state_of(run, words[1] if len(words) == 2 else "")
     else:
         new = run.cib()
         records = history_of(run).newest(1)

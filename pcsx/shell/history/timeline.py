@@ -157,7 +157,8 @@ def _fencing_entries(run: Run) -> Iterator[TimelineEntry]:
     from pcsx.protocol import FenceHistory
 
     for fencing in run.source.call(FenceHistory())["history"]:
-        node, device = fencing["target"], fencing["device"]
+        node = fencing["target"]
+        device = fencing["device"]
         if fencing["verdict"] == "done":
             text = f"{node} was fenced" + (f" with {device}" if device else "")
         else:
@@ -194,7 +195,8 @@ def _decision_entries(
     if since is not None:  # include one older decision, to compare with
         later = sum(_parse_time(row["wall"]) >= since for row in rows)
         rows = rows[: later + 1]
-    deadline, now = time.monotonic() + READ_LIMIT_S, datetime.now(UTC)
+    deadline = time.monotonic() + READ_LIMIT_S
+    now = datetime.now(UTC)
     newer = StateSnapshot.of(working_set(run.cib(), now), now)
     decisions: list[list[TimelineEntry]] = []
     for number in dict.fromkeys(int(row["number"]) for row in rows):
@@ -275,7 +277,9 @@ def _failures(
     work: WorkingSet, wall: datetime
 ) -> Iterator[tuple[tuple[str, str, str, int], TimelineEntry]]:
     for failure in work.failures:
-        name, node, operation = failure.rsc.base_id, failure.node.name, failure.operation
+        name = failure.rsc.base_id
+        node = failure.node.name
+        operation = failure.operation
         reason = operation.get("exit-reason") or _describe_result(failure)
         if operation.task == "monitor" and failure.exit_code == _OCF_NOT_RUNNING:
             text = f"{name} was found stopped on {node}"

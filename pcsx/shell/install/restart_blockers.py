@@ -76,7 +76,8 @@ def read_outlook(source: LiveSource, me: str) -> QuorumOutlook:
     present = [node for node in quorum["nodes"] if node["present"]]
 
     def peer(name: str, votes: int) -> OnlinePeer:
-        fault, node = faults.get(name, MemberFaults(**NO_FAULTS, slow=False)), nodes.get(name)
+        fault = faults.get(name, MemberFaults(**NO_FAULTS, slow=False))
+        node = nodes.get(name)
         can_vote = node is not None and node["online"] and node.get("reach") == "up"
         return OnlinePeer(
             name,

@@ -57,8 +57,11 @@ class DaemonRestart:
         holds_locks: bool = False,
         is_busy_remote: bool = False,
     ) -> None:
-        self._source, self._restart_daemon, self._report = source, restart_daemon, report
-        self._holds_locks, self._is_busy_remote = holds_locks, is_busy_remote
+        self._source = source
+        self._restart_daemon = restart_daemon
+        self._report = report
+        self._holds_locks = holds_locks
+        self._is_busy_remote = is_busy_remote
         self._name = ""
         """This node's name, once the daemon has reported it."""
 
@@ -107,7 +110,8 @@ class DaemonRestart:
 
     def _try_turn(self) -> RestartBlocker | None:
         try:
-            base, status = self._source.cib(), self._status()
+            base = self._source.cib()
+            status = self._status()
             if blocker := self._find_blocker(status, base):
                 return blocker
             until_s = int(time.time()) + REJOIN_TIMEOUT_S
@@ -117,7 +121,8 @@ class DaemonRestart:
         return None
 
     def _find_blocker(self, status: Status, cib: Cib) -> RestartBlocker | None:
-        name, cluster = self._name, status["cluster"]
+        name = self._name
+        cluster = status["cluster"]
         if self._holds_locks:
             return RestartBlocker(
                 f"{name} has a cluster file system mounted and would be fenced after a restart",
@@ -156,7 +161,8 @@ class DaemonRestart:
 
     def _end_turn(self) -> None:
         """Wait until this node is online, and end its maintenance."""
-        name, deadline = self._name, time.monotonic() + REJOIN_TIMEOUT_S
+        name = self._name
+        deadline = time.monotonic() + REJOIN_TIMEOUT_S
         while time.monotonic() < deadline:
             with contextlib.suppress(Conflict, Failed, NoCluster, NoQuorum, TimedOut):
                 if _is_online(self._status(), name):

@@ -44,7 +44,8 @@ def running_build() -> str:
 
 def program() -> Path | None:
     """Return the binary that units and links should name, or None if this is not a binary."""
-    binary, installed = running_binary(), Path("/", BINARY)
+    binary = running_binary()
+    installed = Path("/", BINARY)
     return installed if binary and installed.is_file() and not installed.is_symlink() else binary
 
 
@@ -95,7 +96,8 @@ def _version_in(text: str) -> list[int]:
 
 def install(binary: Path, build: str, root: Path) -> list[Path]:
     """Copy *binary*, whose id is *build*, below *root* and unpack it; return the changed paths."""
-    content, target = binary.read_bytes(), root / BINARY
+    content = binary.read_bytes()
+    target = root / BINARY
     # The file may belong to another user, who could have replaced it since root started it.
     if hashlib.sha256(content[:-_TRAILER_SIZE]).hexdigest()[:32] != build:
         raise Failed(f"{binary} is damaged, or has changed since it was started", "Copy it again.")

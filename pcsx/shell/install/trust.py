@@ -31,7 +31,8 @@ def require_root_only(paths: Iterable[Path], hint: str) -> None:
 
 def find_exposure(paths: Iterable[Path]) -> str:
     """Return how a user other than root can change one of *paths*, or "" if none can."""
-    pending, seen = list(paths)[::-1], set[Path]()
+    pending = list(paths)[::-1]
+    seen = set[Path]()
     while pending:
         path = pending.pop()
         # Python also imports from the directory of a script, so not even /tmp will do for that.

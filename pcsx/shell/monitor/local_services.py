@@ -28,7 +28,8 @@ class LocalServices:
     """Queries the daemon at the socket *path*. All threads share one connection."""
 
     def __init__(self, path: str) -> None:
-        self._path, self._lock = path, threading.Lock()
+        self._path = path
+        self._lock = threading.Lock()
         self._client: Client | None = None
         self._cached: tuple[str, Status] | None = None
         """The last state read on this connection, with its revision."""

@@ -30,7 +30,8 @@ Failovers = Sequence[IncidentJson]
 
 def place_of(listen: str) -> tuple[str, int]:
     """Return the address and port in *listen* (`IP`, `IP:PORT` or `[IP]:PORT`)."""
-    host, port = listen, str(PORT)
+    host = listen
+    port = str(PORT)
     if listen.count(":") == 1 or listen.startswith("["):
         host, _, rest = listen.removeprefix("[").rpartition(":" if "]" not in listen else "]")
         port = rest.removeprefix(":") or port
@@ -46,7 +47,8 @@ def place_of(listen: str) -> tuple[str, int]:
 def serve(listen: str, read: Callable[[Failovers], str], report: Callable[[str], None]) -> None:
     """Serve the text that *read* returns, until the program is interrupted."""
     address, port = place_of(listen)
-    records, lock = ClusterRecords(), threading.Lock()
+    records = ClusterRecords()
+    lock = threading.Lock()
     failovers: Failovers = []
 
     def text() -> str:
@@ -58,7 +60,8 @@ def serve(listen: str, read: Callable[[Failovers], str], report: Callable[[str],
             ):
                 if (newer := with_new_events(client, records)) is not records:
                     overview = overview_of(fetch_state(client))
-                    records, failovers = newer, incidents_json(incidents_in(newer.events), overview)
+                    failovers = incidents_json(incidents_in(newer.events), overview)
+                    records = newer
             return read(failovers)
 
     try:
@@ -83,7 +86,8 @@ class _Server(ThreadingHTTPServer):
 
     def __init__(self, place: tuple[str, int], text: Callable[[], str]) -> None:
         self.address_family = socket.AF_INET6 if ":" in place[0] else socket.AF_INET
-        self.text, self.local_services = text, LocalServices(socket_path())
+        self.text = text
+        self.local_services = LocalServices(socket_path())
         super().__init__(place, _Request)
 
 

@@ -101,7 +101,8 @@ class Monitor:
             return self._update_state()
 
     def _update_state(self) -> bool:
-        old_value, old_error = self.value, self.error
+        old_value = self.value
+        old_error = self.error
         try:
             value = self.read_state()
         except PcsxError as error:
@@ -175,7 +176,8 @@ class Monitor:
     def press(self, key: str, text: str) -> None:
         """Handle *key*, which is part of the filter, the answer to a question, or a command."""
         if self.question is not None:
-            question, self.question = self.question, None
+            question = self.question
+            self.question = None
             if text == "y":
                 self._run_command(question[1])
         elif self.typing is not None:

@@ -71,7 +71,8 @@ def rows(
     for style, line, is_target in _body(value, view):
         if is_target:
             if number == view.chosen:
-                chosen_row, style = len(body), "chosen"
+                chosen_row = len(body)
+                style = "chosen"
             number += 1
         body.append((style, line))
     event_rows = ["", *events[-_events_height(height) :]] if "events" in view.panes else []
@@ -155,7 +156,8 @@ def events_between(old: Status | None, new: Status) -> list[str]:
     for node in new["nodes"]:
         if nodes.get(node["name"]) != node["state"]:
             events.append(f"node {node['name']} is {node['state']}")
-    before, after = _places(old), _places(new)
+    before = _places(old)
+    after = _places(new)
     events += [f"{name} is {place}" for name, place in after.items() if before.get(name) != place]
     events += [f"{name} no longer exists" for name in before if name not in after]
     quorum = old["cluster"]["quorate"], new["cluster"]["quorate"]

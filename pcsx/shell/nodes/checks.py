@@ -59,7 +59,8 @@ def try_each(
 
 def try_on_node(run: CommandContext, entry: ConfiguredCheck, node: str) -> CheckResult:
     """Run one check on *node*."""
-    check, limit_ms = entry.check, entry.check.timeout_ms + STARTUP_MS
+    check = entry.check
+    limit_ms = entry.check.timeout_ms + STARTUP_MS
     params = (("check", check.text),)
     request = RunAgent(":".join(CHECKER_AGENT), "try", CHECKER, params, (), limit_ms, node)
     try:

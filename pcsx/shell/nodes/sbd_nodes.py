@@ -33,7 +33,8 @@ def on_nodes(task: str, variables: Mapping[str, Mapping[str, str]]) -> dict[str,
         )
         for node, node_variables in variables.items()
     ]
-    outputs, errors = {}, []
+    outputs = {}
+    errors = []
     with Client(timeout_s=_TASK_TIMEOUT_S + 10) as client:
         for request, response in client.calls(requests):
             assert isinstance(request, RunAgent)

@@ -72,7 +72,8 @@ def show_locations(run: Run, *, by_node: bool, only: Sequence[str]) -> None:
     run.give(constraints_object(locations))
     if _print_machine_format(run, locations):
         return
-    ids, show_expired = run.flag("full"), run.flag("all")
+    ids = run.flag("full")
+    show_expired = run.flag("all")
     wanted = [word.removeprefix("resource%").removeprefix("%") for word in only]
     wanted = [word.removeprefix("regexp%") for word in wanted]
     if by_node:

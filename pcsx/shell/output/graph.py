@@ -123,7 +123,8 @@ def svg(picture: Drawing) -> str:
         '<path d="M0,0 L7,3 L0,6 z"/></marker></defs>',
     ]
     for edge in picture.edges:
-        (x1, y1), (x2, y2) = positions[edge.start], positions[edge.end]
+        x1, y1 = positions[edge.start]
+        x2, y2 = positions[edge.end]
         half = _WIDTH // 2
         is_downward = y2 > y1
         y1 += _HEIGHT if is_downward else 0

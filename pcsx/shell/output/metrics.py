@@ -55,7 +55,8 @@ def _lines(
     yield from family("pcsx_up", up, [({}, value is not None)])
     if value is None:
         return
-    cluster, counts = value["cluster"], value["counts"]
+    cluster = value["cluster"]
+    counts = value["counts"]
     name = {"cluster": cluster["name"]}
     fencing = cluster["fencing"]
     for metric, help, number in (

@@ -14,7 +14,8 @@ from pcsx.shell.core.called import is_called
 from pcsx.shell.output.running import nodes_of, read_now
 from pcsx.status.build import resource_object, shown_children
 
-YES, NO = 0, 2
+YES = 0
+NO = 2
 _QUESTIONS: Final = (
     "exists, is-type, get-type, is-stonith, is-state, is-in-group, is-in-clone, is-in-bundle, "
     "get-nodes, get-members, get-index-in-group"
@@ -150,7 +151,8 @@ class _StateQuestion:
         members = "all" if state in ("stopped", *_CONFIGURED_STATES) else "any"
         needs_all = state in ("stopped", "managed", "unmanaged")
         if is_called("pcs"):
-            members, needs_all = "all", False
+            members = "all"
+            needs_all = False
         self.members = _QUANTIFIERS[options.get("members", members)]
         self.instances = _QUANTIFIERS[options.get("instances", "all" if needs_all else "any")]
 

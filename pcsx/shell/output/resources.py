@@ -127,9 +127,11 @@ def resource_lines(resource: ResourceDefinition) -> list[str]:
             lines = _bundle_lines(resource)
             title = f"Bundle: {resource.id}"
         case CloneDefinition():
-            title, lines = f"Clone: {resource.id}", []
+            title = f"Clone: {resource.id}"
+            lines = []
         case _:
-            title, lines = f"Group: {resource.id}", []
+            title = f"Group: {resource.id}"
+            lines = []
     if resource.description:
         lines.insert(0, f"Description: {resource.description}")
     lines += _blocks_lines("Attributes", resource.params)
@@ -279,7 +281,8 @@ def _primitive_commands(primitive: PrimitiveDefinition, *, bundle: str = "") -> 
     )
     noun = "resource"
     if primitive.class_ == "stonith":
-        noun, agent = "stonith", primitive.type or ""
+        noun = "stonith"
+        agent = primitive.type or ""
     head = f"pcs {noun} create --no-default-ops --force -- {shlex.quote(primitive.id)} {agent}"
     parts = [head]
     params = _pair_words(primitive.params)

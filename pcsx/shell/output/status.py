@@ -96,7 +96,8 @@ def _terminal_width() -> int:
 
 def summary_line(value: Status) -> str:
     """Return the state in one line: nodes, resources, and failover readiness."""
-    cluster, counts = value["cluster"], value["counts"]
+    cluster = value["cluster"]
+    counts = value["counts"]
     name = _title(value) if "manager" in value else cluster["name"] or "Cluster"
     words = [f"{counts['nodes_online']} of {_pluralize(counts['nodes'], 'node')} online"]
     if value["source"] == "file":
@@ -110,7 +111,8 @@ def summary_line(value: Status) -> str:
         unmanaged = (leaf for leaf in _leaves(value["resources"]) if not leaf["managed"])
         running_flags += [True for leaf in unmanaged if is_running(leaf, online)]
     has_failed = "manager" in value and any(leaf["failed"] for leaf in _leaves(value["resources"]))
-    expected, down = len(running_flags), running_flags.count(False)
+    expected = len(running_flags)
+    down = running_flags.count(False)
     if not value["observed"]:
         words.append(_pluralize(counts["instances"], "resource"))
     elif down and any("unknown_on" in leaf for leaf in _leaves(value["resources"])):
@@ -156,7 +158,8 @@ def _drill_lines(value: Status) -> list[str]:
 def _undo_lines(value: Status) -> Iterator[str]:
     """Yield each change that was made with `--confirmed` and is not confirmed yet."""
     for pending in value["cluster"].get("unconfirmed", ()):
-        change, until = pending["change"], time.localtime(pending["undo_at_s"])
+        change = pending["change"]
+        until = time.localtime(pending["undo_at_s"])
         is_today = until[:3] == time.localtime()[:3]
         at = time.strftime("%H:%M:%S" if is_today else "%Y-%m-%d %H:%M", until)
         yield f"Change {change} will be undone at {at}. To keep it: pcsx config keep {change}"
@@ -202,7 +205,8 @@ def _problem_lines(
     ordered = sorted(problems, key=lambda entry: entry["severity"] != "critical")
     worst = ordered[:PROBLEMS_MAX]
     for problem in (problem for problem in problems if problem in worst):
-        text, commands = problem["text"], problem["next"].splitlines()
+        text = problem["text"]
+        commands = problem["next"].splitlines()
         command = commands[0] if commands else ""
         if "  " in command:  # alternatives, each with its explanation
             yield f"{signs[problem['severity']]} {text}"
@@ -344,7 +348,8 @@ def _title(value: Status) -> str:
 
 def headline(value: Status) -> str:
     """Return the line that summarises the cluster's state."""
-    cluster, counts = value["cluster"], value["counts"]
+    cluster = value["cluster"]
+    counts = value["counts"]
     name = _title(value)
     if value["source"] == "file":
         name = f"{name} (from a file)"

@@ -194,7 +194,8 @@ def _assign_positions(columns: list[list[_Place]], widths: list[float]) -> float
     for column, width in zip(columns, widths, strict=True):
         y = float(_TITLE_HEIGHT)
         for place in column:
-            place.x, place.y = x, y
+            place.x = x
+            place.y = y
             y += place.height + _GAP_Y
         x += width + _GAP_X
     for sweep in range(_SWEEPS):
@@ -210,7 +211,8 @@ def _close_gaps(places: list[_Place]) -> None:
     """Move *places* (sorted from the top) up to close gaps that are empty in all columns."""
     if not places:
         return
-    low, shift = places[0].y - _GAP_Y, places[0].y - _TITLE_HEIGHT
+    low = places[0].y - _GAP_Y
+    shift = places[0].y - _TITLE_HEIGHT
     for place in places:
         shift += max(0.0, place.y - low - _GAP_Y)
         low = max(low, place.y + place.height)
@@ -289,16 +291,19 @@ def _lines(columns: list[list[_Place]], widths: list[float]) -> list[str]:
 
 
 def _curve(first: _Place, then: _Place, widths: list[float]) -> str:
-    x, y = first.x + widths[first.column], first.y + first.height / 2
+    x = first.x + widths[first.column]
+    y = first.y + first.height / 2
     path = [f"M{x:.1f},{y:.1f}"]
     current: _Place = then
     while True:
-        to_x, to_y = current.x, current.y + current.height / 2
+        to_x = current.x
+        to_y = current.y + current.height / 2
         half = (x + to_x) / 2
         path.append(f"C{half:.1f},{y:.1f} {half:.1f},{to_y:.1f} {to_x:.1f},{to_y:.1f}")
         if current.action is not None:
             break
-        x, y = current.x + widths[current.column], to_y
+        x = current.x + widths[current.column]
+        y = to_y
         path.append(f"L{x:.1f},{y:.1f}")
         current = current.after[0]
     return (

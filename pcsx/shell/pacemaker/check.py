@@ -24,17 +24,20 @@ def check_failovers(run: Run, cluster: PacemakerCluster) -> None:
     if path := run.option("corosync_conf"):
         read_corosync_conf(path)  # refuses any other file
         cluster = PacemakerCluster(cluster.evidence._replace(corosync_conf=read_text(path)))
-    status, (readiness, facts, plans, stranded, *_) = cluster.read_status()[0], cluster.forecast
+    status = cluster.read_status()[0]
+    readiness, facts, plans, stranded, *_ = cluster.forecast
     # What is down already is listed once, among the problems, and not again for each node.
     assert facts["forecast"] is not None
     losses = assess_readiness({**facts, "forecast": {**facts["forecast"], "stopped": {}}})["nodes"]
     if is_unknown := "doubt" in status["cluster"]["fencing"]:
-        losses, stranded = readiness["nodes"], {}
+        losses = readiness["nodes"]
+        stranded = {}
     rows = []
     for loss in losses:
         moves = [] if is_unknown else plans.moves.get(loss["name"], [])
         if loss["name"] in stranded:
-            moves, loss["down"] = [], stranded[loss["name"]]
+            moves = []
+            loss["down"] = stranded[loss["name"]]
             loss["why"] += f". This affects {listed(loss['down'])}" if loss["down"] else ""
         rows.append((loss, [move for move in moves if move.service not in loss["down"]]))
     lines = [summary_line(status), ""]
@@ -92,12 +95,14 @@ def _describe_losses(rows: Sequence[tuple[NodeLoss, list[PlannedMove]]]) -> Iter
     for loss, moves in rows:
         alike.setdefault((loss["why"] or loss["name"], *moves), []).append((loss, moves))
     for group in alike.values():
-        names, (first, moves) = listed([loss["name"] for loss, _ in group], "or"), group[0]
+        names = listed([loss["name"] for loss, _ in group], "or")
+        first, moves = group[0]
         yield from _describe_loss({**first, "name": names}, moves)
 
 
 def _describe_loss(loss: NodeLoss, moves: Sequence[PlannedMove]) -> Iterator[str]:
-    opening, recovery = f"If {loss['name']} fails,", "; ".join(_describe_moves(moves))
+    opening = f"If {loss['name']} fails,"
+    recovery = "; ".join(_describe_moves(moves))
     if loss["survives"]:
         yield f"  {opening} {recovery or 'no service has to move'}."
         return

@@ -57,7 +57,8 @@ class PacemakerCluster:
     """The cluster as its *evidence* shows it at the time `wall`."""
 
     def __init__(self, evidence: Evidence) -> None:
-        self.evidence, self.cib = evidence, for_predictions(evidence.cib)
+        self.evidence = evidence
+        self.cib = for_predictions(evidence.cib)
         if evidence.node:  # a file may have been converted for a later release
             self.cib = without_unknown_options(self.cib)
         self.wall = datetime.now(UTC) if evidence.node else time_of_cib(self.cib)
@@ -81,7 +82,9 @@ class PacemakerCluster:
         from pcsx.shell.pacemaker.local import current_votes
         from pcsx.shell.pacemaker.machine import check_this_node, find_missing_fence_agents
 
-        work, votes, name = working_set(self.cib, self.wall), stack.votes, self.evidence.node
+        work = working_set(self.cib, self.wall)
+        votes = stack.votes
+        name = self.evidence.node
         # The file may have been edited but not loaded, and does not show if the device is voting.
         if votes is not None and len(current := current_votes()) == 3:
             online = [node.name for node in work.nodes if node.online and not node.is_pcmk_remote]

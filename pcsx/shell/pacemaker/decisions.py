@@ -42,7 +42,10 @@ class RecordedState:
     """The cluster at the time *wall*, as the file or node *origin* has it."""
 
     def __init__(self, cib: Cib, wall: datetime, origin: str, number: int | None = None) -> None:
-        self.cib, self.wall, self.origin, self.number = cib, wall, origin, number
+        self.cib = cib
+        self.wall = wall
+        self.origin = origin
+        self.number = number
 
     @cached_property
     def work(self) -> WorkingSet:
@@ -83,7 +86,8 @@ class RecordedStates:
     """The `present` state of *cluster*, and those in its scheduler inputs."""
 
     def __init__(self, run: CommandContext, cluster: PacemakerCluster) -> None:
-        self._run, self._node = run, cluster.evidence.node
+        self._run = run
+        self._node = cluster.evidence.node
         self.present = RecordedState(cluster.cib, cluster.wall, cluster.evidence.origin)
         self.inputs = SchedulerInputs(cluster.evidence.list_inputs())
         self._damaged: set[SchedulerInput] = set()
@@ -93,7 +97,8 @@ class RecordedStates:
         """Return the state in *stored*, or None if it has none."""
         if self.present.origin == stored.file.path:  # files without a newer CIB
             same = copy(self.present)
-            same.origin, same.number = stored.file.path, stored.number
+            same.origin = stored.file.path
+            same.number = stored.number
             return same
         cib = None if stored in self._damaged else stored.parse_or_warn(self._run.warn)
         if cib is None or not has_status(cib):
@@ -117,7 +122,8 @@ class RecordedStates:
 
     def before(self, state: RecordedState) -> RecordedState | None:
         """Return the state that precedes *state*."""
-        time_s, version = int(state.wall.timestamp()), state.cib.version
+        time_s = int(state.wall.timestamp())
+        version = state.cib.version
         position = time_s, version.admin_epoch, version.epoch, version.num_updates
         older = (s for s in self.inputs.newest_first(time_s) if s.position < position)
         return next(filter(None, map(self.load, older)), None)
@@ -125,7 +131,9 @@ class RecordedStates:
     def _select(
         self, until: datetime | None, patterns: Collection[bytes]
     ) -> Iterator[SchedulerInput]:
-        last_matches, skipped, shown_s = None, list[SchedulerInput](), time.monotonic()
+        last_matches = None
+        skipped = list[SchedulerInput]()
+        shown_s = time.monotonic()
         inputs = self.inputs.newest_first(until.timestamp() if until else None)
         for count, stored in enumerate(inputs):
             if time.monotonic() - shown_s >= PROGRESS_S:
@@ -137,12 +145,14 @@ class RecordedStates:
                 skipped = [stored]
             else:
                 yield from (*skipped, stored)
-                last_matches, skipped = matches, []
+                last_matches = matches
+                skipped = []
         yield from skipped
 
     def describe_other_nodes(self) -> str:
         """Return a sentence on where the decisions are that this evidence lacks."""
-        dc, opening = self.present.dc, "Only the node that was the DC stores a decision."
+        dc = self.present.dc
+        opening = "Only the node that was the DC stores a decision."
         others = [n.name for n in self.present.work.nodes if not n.is_pcmk_remote]
         others = [name for name in others if name not in (self._node, dc)]
         if dc and dc != self._node:

@@ -46,12 +46,14 @@ def pacemaker_timeline(
     if not has_status(cluster.cib):
         run.warn(NO_STATUS)
         return []
-    states, ids = RecordedStates(run, cluster), primitive_ids(cluster.cib, about)
+    states = RecordedStates(run, cluster)
+    ids = primitive_ids(cluster.cib, about)
     is_resource = about in states.present.work.by_id or about in states.present.work.by_base_id
     patterns = (_EPOCH, *history_patterns(ids)) if is_resource else (*_VERSION, *NODES_AND_FAILURES)
     entries: list[TimelineEntry] = []
     unexplained: list[TimelineEntry] = []
-    decisions, newer = [], states.present
+    decisions = []
+    newer = states.present
     for count, state in enumerate(states.search(None, patterns)):
         entries += events_between(state, newer)
         unexplained += _unexplained_starts(state, newer)
@@ -122,7 +124,8 @@ def _change_entries(older: RecordedState, newer: RecordedState) -> Iterator[Time
         text += f"; {len(edits) - _CHANGES_MAX} more lines"
     elif subjects:
         text += " in " + ", ".join(" ".join(s.split()[:2]).rstrip(":") for s in subjects[:3])
-    root, at = newer.cib.tree, newer.wall
+    root = newer.cib.tree
+    at = newer.wall
     if newer.number is None:  # the change may be much older than this copy of the CIB
         with suppress(ValueError):
             written = datetime.strptime(root.get("cib-last-written", ""), "%c").astimezone()

@@ -44,7 +44,8 @@ def read_evidence() -> Evidence:
     if is_from_pcsx(cib):
         raise NoCluster("this cluster is managed by pcsx", "Omit --pacemaker.")
     node = _query("crm_node", "--name").strip() or os.uname().nodename
-    corosync_conf, sbd_config = _first_text(pacemaker.COROSYNC_CONF), _first_text(*SBD_CONFIGS)
+    corosync_conf = _first_text(pacemaker.COROSYNC_CONF)
+    sbd_config = _first_text(*SBD_CONFIGS)
     return Evidence(cib, f"node {node}", corosync_conf, sbd_config, _list_inputs, node)
 
 
@@ -82,7 +83,8 @@ def fence_history() -> list[FenceEvent]:
     with suppress(ElementTree.ParseError):
         text = _query("stonith_admin", "--history=*", "--verbose", "--output-as=xml")
         for event in ElementTree.fromstring(text).iter("fence_event"):
-            target, client = event.get("target", ""), event.get("client", "").partition(".")[0]
+            target = event.get("target", "")
+            client = event.get("client", "").partition(".")[0]
             outcome = "was fenced" if event.get("status") == "success" else "could not be fenced"
             request = f"{event.get('action')}, requested by {client} on {event.get('origin')}"
             with suppress(ValueError):  # an attempt that is still pending has no time

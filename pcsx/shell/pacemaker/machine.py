@@ -33,8 +33,10 @@ _AGENTS: Final = (*ADDRESS_AGENTS, "Filesystem", "apache", "nginx", "nfsserver",
 
 def check_this_node(work: WorkingSet, name: str) -> StartReport:
     """Return whether this machine, the node *name*, has what the resources in *work* need."""
-    host, report = Host(node=name), empty_report()
-    node, installed = facts_of_host(host, _QUERIES), InstalledAgents(host)
+    host = Host(node=name)
+    report = empty_report()
+    node = facts_of_host(host, _QUERIES)
+    installed = InstalledAgents(host)
     running = {
         rsc.base_id for member in work.nodes if member.name == name for rsc in member.running
     }
@@ -60,7 +62,8 @@ def find_missing_fence_agents(work: WorkingSet) -> set[str]:
 def _check_resource(
     check: StartCheck, node: MachineFacts, installed: InstalledAgents
 ) -> Iterator[CheckRemark]:
-    agent, excuses = AgentName(*check.agent), ExcuseFinder(check, node)
+    agent = AgentName(*check.agent)
+    excuses = ExcuseFinder(check, node)
     if agent.standard == "systemd" and "unit" not in check.skipped:
         unit = UnitNeeds(node, unit_of(agent.type))
         with_mounts = replace(check, mounts=(*check.mounts, *unit.pending_mounts))

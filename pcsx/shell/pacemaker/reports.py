@@ -54,9 +54,11 @@ def read_evidence(path: str, warn: Warn) -> Evidence:
                 newest = cib, stored.file.path
                 break
     if newest is None or is_from_pcsx(newest[0]):
-        kind, hint = "a directory", "Specify a CIB, a pe-input file, or a crm_report or sos report."
+        kind = "a directory"
+        hint = "Specify a CIB, a pe-input file, or a crm_report or sos report."
         if not os.path.isdir(path):
-            kind, hint = "an archive", f"To restore a backup: pcsx config restore {path}"
+            kind = "an archive"
+            hint = f"To restore a backup: pcsx config restore {path}"
         raise Failed(f"{path} is {kind} without a Pacemaker CIB or scheduler input", hint)
     cib, name = newest
     return Evidence(
@@ -105,7 +107,9 @@ def _on_disk(path: str) -> StoredFile:
 
 def list_directory(top: str) -> list[StoredFile]:
     """Return the files of interest below the directory *top*; raise `OSError` or `Failed`."""
-    files, pending, count = [], [top], 0
+    files = []
+    pending = [top]
+    count = 0
     while pending:
         directory = pending.pop()
         if directory != top and not os.access(directory, os.R_OK | os.X_OK):
@@ -125,7 +129,8 @@ class _BoundedStream(io.BytesIO):
     """Reads *content* up to `limit`, because `tarfile` would load a header of any size."""
 
     def __init__(self, content: BinaryIO) -> None:
-        self._content, self.limit = content, _HEADER_MAX
+        self._content = content
+        self.limit = _HEADER_MAX
 
     def read(self, size: int | None = -1, /) -> bytes:
         if self._content.tell() > self.limit:

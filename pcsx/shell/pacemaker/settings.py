@@ -22,14 +22,16 @@ def parse_votes(text: str, names: Mapping[str, str]) -> CorosyncVotes | None:
     """
     root = parse(text)
     quorum = _section(root, "quorum")
-    options, device = dict(quorum.keys), _section(quorum, "device")
+    options = dict(quorum.keys)
+    device = _section(quorum, "device")
     if options.get("provider") != "corosync_votequorum":
         return None
     votes: dict[str, int] = {}
     for node in (dict(section.keys) for section in _section(root, "nodelist").inside):
         name = names.get(node.get("nodeid", "")) or node.get("name") or node.get("ring0_addr", "")
         votes[name] = count_of(node.get("quorum_votes", ""), 1)
-    has_device, device_votes = "model" in dict(device.keys), 0
+    has_device = "model" in dict(device.keys)
+    device_votes = 0
     if has_device:
         is_lms = dict(_section(device, "net").keys).get("algorithm") == "lms"
         device_votes = count_of(dict(device.keys).get("votes", ""), len(votes) - 1 if is_lms else 1)
@@ -49,7 +51,8 @@ def _section(parent: Section, name: str) -> Section:
 def _tie_breakers(options: Mapping[str, str], names: Mapping[str, str]) -> list[str]:
     if options.get("auto_tie_breaker") != "1":
         return []
-    ids, choice = sorted(names, key=count_of), options.get("auto_tie_breaker_node", "lowest")
+    ids = sorted(names, key=count_of)
+    choice = options.get("auto_tie_breaker_node", "lowest")
     chosen = {"lowest": ids[:1], "highest": ids[-1:]}.get(choice, choice.split())
     return [names[id] for id in chosen if id in names]
 

@@ -38,7 +38,8 @@ class PacemakerQuestion:
         self, run: Run, cluster: PacemakerCluster, at: str | None, number: int | None
     ) -> None:
         require_status(cluster.cib)
-        self._run, self._is_local = run, bool(cluster.evidence.node)
+        self._run = run
+        self._is_local = bool(cluster.evidence.node)
         self._states = states = RecordedStates(run, cluster)
         self._until = parse_since(at, datetime.now().astimezone(), "--at") if at else None
         self._only: RecordedState | None = None
@@ -105,7 +106,8 @@ class PacemakerQuestion:
         self, latest: RecordedState, name: str, ids: set[str]
     ) -> Iterator[Iterator[RecordedState]]:
         """Yield the states up to the last start of *name*, and all states if a clock was wrong."""
-        patterns, hosts = history_patterns(ids), _hosts(latest.work, name)
+        patterns = history_patterns(ids)
+        hosts = _hosts(latest.work, name)
         starts_s = [s for (_, id, node), s in latest.starts.items() if id in ids and node in hosts]
         if starts_s and not self._only and hosts == _planned_hosts(latest, name):
             until = datetime.fromtimestamp(max(starts_s) + _CLOCK_SKEW_S, UTC)
@@ -120,7 +122,8 @@ class PacemakerQuestion:
         Pacemaker often stops a resource in one transition and starts it in a later one. The cause
         is in the last input that has it on its old node, unless that node vanished without fencing.
         """
-        target, start = _planned_hosts(latest, name), None
+        target = _planned_hosts(latest, name)
+        start = None
         for state in states:
             hosts = _hosts(state.work, name)
             target = target or hosts
@@ -199,7 +202,8 @@ class PacemakerQuestion:
             self._answer(latest, [text, self._states.describe_other_nodes()], failures=[])
             return
         failures = sorted(failures_in(last), key=sort_key)
-        lines, response = _event_lines(failures), None
+        lines = _event_lines(failures)
+        response = None
         if any(failure.operation.changed_s <= 0 for failure in last.work.failures):
             # An entry without a time has been given that of its CIB.
             lines = [

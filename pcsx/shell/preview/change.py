@@ -90,8 +90,10 @@ def difference(old: Cib, new: Cib, private: Collection[str] = ()) -> Difference:
     """
     if old == new:
         return Difference()
-    unmasked_old, unmasked_new = _definition_lines(old, None), _definition_lines(new, None)
-    masked_old, masked_new = _definition_lines(old, private), _definition_lines(new, private)
+    unmasked_old = _definition_lines(old, None)
+    unmasked_new = _definition_lines(new, None)
+    masked_old = _definition_lines(old, private)
+    masked_new = _definition_lines(new, private)
     builder = _DiffBuilder()
     for name in dict.fromkeys([*unmasked_old, *unmasked_new]):
         if unmasked_old.get(name) != unmasked_new.get(name):
@@ -166,8 +168,10 @@ def plan(old: Cib, new: Cib, wall: datetime) -> list[PlanStep]:
     from pcsx.readiness.known_faults import without_outdated_faults
 
     if pacemaker_version(old):
-        old, new = for_predictions(old), for_predictions(new)
-    before, after = planned(old, wall), planned(without_outdated_faults(old, new), wall)
+        old = for_predictions(old)
+        new = for_predictions(new)
+    before = planned(old, wall)
+    after = planned(without_outdated_faults(old, new), wall)
     return [step for step in after if step not in before]
 
 

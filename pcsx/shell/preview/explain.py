@@ -60,7 +60,9 @@ class CibExplanation:
 
         *sanitized* means that secrets in *cib* may be masked, as in files from a report.
         """
-        self.cib, self.wall, self.sanitized = cib, wall, sanitized
+        self.cib = cib
+        self.wall = wall
+        self.sanitized = sanitized
         context = click.get_current_context(silent=True)
         self.root = root or (context.find_root().command if context is not None else None)
         self.work, self.transition = self.decided(cib)
@@ -169,7 +171,8 @@ class CibExplanation:
         self, explanation: Explanation, rsc: Primitive, takeovers: list[str] | None
     ) -> Explanation:
         """Add the nodes that could take *rsc* over, and those on which it is known not to start."""
-        causes, rows = explanation.statements, []
+        causes = explanation.statements
+        rows = []
         is_only_node = any(cause.code is StatementCode.ONLY_NODE for cause in causes)
         if takeovers:
             limit = " include" if len(takeovers) == NODES_MAX else ""

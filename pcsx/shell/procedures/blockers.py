@@ -93,11 +93,13 @@ def find_active_update(status: Status, but: str = "") -> Blocker | None:
 
 def describe_failure(failure: StatusFailure) -> Blocker:
     """Return the failed operation *failure* as a blocker."""
-    id, reason = failure["resource"], f" ({failure['reason']})" if failure["reason"] else ""
+    id = failure["resource"]
+    reason = f" ({failure['reason']})" if failure["reason"] else ""
     task = "health check" if failure["task"] == REPORTED else failure["task"]
     if task in MOVES:
         has_timed_out = failure["op_status"] == OperationStatus.TIMEOUT
-        task, reason = "live migration", " (it timed out)" if has_timed_out else reason
+        task = "live migration"
+        reason = " (it timed out)" if has_timed_out else reason
     return Blocker(
         f"the {task} of {id} failed on {failure['node']}{reason}",
         f"pcsx resource cleanup {id}\npcsx why --failed {id}",

@@ -41,7 +41,8 @@ class UpdateRecord(NamedTuple):
 
 def with_update_begun(cib: Cib, node: str, command: Sequence[str], wall: datetime) -> Cib:
     """Return *cib* with a record that *node* is starting the update *command*."""
-    records, checksum = _read_records(cib), checksum_of([repr([*command]).encode()])[:8]
+    records = _read_records(cib)
+    checksum = checksum_of([repr([*command]).encode()])[:8]
     newest = max((record.round for record in records.values()), default=0)
     record = UpdateRecord(newest, checksum)
     # A node that is updated a second time begins a new round, in which nothing is proven yet.
@@ -61,7 +62,8 @@ def with_update_proven(cib: Cib, node: str, wall: datetime) -> Cib:
 
 def next_canary(cib: Cib, node: str, wall: datetime, tried: Sequence[str] = ()) -> str:
     """Return a service that must still pass its health checks on the updated *node*, or ""."""
-    places, proven = places_of(cib, wall), _proven_peers(cib, node, wall)
+    places = places_of(cib, wall)
+    proven = _proven_peers(cib, node, wall)
 
     def can_run(id: str, target: str) -> bool:
         return places[id] == (target,) or not isinstance(scores_for(cib, wall, id, target), str)
@@ -94,7 +96,8 @@ def _proven_peers(cib: Cib, node: str, wall: datetime) -> list[str]:
 
 def _unchecked_services(cib: Cib, node: str, wall: datetime) -> Iterator[str]:
     """Yield the service of each health check that is not currently being run on *node*."""
-    work, places = working_set(cib, wall), places_of(cib, wall)
+    work = working_set(cib, wall)
+    places = places_of(cib, wall)
     updated_node = work.nodes_by_name.get(node.lower())
     for entry in required_checks(cib):
         if updated_node is None or entry.check.is_of_network:

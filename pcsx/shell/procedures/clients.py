@@ -51,7 +51,8 @@ def probe_from_other_nodes(
     session: ProcedureSession, check: Check, hosts: Collection[str]
 ) -> CheckResult | None:
     """Return the best result of *check* on other nodes than *hosts*, or None if there are none."""
-    nodes, best = (node for node in session.status()["nodes"] if node["name"] not in hosts), None
+    nodes = (node for node in session.status()["nodes"] if node["name"] not in hosts)
+    best = None
     # Three are enough, because each may have to wait for a timeout.
     for node in [node for node in nodes if node["online"] and node["type"] == "member"][:3]:
         result = try_on_node(session.run, ConfiguredCheck("", "", check), node["name"])

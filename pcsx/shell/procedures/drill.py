@@ -192,7 +192,8 @@ class Drill:
 
     def _measure(self, step: DrillStep, watch: ServiceWatch, act: Callable[[], object]) -> None:
         """Call *act*, wait until the services of *step* respond again, and add their `rows`."""
-        cib, sources = self._session.cib(), self._session.places()
+        cib = self._session.cib()
+        sources = self._session.places()
         for id in step.services:
             if id not in self._downtime_checks:
                 self._downtime_checks[id] = find_downtime_check(cib, id)
@@ -201,7 +202,9 @@ class Drill:
         }
         for meter in meters.values():
             meter.start()
-        began_s, settled_s, has_passed = time.monotonic(), None, False
+        began_s = time.monotonic()
+        settled_s = None
+        has_passed = False
 
         def remaining_s() -> float:
             """Return what `--wait` leaves, but at least the time for one more probe."""

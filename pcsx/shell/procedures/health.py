@@ -44,8 +44,10 @@ class ServiceWatch:
     """
 
     def __init__(self, session: ProcedureSession, *, is_strict: bool = False) -> None:
-        self.session, self._is_strict = session, is_strict
-        self._status_before, self.cib_before = session.status(), session.cib()
+        self.session = session
+        self._is_strict = is_strict
+        self._status_before = session.status()
+        self.cib_before = session.cib()
         self._excused = [] if is_strict else _checks_not_passing(self.cib_before)
         self._accepted_failures: list[StatusFailure] = []
         self._access = ClientAccess(session)
@@ -55,7 +57,8 @@ class ServiceWatch:
 
     def include(self, named: Collection[str], new: Cib | None = None) -> None:
         """Watch the resources *named*, and those that the uncommitted CIB *new* affects."""
-        before, run = self.cib_before, self.session.run
+        before = self.cib_before
+        run = self.session.run
         if before.tree.find("status/node_state") is None:
             self.session.warn_unchecked("the services", "you may not read their state")
         added = find_scope(before, new or before, named, run.wanted.empty_nodes, datetime.now(UTC))
@@ -81,7 +84,8 @@ class ServiceWatch:
 
     def require_serving(self, limit_s: float, reach_s: float = RETRY_TIMEOUT_S) -> None:
         """Wait for the health checks, and then at most *reach_s* for the virtual IPs."""
-        until_s, ids = time.monotonic() + limit_s, self.scope.resources
+        until_s = time.monotonic() + limit_s
+        ids = self.scope.resources
         checks = (entry.check for entry in required_checks(self.session.cib(), ids))
         grace_ms = max((c.start_ms + c.interval_ms + c.timeout_ms for c in checks), default=0)
         for find, patience_s in (
@@ -133,7 +137,9 @@ class ServiceWatch:
         return None
 
     def _missing_parts(self) -> list[ServicePart]:
-        before, now, wall = self.cib_before, self.session.cib(), datetime.now(UTC)
+        before = self.cib_before
+        now = self.session.cib()
+        wall = datetime.now(UTC)
         return find_missing_parts(before, now, self.scope, wall, accepts_stops=self.accepts_stops)
 
     def find_missing(self) -> Blocker | None:
@@ -151,12 +157,14 @@ class ServiceWatch:
         return find_failing_check(self.session, ids, excused=self._excused)
 
     def _find_critical(self) -> Blocker | None:
-        old, new = _critical_reports(self._status_before), _critical_reports(self.session.status())
+        old = _critical_reports(self._status_before)
+        new = _critical_reports(self.session.status())
         return next((new[id] for id in new if id in self.scope.resources and id not in old), None)
 
     def _run_monitors(self) -> None:
         """Run the monitors now, or a crash would go unnoticed for the rest of their interval."""
-        cib, ids_by_node = self.session.cib(), dict[str, list[str]]()
+        cib = self.session.cib()
+        ids_by_node = dict[str, list[str]]()
         checked = {entry.resource for entry in required_checks(cib) if entry.check.can_restart}
         for rsc in (rsc for top in read_now(cib).resources for rsc in top.primitives()):
             needs_monitor = (

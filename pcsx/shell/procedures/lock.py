@@ -21,7 +21,8 @@ class DisruptionLock:
     """Holds all of `LOCKS`, always taken in the same order, so that there is no deadlock."""
 
     def __init__(self, run: Run) -> None:
-        self._run, self._held = run, list[Lock]()
+        self._run = run
+        self._held = list[Lock]()
 
     def acquire(self, wait_s: float) -> None:
         """Take the lock, or retake it if it was lost with quorum, as when the DC is fenced."""

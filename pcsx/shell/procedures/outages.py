@@ -70,7 +70,8 @@ class OutageMeter(threading.Thread):
         """Count each outage from the last success before it to the first success after it."""
         attempt = attempt_of(self.check)
         while not self._stop_requested.wait(PROBE_INTERVAL_S):
-            began_s, had_missed = time.monotonic(), bool(self.last_error)
+            began_s = time.monotonic()
+            had_missed = bool(self.last_error)
             self.last_error = attempt()
             if not self.last_error:
                 self._downtime_s += time.monotonic() - self.last_success_s if had_missed else 0

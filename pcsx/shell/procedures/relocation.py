@@ -32,7 +32,8 @@ class Relocator:
     """Manages one set of temporary constraints at a time. *limit_s* is the time limit of a move."""
 
     def __init__(self, session: ProcedureSession, limit_s: float = MOVE_TIMEOUT_S) -> None:
-        self._session, self._limit_s = session, limit_s
+        self._session = session
+        self._limit_s = limit_s
         self._change = ""
         """The number of the unconfirmed change that added the current constraints, or ""."""
 
@@ -76,7 +77,8 @@ class Relocator:
         One that works on its new node stays there, because another move would interrupt it again.
         *catch_up_s* limits the wait for a former primary that cannot be promoted yet.
         """
-        session, places = self._session, places_of(watch.cib_before, datetime.now(UTC))
+        session = self._session
+        places = places_of(watch.cib_before, datetime.now(UTC))
         homes = {
             id: places[id][0]
             for id in sorted(watch.scope.resources)
@@ -88,7 +90,8 @@ class Relocator:
             failures = watch.new_failures()
             self.restart_stranded(watch, homes)
             for id, home in homes.items():
-                members, nodes = primitive_ids(watch.cib_before, id), session.places().get(id)
+                members = primitive_ids(watch.cib_before, id)
+                nodes = session.places().get(id)
                 failed_on = {entry["node"] for entry in failures if entry["resource"] in members}
                 if nodes in (None, (home,)) or home in failed_on:
                     continue
@@ -114,7 +117,8 @@ class Relocator:
                 retried.add(repair.service)
 
     def _repair(self, repair: Repair) -> None:
-        call, id = self._session.run.source.call, repair.resource
+        call = self._session.run.source.call
+        id = repair.resource
         self._session.report(
             f"Clearing the failure that prevents {id} from running on any node ..."
         )

@@ -59,7 +59,8 @@ class Verification:
     def __init__(
         self, run: Run, limit_s: float, *, only_moves: bool = False, is_strict: bool = False
     ) -> None:
-        self._run, self._only_moves = run, only_moves
+        self._run = run
+        self._only_moves = only_moves
         self._session = ProcedureSession(run, is_procedure=False)
         self._until_s = time.monotonic() + limit_s
         self.watch = ServiceWatch(self._session, is_strict=is_strict)

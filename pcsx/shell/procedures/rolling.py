@@ -65,8 +65,10 @@ class RollingUpdate:
     def __init__(
         self, session: ProcedureSession, command: Sequence[str] = (), *, reboots: bool = False
     ) -> None:
-        self._session, self._me = session, session.me
-        self._command, self._reboots = command, reboots
+        self._session = session
+        self._me = session.me
+        self._command = command
+        self._reboots = reboots
         self._lock = DisruptionLock(session.run)
         """Held while services move, but not during the command, which may need it itself."""
         self._watch: ServiceWatch | None = None
@@ -98,7 +100,8 @@ class RollingUpdate:
 
     def _await_turn(self) -> Turn:
         limit_s = self._session.run.wait_s or TURN_TIMEOUT_S
-        until_s, last_reason = time.monotonic() + limit_s, ""
+        until_s = time.monotonic() + limit_s
+        last_reason = ""
         while isinstance(outcome := self._try_turn(), Blocker):
             self._lock.close()
             if time.monotonic() >= until_s:
@@ -304,7 +307,9 @@ class RollingUpdate:
 
     def _test_canaries(self, watch: ServiceWatch) -> None:
         """Test on this node each service that has not yet passed its checks on an updated node."""
-        session, relocator, tried = self._session, Relocator(self._session), list[str]()
+        session = self._session
+        relocator = Relocator(self._session)
+        tried = list[str]()
         if residents := canary.resident_canaries(session.cib(), self._me, datetime.now(UTC)):
             watch.include(residents)
             watch.require_working(WAIT_S, SOAK_S)

@@ -60,7 +60,8 @@ def read_hardware(run: Run, nodes: Iterable[DaemonNode]) -> dict[str, FencingHar
 
 def enable_watchdog_fencing(run: Run, search: WatchdogSearch) -> None:
     """Arm each node's watchdog and rely on it, or else change nothing."""
-    options, status = cluster_options(run.cib()), run.source.call(GetStatus())
+    options = cluster_options(run.cib())
+    status = run.source.call(GetStatus())
     search = max(search, options.watchdog_search)  # a node may depend on softdog already
     nodes = status["nodes"]
     hardware = read_hardware(run, nodes)
@@ -126,7 +127,8 @@ def warn_if_unarmed(run: Run) -> None:
 
 
 def _check_new_member(run: Run) -> Iterator[Finding]:
-    options, devices = cluster_options(run.cib()), devices_of(run.cib())
+    options = cluster_options(run.cib())
+    devices = devices_of(run.cib())
     if not (options.fencing_enabled and options.watchdog_timeout_ms):
         return
     name = run.source.call(GetStatus())["cluster"]["me"]
@@ -136,9 +138,11 @@ def _check_new_member(run: Run) -> Iterator[Finding]:
     hint = "For the reason, run `journalctl -u pcsx -g watchdog`."
     if not (search := options.watchdog_search):  # the others name theirs in pcsx.toml
         hint = f"To arm one, run `{ENABLE_COMMAND}`."
-    hardware, softdog = run.source.call(GetHardware(name)), f"`{ENABLE_COMMAND} --softdog`"
+    hardware = run.source.call(GetHardware(name))
+    softdog = f"`{ENABLE_COMMAND} --softdog`"
     if fault := next(check_watchdog(name, hardware, search, softdog), None):
-        text, hint = fault.text, fault.hint if search else f"{fault.hint} {hint}"
+        text = fault.text
+        hint = fault.hint if search else f"{fault.hint} {hint}"
     condition = " and no fence device can fence it" if devices.devices else ""
     yield Finding.warning(
         fault.code if fault else "watchdog-missing",

@@ -343,7 +343,8 @@ class ShellLexer(Lexer):
         def line_of(number: int) -> StyleAndTextTuples:
             if number >= len(document.lines):
                 return []
-            line, start = document.lines[number], starts[number]
+            line = document.lines[number]
+            start = starts[number]
             return styled(line, start, marks)
 
         return line_of
@@ -356,7 +357,8 @@ def styled(line: str, start: int, marks: Sequence[Mark]) -> StyleAndTextTuples:
     parts: StyleAndTextTuples = []
     position = 0
     for mark in marks:
-        begin, end = max(mark.start - start, position), min(mark.end - start, len(line))
+        begin = max(mark.start - start, position)
+        end = min(mark.end - start, len(line))
         if begin >= end:
             continue
         parts += [("", line[position:begin]), (f"class:{mark.kind.value}", line[begin:end])]

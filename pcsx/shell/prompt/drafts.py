@@ -37,7 +37,8 @@ class ShellDraft:
 
     def store(self, base: Cib, new: Cib) -> None:
         """Store the changes from *base* to *new*; warn if that is impossible."""
-        base, new = bare(base), bare(new)
+        base = bare(base)
+        new = bare(new)
         if self._stored == (base.digest, new.digest):
             return
         self._stored = (base.digest, new.digest)

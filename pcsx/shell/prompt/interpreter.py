@@ -176,7 +176,8 @@ class Interpreter:
 
     def do_line(self, line: LogicalLine) -> int | None:
         """Run one line."""
-        word, rest = line.words[0], list(line.words[1:])
+        word = line.words[0]
+        rest = list(line.words[1:])
         if pipe := self._pipe_of(line):
             return run_piped(lambda: self.do(pipe[0]), pipe[1])
         if word == "?" or line.words[-1] == "?":
@@ -206,7 +207,8 @@ class Interpreter:
             return self.run_program(words)
         if words == ["/"]:
             return self.go(())
-        was_undoing, self._is_undoing = self._is_undoing, False
+        was_undoing = self._is_undoing
+        self._is_undoing = False
         if words == ["undo"] and self.path == CONFIGURE and (self._has_edits() or was_undoing):
             self._is_undoing = True
             return self.undo_line()
@@ -284,7 +286,8 @@ class Interpreter:
 
     def undo_line(self) -> int:
         """Undo the last line that changed the working copy; the cluster is not changed."""
-        run, line = self.level.run, self.level.session.undo_line()
+        run = self.level.run
+        line = self.level.session.undo_line()
         if not line and not self.pending():
             raise Failed(
                 "there are no more lines to undo", "To undo the cluster's last change: /undo"
@@ -348,13 +351,15 @@ class Interpreter:
         """Run a line of the level `configure`, typed there or on another level."""
         is_outside = self.path != CONFIGURE
         pending_before = self.pending()
-        word, rest = match.path[-1], list(match.rest)
+        word = match.path[-1]
+        rest = list(match.rest)
         if word == "quit":
             return self.up()
         if word == "commit":
             self.commit(rest)
             return 0
-        session, level = self.fresh_session(), self.level
+        session = self.fresh_session()
+        level = self.level
         level.run.argv = [*self.options, "configure", word, *rest]
         words = (word, *rest)
         text = line.raw.partition("xml ")[2] if word == "xml" else ""

@@ -68,12 +68,11 @@ def _read_live_state(run: Run) -> tuple[PromptState, Cib]:
     status = run.source.call(GetStatus(), ANSWER_S)
     cluster = status["cluster"]
     document = Cib.from_bytes(status["cib"].encode())
-    severity, why = "", ""
+    severity = ""
+    why = ""
     if not cluster["quorate"]:
-        severity, why = (
-            "critical",
-            f"No quorum: {cluster.get('quorum_reason') or 'nodes are missing'}.",
-        )
+        severity = "critical"
+        why = f"No quorum: {cluster.get('quorum_reason') or 'nodes are missing'}."
     elif _is_in_maintenance(document):
         severity = "maintenance"
     nodes = {node["name"]: "online" if node["online"] else "offline" for node in status["nodes"]}

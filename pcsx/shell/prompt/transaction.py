@@ -57,7 +57,9 @@ class CommandGate:
         self, open_session: Callable[[], Session], ask: Ask | None, file: str | None
     ) -> None:
         """The shell works on *file*, or on the cluster. *ask* asks the user; None in a script."""
-        self._open_session, self._ask, self._file = open_session, ask, file
+        self._open_session = open_session
+        self._ask = ask
+        self._file = file
         self._staged: tuple[Session, WorkingCopySource] | None = None
         self._is_forced = self._is_agreed = False
 
@@ -81,7 +83,8 @@ class CommandGate:
                 )
         source = WorkingCopySource(session)
         run.use_source(source)
-        self._staged, self._is_forced = (session, source), run.force
+        self._staged = (session, source)
+        self._is_forced = run.force
 
     def _require_consent(self, command: str, target: str) -> None:
         text = f"'{command}' acts on {target} immediately, and will not be part of the next commit"

@@ -116,20 +116,23 @@ class Tree:
         if remaining and remaining[0].startswith("/"):
             path = ()
             names = [name for name in remaining[0].split("/") if name]
-            parts, remaining = len(names), names + remaining[1:]
+            parts = len(names)
+            remaining = names + remaining[1:]
         command: click.Command = self.level(path)
         count = len(remaining)
         while remaining and isinstance(command, click.Group):
             step = self.step(command, remaining[0])
             if step is None:
                 break
-            path, command = (*path, step[0]), step[1]
+            path = (*path, step[0])
+            command = step[1]
             remaining = remaining[1:]
         used = max(count - len(remaining) - parts + 1, 0)
         if isinstance(command, CommandGroup) and command.default and remaining:
             default = command.get_command(self._context, command.default)
             if default is not None and command.takes_default(remaining):
-                path, command = (*path, command.default), default
+                path = (*path, command.default)
+                command = default
         return CommandMatch(path, command, tuple(remaining), used)
 
     def pasted_level(self, path: Path, first_words: Sequence[str]) -> Path:

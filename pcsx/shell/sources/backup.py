@@ -75,7 +75,9 @@ def pack_backup(run: Run) -> bytes:
             (DOCUMENT, cib.to_bytes()),
         ):
             entry = tarfile.TarInfo(name)
-            entry.size, entry.mtime, entry.mode = len(data), int(time.time()), 0o600
+            entry.size = len(data)
+            entry.mtime = int(time.time())
+            entry.mode = 0o600
             tar.addfile(entry, io.BytesIO(data))
     return buffer.getvalue()
 

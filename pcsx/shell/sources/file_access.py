@@ -50,7 +50,8 @@ class _RestrictedFile(FileSource):
         from pcsx.errors import Refused, Severity
 
         # Writing *new* itself would delete everything that the user may not read.
-        unfiltered, change = super().cib(), patch.diff(base, new)
+        unfiltered = super().cib()
+        change = patch.diff(base, new)
         require_places(unfiltered, change, self._subject)
         changed = patch.rebase(unfiltered, change)
         require_change(unfiltered, changed, self._subject)

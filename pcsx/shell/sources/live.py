@@ -56,7 +56,8 @@ def fail_counts(cib: Cib) -> dict[str, int]:
     """Return the fail count of each resource, summed over all nodes."""
     counts: dict[str, int] = {}
     for pair in cib.tree.iterfind("status/node_state/transient_attributes//nvpair"):
-        name, value = pair.get("name") or "", pair.get("value") or ""
+        name = pair.get("name") or ""
+        value = pair.get("value") or ""
         if name.startswith("fail-count-") and value.isdigit():
             resource = name.removeprefix("fail-count-").partition("#")[0]
             counts[resource] = counts.get(resource, 0) + int(value)
@@ -67,7 +68,8 @@ class NewFailures:
     """Counts the failures since the status *before*; for *tracked* resources, expired ones too."""
 
     def __init__(self, before: Cib, tracked: frozenset[str]) -> None:
-        self._counts, self._tracked = fail_counts(before), tracked
+        self._counts = fail_counts(before)
+        self._tracked = tracked
         self._old = self._seen = self._last_failures(before)
 
     def count(self, cib: Cib) -> Counter[str]:
@@ -201,7 +203,8 @@ class LiveSource:
         exact: bool = False,
     ) -> Version:
         """Commit the difference between the two configurations."""
-        before, after = bare(base), bare(new)
+        before = bare(base)
+        after = bare(new)
         change = patch.diff(before, after)
         self._seq += 1
         version = before.version
@@ -230,7 +233,8 @@ class LiveSource:
         Raises `TimedOut` after *wait_s*, with what the cluster waits for, and `Failed` if a
         resource fails repeatedly. The wait continues if another node becomes the DC.
         """
-        deadline, waits_for = time.monotonic() + wait_s, ""
+        deadline = time.monotonic() + wait_s
+        waits_for = ""
         report_s = time.monotonic() + SILENT_WAIT_S
         failures: NewFailures | None = None
         while (remaining_s := deadline - time.monotonic()) > 0:
@@ -268,7 +272,8 @@ class LiveSource:
 
     def is_scope_idle(self, response: IdleReply, cib: Cib) -> bool:
         """Return whether the cluster is busy only with resources that the command leaves alone."""
-        scope, is_current = self.find_scope(), response["in_charge"] and not self.doubt
+        scope = self.find_scope()
+        is_current = response["in_charge"] and not self.doubt
         return bool(scope and is_current and scope.is_idle(cib, datetime.now(UTC)))
 
     def _report_migrations(self) -> None:

@@ -56,7 +56,8 @@ def resource_locations(cib: Cib, among: Collection[str] | None = None) -> Locati
 def compare_locations(before: Locations, after: Locations) -> Iterator[Finding]:
     """Yield an error for each resource that the two clusters see on different nodes."""
     for id in sorted({*before, *after}):
-        old, new = before.get(id, ()), after.get(id, ())
+        old = before.get(id, ())
+        new = after.get(id, ())
         if old != new:
             text = (
                 f"{id} is running on {_format_nodes(old)} according to Pacemaker, "

@@ -39,7 +39,8 @@ def check_portable(cib: Cib, corosync_nodes: Collection[str]) -> Iterator[Findin
 
 def _check_agents(cib: Cib) -> Iterator[Finding]:
     for element in cib.tree.iterfind("configuration/resources//*[@class]"):
-        id, type_ = element.get("id", ""), element.get("type", "")
+        id = element.get("id", "")
+        type_ = element.get("type", "")
         if element.get("provider") == "pcsx" and id != checks.CHECKER:
             agent = f"ocf:pcsx:{type_}"
         elif element.get("class") == "stonith" and type_ in FENCE_AGENTS:
@@ -49,7 +50,8 @@ def _check_agents(cib: Cib) -> Iterator[Finding]:
         text = f"{id} uses the agent {agent}, which only pcsx can run"
         yield _refusal(id, text, f"Replace {id} with a resource whose agent Pacemaker has.")
     for alert in cib.tree.iterfind("configuration/alerts/alert"):
-        id, path = alert.get("id", ""), alert.get("path", "")
+        id = alert.get("id", "")
+        path = alert.get("path", "")
         if path.startswith(bundled_alerts.PREFIX):
             text = f"the alert {id} uses {path}, which only pcsx can run"
             yield _refusal(id, text, f"To delete it, run: pcsx alert delete {id}")

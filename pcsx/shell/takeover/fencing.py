@@ -36,7 +36,8 @@ def lost_devices(cib: Cib, installed: Collection[str] | None) -> Iterator[Findin
         return
     devices = (e for e in cib.tree.iter("primitive", "template") if e.get("class") == "stonith")
     for element in devices:
-        id, type_ = element.get("id", ""), element.get("type")
+        id = element.get("id", "")
+        type_ = element.get("type")
         if f"stonith:{type_}" not in installed and all(
             finding.subject != id for finding in unusable
         ):

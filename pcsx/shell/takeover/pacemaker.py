@@ -123,7 +123,8 @@ def simulate_stops(cib: Cib, online: Collection[str]) -> list[PlannedStop]:
     Fencing a node that is not *online* is not included, because that recovers its services.
     """
     with tempfile.TemporaryDirectory() as directory:
-        source, graph = Path(directory, "cib.xml"), Path(directory, "graph.xml")
+        source = Path(directory, "cib.xml")
+        graph = Path(directory, "graph.xml")
         source.write_bytes(with_maintenance(cib, "false").to_bytes())
         try:
             _run("crm_simulate", "--run", f"--xml-file={source}", f"--save-graph={graph}")
@@ -136,7 +137,8 @@ def stops_in(graph: ElementTree.Element, online: Collection[str]) -> list[Planne
     """Return the actions of a transition *graph* that interrupt a service on a node *online*."""
     stops = set()
     for action in graph.iterfind("synapse/action_set/*"):
-        task, node = action.get("operation", ""), action.get("on_node", "")
+        task = action.get("operation", "")
+        node = action.get("on_node", "")
         resource = action.find("primitive")
         if node not in online:
             continue

@@ -32,7 +32,8 @@ def as_probed(configuration: Cib, observed: Cib, unusable: Collection[str] = ())
 
     The next manager cannot run the agents of the resources *unusable*.
     """
-    work, missing = read_now(observed), dict.fromkeys(unusable, _NOT_INSTALLED)
+    work = read_now(observed)
+    missing = dict.fromkeys(unusable, _NOT_INSTALLED)
     probes = {
         node.name: list(_probes(work, node, _failed_probes(observed, node.name) | missing))
         for node in work.nodes

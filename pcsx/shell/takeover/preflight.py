@@ -66,7 +66,8 @@ def check_cluster(
         ]
     )
     predicted = as_probed(converted, old, unusable=takeover.unsupported_resources(converted))
-    before, after = compare.resource_locations(old), compare.resource_locations(predicted)
+    before = compare.resource_locations(old)
+    after = compare.resource_locations(predicted)
     context.run.judge(
         [
             *compare.compare_locations(before, after),

@@ -54,7 +54,9 @@ def _enter_maintenance(context: Context) -> None:
 
 def _import(context: Context) -> None:
     """Load Pacemaker's configuration and running state, and check what pcsx makes of them."""
-    run, client, old = context.run, context.client, pacemaker.configuration()
+    run = context.run
+    client = context.client
+    old = pacemaker.configuration()
     imported, _ = takeover.take_over(old)
     run.reread()
     is_repeated = run.cib().tree.find("status//lrm_resource") is not None
@@ -74,7 +76,8 @@ def _import(context: Context) -> None:
 
 
 def _carry_state(context: Context, old: Cib) -> None:
-    state, present = running_state.read(old), running_state.read(context.cib())
+    state = running_state.read(old)
+    present = running_state.read(context.cib())
     # Only what an earlier import has carried can be outdated. The rest was set by pcsx itself.
     earlier = running_state.read(context.progress.carried())
     context.progress.keep_carried(old)
@@ -159,7 +162,8 @@ def report_actions(context: Context) -> bool:
     Something can have changed since the checks. Recovering a service is what any manager would do,
     but stopping one that is running needs the administrator's consent.
     """
-    run, actions = context.run, compare.disruptive_actions(context.cib())
+    run = context.run
+    actions = compare.disruptive_actions(context.cib())
     for action in actions:
         text = f"pcsx would {action.sentence}"
         if all(finding.text != text for finding in run.findings):
@@ -169,7 +173,8 @@ def report_actions(context: Context) -> bool:
 
 def hand_over(context: Context) -> bool:
     """Complete the takeover; return whether pcsx now manages, and is not in maintenance mode."""
-    run, value = context.run, context.progress.maintenance
+    run = context.run
+    value = context.progress.maintenance
     # The daemons refuse to manage until they have noticed that Pacemaker is gone.
     wait_until(lambda: not context.running_pacemaker(), _SETTLE_S)
     is_managing = report_actions(context) and not parse_bool(value)

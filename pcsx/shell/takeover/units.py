@@ -66,7 +66,8 @@ def check_nodes(
 
 def check_this_node(cib: Cib, manager: Manager) -> Iterator[Finding]:
     """Like `check_nodes`, but only for this machine, and without a daemon."""
-    managed, node = managed_units(cib), socket.gethostname()
+    managed = managed_units(cib)
+    node = socket.gethostname()
     result = run_without_daemon(_request(managed, manager, ""))
     if result["rc"] or result["status"]:
         yield _unreadable(node, result["reason"] or result["stderr"])
@@ -129,7 +130,8 @@ def _find_dependency(
     units: Units, first: str, kinds: Collection[str], manager: Manager
 ) -> Dependency | None:
     """Return the last link of a chain of dependencies of *kinds* from *first* to *manager*."""
-    queue, seen = deque([first]), {first}
+    queue = deque([first])
+    seen = {first}
     while queue:
         unit = queue.popleft()
         for kind in kinds:

@@ -48,7 +48,9 @@ def check(context: Context, *, is_finished: bool) -> None:
     """
     if not _must_start_pacemaker(context):
         return
-    run, cib, reachable = context.run, context.cib(), context.reachable()
+    run = context.run
+    cib = context.cib()
+    reachable = context.reachable()
     findings = context.check_nodes(reachable, "start")
     findings += units.check_nodes(context, reachable, cib, units.PCSX)
     if is_finished or not parse_bool(compare.maintenance_of(cib)):
@@ -84,7 +86,8 @@ def _check_stops(
     is_accepted = context.accepts_actions() or parse_bool(context.progress.maintenance)
     hint = f"{advice}, or allow these actions with --{ACCEPT_ACTIONS}."
     for stop in stops:
-        text, subject = f"Pacemaker would {stop.sentence}", stop.resource or stop.node
+        text = f"Pacemaker would {stop.sentence}"
+        subject = stop.resource or stop.node
         if not is_accepted:
             yield Finding.error("takeover-action", subject, text, hint=hint)
         elif all(finding.text != text for finding in run.findings):
@@ -117,7 +120,8 @@ def _start_pacemaker(context: Context) -> None:
             context.run_on_nodes(context.reachable(), "start", "tools")
         return
     _freeze_pcsx(context)
-    cib, names = context.cib(), context.reachable()
+    cib = context.cib()
+    names = context.reachable()
     # Pacemaker's agents must report to Pacemaker.
     context.run_on_nodes(names, "start", "tools")
     if context.progress.has_sbd:
@@ -191,10 +195,12 @@ def _destroy_cluster(context: Context) -> None:
     """Remove every node from the pcsx cluster, and leave the services running."""
     if not context.has_cluster():
         return
-    name, client = context.progress.cluster, context.client
+    name = context.progress.cluster
+    client = context.client
     if context.cib().tree.find("configuration/resources/*") is not None:
         _freeze_pcsx(context)
-    me, reachable = client.call(NodeInfo())["name"], context.reachable()
+    me = client.call(NodeInfo())["name"]
+    reachable = context.reachable()
     for node in (node for node in reachable if node != me):
         try:
             client.call(Destroy(name, node))
@@ -258,7 +264,8 @@ def give_back(context: Context) -> None:
 def _run_phase(
     context: Context, phase: Callable[[Context], None], text: str, undone: Sequence[str]
 ) -> None:
-    began, progress = time.monotonic(), context.progress
+    began = time.monotonic()
+    progress = context.progress
     phase(context)
     progress.done = [name for name in progress.done if name not in undone]
     progress.write()

@@ -59,7 +59,8 @@ def links_text(facts: ClusterFacts, links: Links, *, is_brief: bool = False) -> 
 
 def peers_text(facts: ClusterFacts, links: Links) -> str:
     """Return each node that can be reached, with its links."""
-    local_node, text = facts.node(0), ""
+    local_node = facts.node(0)
+    text = ""
     for node in facts.nodes:
         peer_links = links.get(str(node.id), [])
         if (

@@ -16,7 +16,8 @@ Links = Mapping[str, list[LinkStats]]
 def ring_facts() -> tuple[ClusterFacts, Links]:
     """Ask the daemon for its nodes, quorum and links."""
     with Client(only_asks=True) as client:
-        status, quorum = client.call(GetStatus()), client.call(QuorumInfo())
+        status = client.call(GetStatus())
+        quorum = client.call(QuorumInfo())
         peers = client.call(RingStats())["stats"].get("peers", {})
     present = [node["name"] for node in quorum["nodes"] if node["present"]]
     now = {**quorum, "view": status["cluster"]["view"], "members": present}

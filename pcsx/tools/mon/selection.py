@@ -76,9 +76,11 @@ class Selection:
         """Return whether *rsc*, one of its members or one of its parents is selected by id."""
         if self.resources is None:
             return True
-        outer_ids, outer = [rsc.id, rsc.base_id], rsc.parent
+        outer_ids = [rsc.id, rsc.base_id]
+        outer = rsc.parent
         while outer is not None:
-            outer_ids, outer = [*outer_ids, outer.id, outer.base_id], outer.parent
+            outer_ids = [*outer_ids, outer.id, outer.base_id]
+            outer = outer.parent
         inner_ids = (id for part in rsc.walk() for id in (part.id, part.base_id))
         return not self.resources.isdisjoint((*outer_ids, *inner_ids))
 

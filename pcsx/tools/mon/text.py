@@ -34,7 +34,9 @@ _QUORUM_POLICIES: Final = {
 
 def status_text(view: MonitorView, options: Arguments, *, mask_secrets: bool) -> str:
     """Return the selected sections, optionally with secrets in the node attributes masked."""
-    work, chosen, shown = view.work, view.chosen, view.chosen.sections
+    work = view.work
+    chosen = view.chosen
+    shown = view.chosen.sections
     sections = [_summary(view)]
     resources = ResourceLines(work, chosen, options)
     show_inactive = "inactive" in options
@@ -94,7 +96,9 @@ def _ticket(name: str, state: State) -> str:
 
 
 def _summary(view: MonitorView) -> list[str]:
-    work, shown, change = view.work, view.chosen.sections, view.last_change
+    work = view.work
+    shown = view.chosen.sections
+    change = view.last_change
     quorum = "with quorum" if work.quorate else "WITHOUT quorum"
     dc = f"{view.dc.name} (version {VERSION}) - partition {quorum}" if view.dc else "NONE"
     author_fields = zip(("by", "via", "on"), ("user", "client", "origin"), strict=True)
@@ -142,7 +146,8 @@ def _nodes(view: MonitorView, detailed: bool) -> Iterator[str]:
     for node in view.work.nodes:
         if not view.chosen.has_node(node.name):
             continue
-        state, health = node_status(node), health_of(view.work, node)
+        state = node_status(node)
+        health = health_of(view.work, node)
         if detailed or health or state not in ("online", "OFFLINE"):
             yield node_line(node, detailed=detailed) + (f" (health is {health})" if health else "")
         elif node.online or not node.is_guest:

@@ -28,7 +28,9 @@ from pcsx.tools.table import VERSION
 
 def status_xml(view: MonitorView, *, by_node: bool = False) -> list[str]:
     """Return the chosen sections. With *by_node*, running resources are inside of their nodes."""
-    work, chosen, shown = view.work, view.chosen, view.chosen.sections
+    work = view.work
+    chosen = view.chosen
+    shown = view.chosen.sections
     nodes = [node for node in work.nodes if chosen.has_node(node.name)]
     top_level = [top for top in work.resources if not (by_node and is_active(top, partly=False))]
     history = "operations" if "operations" in shown else "failcounts"
@@ -55,7 +57,9 @@ def status_xml(view: MonitorView, *, by_node: bool = False) -> list[str]:
 
 
 def _summary(view: MonitorView) -> Iterator[list[str]]:
-    work, options, shown = view.work, view.work.options, view.chosen.sections
+    work = view.work
+    options = view.work.options
+    shown = view.chosen.sections
     if "stack" in shown:
         yield element("stack", {"type": "corosync"})
     if "dc" in shown:

@@ -67,10 +67,12 @@ def metadata(call: ToolCall) -> ToolResult:
 
 def run_agent(call: ToolCall) -> ToolResult:
     """Run an action of an agent on this machine; the exit status is the agent's."""
-    host, command = call.host, call.options.last(TASKS)
+    host = call.host
+    command = call.options.last(TASKS)
     request = _request(call, command)
     reply = host.run_agent(request)
-    rc, status = int(reply["rc"]), int(reply["status"])
+    rc = int(reply["rc"])
+    status = int(reply["status"])
     result = RESULTS.get(rc, "unknown")
     reason = f": {reply['reason']}" if reply["reason"] else ""
     subject = f" for {request.resource}" if "resource" in call.options else ""
@@ -106,17 +108,23 @@ def run_agent(call: ToolCall) -> ToolResult:
 
 
 def _request(call: ToolCall, command: str) -> RunAgent:
-    options, task = call.options, TASKS[command]
-    params, meta, timeout_ms = overrides_of(call), {}, call.duration_ms("timeout")
+    options = call.options
+    task = TASKS[command]
+    params = overrides_of(call)
+    meta = {}
+    timeout_ms = call.duration_ms("timeout")
     if command == "validate" and "resource" not in options:
         parts = (options.required("class"), options.get("provider"), options.required("agent"))
-        agent, id = ":".join(filter(None, parts)), "test"
+        agent = ":".join(filter(None, parts))
+        id = "test"
         # Pacemaker's agent inherits the environment, where callers put the parameters to validate.
         inherited = (name for name in call.env if name.startswith("OCF_RESKEY_"))
         params = {name.removeprefix("OCF_RESKEY_"): call.env[name] for name in inherited} | params
     else:
         rsc = _primitive(call, task)
-        agent, id, meta = agent_name(rsc), rsc.base_id, rsc.meta
+        agent = agent_name(rsc)
+        id = rsc.base_id
+        meta = rsc.meta
         params = params_of(call.work, rsc, call.work.node_of(call.view.me)) | params
         timeouts = (duration_ms_of(op.timeout) for op in rsc.ops if op.name == task and op.timeout)
         timeout_ms = timeout_ms or next(timeouts, 0)

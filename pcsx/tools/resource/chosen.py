@@ -32,7 +32,8 @@ def id_of(call: ToolCall) -> str:
 
 def resource_of(call: ToolCall) -> Resource:
     """Return the resource in the scheduler's working set, or for a clone its first instance."""
-    name, work = name_of(call), call.work
+    name = name_of(call)
+    work = call.work
     rsc = work.by_id.get(name) or next(iter(work.by_base_id.get(base_of(name), ())), None)
     if rsc is None:
         raise not_found("Resource", name)

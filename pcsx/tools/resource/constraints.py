@@ -21,7 +21,8 @@ def constraints(call: ToolCall) -> ToolResult:
 
     With --recursive, those of the resources in its colocations are listed as well.
     """
-    work, named = call.work, resource_of(call)
+    work = call.work
+    named = resource_of(call)
     rsc = named if "force" in call.options else named.topmost
     recursive = bool(call.options.keys() & {"recursive", "stack"})
     read_constraints(work)

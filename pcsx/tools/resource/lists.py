@@ -57,13 +57,15 @@ def configuration(call: ToolCall) -> ToolResult:
 
 def operations(call: ToolCall) -> ToolResult:
     """Return a line for each operation. Its last word is "complete" or "pending"."""
-    lines, xml = [], []
+    lines = []
+    xml = []
     for node, rsc, entry in sorted(
         _operations(call), key=lambda row: (row[1].base_id, row[0].index)
     ):
         key = entry.get("operation_key") or f"{rsc.base_id}_{entry.task}_{entry.interval_ms}"
         status = STATES.get(int(entry.get("op-status") or 0), "unknown")
-        when, taken = time_text(max(0, entry.changed_s)), entry.get("exec-time") or "0"
+        when = time_text(max(0, entry.changed_s))
+        taken = entry.get("exec-time") or "0"
         role = "FAILED" if rsc.failed else shown_role(rsc).label
         lines.append(
             f"{rsc.base_id}\t({agent_name(rsc)}):\t {role}: {key} (node={node.name}, "
@@ -87,7 +89,8 @@ def operations(call: ToolCall) -> ToolResult:
 
 def _operations(call: ToolCall) -> Iterator[tuple[Node, Primitive, HistoryOperation]]:
     """Yield the chosen operations; without --list-all-operations only those on online nodes."""
-    work, selected_node = call.work, node_of(call)
+    work = call.work
+    selected_node = node_of(call)
     wanted = None
     if "resource" in call.options:
         wanted = {candidate.base_id for candidate in resource_of(call).primitives()}
@@ -118,7 +121,8 @@ def reasons(call: ToolCall) -> ToolResult:
         selected: Sequence[Resource] = [resource_of(call)]
     else:
         selected = call.work.resources if node is None else node.running
-    lines, xml = [], []
+    lines = []
+    xml = []
     for rsc in selected:
         instances = [rsc, *call.work.by_base_id.get(call.options.get("resource", ""), ())]
         active_nodes = {
@@ -149,7 +153,8 @@ def _checks(
     work: WorkingSet, rsc: Resource, node: Node | None
 ) -> Iterator[tuple[str, object, str]]:
     """Yield each reason why *rsc* may not run, as an XML attribute, its value and a sentence."""
-    id, role = rsc.topmost.id, role_of(rsc.meta.get("target-role"))
+    id = rsc.topmost.id
+    role = role_of(rsc.meta.get("target-role"))
     if role == Role.STOPPED:
         yield "remain_stopped", True, f"Configuration specifies '{id}' should remain stopped"
     elif role == Role.UNPROMOTED and rsc.top.promotable:

@@ -25,7 +25,8 @@ def _running(call: ToolCall) -> list[Running]:
 
 def locate(call: ToolCall) -> ToolResult:
     """Return the nodes on which the resource, or any member of a group, is running."""
-    name, instances = name_of(call), _running(call)
+    name = name_of(call)
+    instances = _running(call)
     instances = [instance for instance in instances if instance.resource == name] or instances
     nodes = {
         instance.node: instance.promoted
@@ -53,8 +54,11 @@ def move(call: ToolCall) -> ToolResult:
     """Add a constraint that makes the resource prefer a node, or avoid its current one."""
     if "node" not in call.options:
         return ban(call)
-    top_id, node, current_nodes = _outermost_id(call), _node(call), _current_nodes(call)
-    is_forced, until = "force" in call.options, _expiry(call)
+    top_id = _outermost_id(call)
+    node = _node(call)
+    current_nodes = _current_nodes(call)
+    is_forced = "force" in call.options
+    until = _expiry(call)
     if current_nodes == {node} and not is_forced:
         raise failed(f"{name_of(call)} is already active on {node}", EXISTS)
     cib = moves.prefer(call.facts.cib, top_id, node, role=_role(call), until=until)
@@ -65,7 +69,8 @@ def move(call: ToolCall) -> ToolResult:
 
 def ban(call: ToolCall) -> ToolResult:
     """Ban the resource, or the clone that contains it, from a node."""
-    current_nodes, name = _current_nodes(call), name_of(call)
+    current_nodes = _current_nodes(call)
+    name = name_of(call)
     if "node" in call.options:
         return _add_ban(call, call.facts.cib, _node(call))
     if len(current_nodes) != 1:
@@ -77,7 +82,9 @@ def ban(call: ToolCall) -> ToolResult:
 
 
 def _add_ban(call: ToolCall, cib: Cib, node: str) -> ToolResult:
-    top_id, role, until = _outermost_id(call), _role(call), _expiry(call)
+    top_id = _outermost_id(call)
+    role = _role(call)
+    until = _expiry(call)
     warning = (
         f"WARNING: Creating rsc_location constraint 'cli-ban-{top_id}-on-{node}' with a score of "
         f"-INFINITY for resource {top_id} on {node}.",
@@ -93,7 +100,8 @@ def _add_ban(call: ToolCall, cib: Cib, node: str) -> ToolResult:
 
 def clear(call: ToolCall) -> ToolResult:
     """Remove the constraints that moves and bans have created."""
-    options, cib = call.options, call.facts.cib
+    options = call.options
+    cib = call.facts.cib
     expired_at = call.facts.wall if "expired" in options else None
     if expired_at is not None and "resource" not in options:
         call.require_limits()  # limit the time, as each resource costs a copy of the configuration
@@ -104,7 +112,8 @@ def clear(call: ToolCall) -> ToolResult:
     else:
         ids = [_outermost_id(call), id_of(call)]
     node = options.get("node", "")  # it may have left the cluster
-    role, removed = "Promoted" if "promoted" in options else "", []
+    role = "Promoted" if "promoted" in options else ""
+    removed = []
     for id in dict.fromkeys(ids):
         cib, removed_ids = moves.clear(cib, id, node, role=role, expired_at=expired_at)
         removed += removed_ids
@@ -149,7 +158,8 @@ def _current_nodes(call: ToolCall) -> set[str]:
 
     A clone instance that is named by its own agent is the one on the local node.
     """
-    instances, local_node = _running(call), call.facts.me
+    instances = _running(call)
+    local_node = call.facts.me
     if name_of(call) != id_of(call) and any(instance.node == local_node for instance in instances):
         return {local_node}
     promoted = {instance.node for instance in instances if instance.promoted}

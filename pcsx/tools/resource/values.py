@@ -43,7 +43,9 @@ def get_value(call: ToolCall) -> ToolResult:
 
 
 def _values(call: ToolCall) -> Mapping[str, object]:
-    cib, id, kind = call.facts.cib, id_of(call), _kind(call)
+    cib = call.facts.cib
+    id = id_of(call)
+    kind = _kind(call)
     if not has_plain_values(cib, id, kind):
         rsc = resource_of(call)
         if kind != "instance_attributes":
@@ -67,10 +69,14 @@ def delete_value(call: ToolCall) -> ToolResult:
 
 
 def _changed(call: ToolCall, name: str, value: str | None) -> ToolResult:
-    options, cib, id, kind = call.options, call.facts.cib, id_of(call), _kind(call)
+    options = call.options
+    cib = call.facts.cib
+    id = id_of(call)
+    kind = _kind(call)
     pair_id = options.get("nvpair", "")
     block = options.get("set-name") or (pair_with_id(cib, pair_id)[1] if pair_id else "")
-    owners, is_setting = [id], value is not None
+    owners = [id]
+    is_setting = value is not None
     if "force" not in options:
         if kind == "instance_attributes" and is_setting:
             _refuse_meta_attribute(cib, id, name)
@@ -82,7 +88,8 @@ def _changed(call: ToolCall, name: str, value: str | None) -> ToolResult:
     for owner in owners:
         if permanent_attributes(new, owner, kind, of="resource", block=block).get(name) != value:
             new = with_attribute(new, owner, name, value, kind, of="resource", block=block)
-    verb, note = "update" if is_setting else "delete", ""
+    verb = "update" if is_setting else "delete"
+    note = ""
     if owners[-1] == clone_around(cib, id):
         note = f"Performing {verb} of '{name}' on '{owners[-1]}', the parent of '{id}'\n"
     elif owners[-1] != id:
@@ -145,7 +152,8 @@ def overrides_of(call: ToolCall) -> dict[str, str]:
 def digests(call: ToolCall) -> ToolResult:
     """Return the digests that are used to detect changes to an operation's parameters."""
     call.options.required("node")
-    rsc, node = resource_of(call), node_of(call)
+    rsc = resource_of(call)
+    node = node_of(call)
     overrides = overrides_of(call)
     interval_ms = parse_count(overrides.get("CRM_meta_interval", "0")) or 0
     timeout_ms = parse_count(overrides.get("CRM_meta_timeout", ""))
@@ -156,7 +164,8 @@ def digests(call: ToolCall) -> ToolResult:
     )
     left_out = (*_PRIVATE, "CRM_meta_timeout")
     public = {name: value for name, value in params.items() if name not in left_out}
-    lines, xml = [], []
+    lines = []
+    xml = []
     for kind, text, values in (("all", "all", params), ("nonprivate", "non-private", public)):
         lines.append(f"{digest_of(values)} ({text} parameters)")
         named = {

@@ -22,7 +22,8 @@ class FakeBmc:
     """*room* for so many sessions; *basic*: whether it takes a password without a session."""
 
     def __init__(self, place: Path, *, room: int = 8, basic: bool = False) -> None:
-        self.room, self.basic = room, basic
+        self.room = room
+        self.basic = basic
         self.power = "On"
         self.settles = ""
         """The state that follows the present one after two reads. Until then orders are refused."""
@@ -50,7 +51,8 @@ class FakeBmc:
         self.reads = 0
         """How often the state of its machine was read."""
         self.lock = threading.Lock()
-        key, certificate = place / "bmc.key", place / "bmc.crt"
+        key = place / "bmc.key"
+        certificate = place / "bmc.crt"
         subprocess.run(
             [
                 "openssl",
@@ -141,7 +143,8 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         path = self.path.rstrip("/")
         if self.bmc.settles and self.bmc.reads >= 2:
-            self.bmc.power, self.bmc.settles = self.bmc.settles, ""
+            self.bmc.power = self.bmc.settles
+            self.bmc.settles = ""
         system = {
             "@odata.id": SYSTEM,
             "PowerState": self.bmc.power,

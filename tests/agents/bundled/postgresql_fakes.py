@@ -32,8 +32,10 @@ class FakeServer:
     """One node's server. Its marks are real files."""
 
     def __init__(self, world: World, node: str) -> None:
-        self.world, self.node = world, node
-        self.data, self.state_dir = f"{world.place}/{node}", f"{world.place}/{node}.pcsx"
+        self.world = world
+        self.node = node
+        self.data = f"{world.place}/{node}"
+        self.state_dir = f"{world.place}/{node}.pcsx"
         self.settings = f"{self.state_dir}/postgresql.conf"
         self.parameters = SimpleNamespace(node=node, mode=world.mode, timeout_s=1)
         self.configuration = SimpleNamespace(values=dict)
@@ -43,21 +45,28 @@ class FakeServer:
         self.unreplayed = self.silent_surveys = 0
         self.is_running = self.is_standby = self.is_settled = True
         self.is_paused = self.is_cut_off = False
-        self.source, self.setting, self.next_timeline = "", SyncSetting(), 0
+        self.source = ""
+        self.setting = SyncSetting()
+        self.next_timeline = 0
         self.saved: list[WalRecord] = []
         """The WAL that a rewind has saved, or that is in an old directory."""
         self.subscribers: list[str] = []
         self.wait_event = ""
         self.is_waiting = False
         """Whether it cannot open, because a transaction with many subtransactions has not ended."""
-        self.kept, self.refusal = "", None
-        self.score, self.health, self.conditions = None, "", frozenset()
+        self.kept = ""
+        self.refusal = None
+        self.score = None
+        self.health = ""
+        self.conditions = frozenset()
         self.note_start(by_agent=True)
 
     def record_report(self, score: int | None, health: AgentHealth) -> None:
         # Released nodes have only the line, and must draw the same conclusions from it.
         assert AgentHealth.from_line(health.line) == health._replace(replica=None)
-        self.score, self.health, self.conditions = score, health.line, health.conditions
+        self.score = score
+        self.health = health.line
+        self.conditions = health.conditions
         self.replica_state = health.replica or {}
 
     @property
@@ -73,7 +82,9 @@ class FakeServer:
 
     def begin_timeline(self, timeline: int) -> None:
         self.wal.append(WalRecord(timeline, next(self.world.ids)))
-        self.is_standby, self.unreplayed, self.source = False, 0, ""
+        self.is_standby = False
+        self.unreplayed = 0
+        self.source = ""
         Path(self.data, "pg_wal", f"{timeline:08X}{0:016X}").touch()
 
     def is_streaming(self) -> bool:
@@ -144,11 +155,13 @@ class FakeServer:
         self.next_timeline = timelines.stop
 
     def configure(self, *, source="", has_slot=False, replicas=NO_NODES, quorum=1) -> None:
-        self.source, self.setting = source, SyncSetting(replicas, quorum if replicas else 1)
+        self.setting = SyncSetting(replicas, quorum if replicas else 1)
+        self.source = source
         self.stream()
 
     def sql(self, text: str) -> list[list[str]]:
-        end, file = format_lsn(len(self.wal) * RECORD_BYTES), f"{self.timeline:08X}"
+        end = format_lsn(len(self.wal) * RECORD_BYTES)
+        file = f"{self.timeline:08X}"
         if "pg_promote" in text:
             self.begin_timeline(self.next_timeline)
         elif "pg_control_system" in text:
@@ -176,8 +189,10 @@ class FakeServer:
 
 class FakePeers:
     def __init__(self, world: World, me: str) -> None:
-        self._world, self._me = world, me
-        self.faults, self.silent = {}, NO_NODES
+        self._world = world
+        self._me = me
+        self.faults = {}
+        self.silent = NO_NODES
 
     def source(self, node: str) -> str:
         return node
@@ -187,7 +202,9 @@ class FakePeers:
 
     def survey(self, nodes, is_enough=lambda *_: False) -> dict[str, WalPosition]:
         """Answer in the worst order: the own server first, and then the one with the least WAL."""
-        servers, answers, self.faults = self._world.servers, {}, {}
+        servers = self._world.servers
+        answers = {}
+        self.faults = {}
         self.silent = NO_NODES
         for index, node in enumerate(
             order := sorted(nodes, key=lambda node: (node != self._me, len(servers[node].wal)))
@@ -219,10 +236,13 @@ class FakePeers:
 
 
 class FakeCluster:
-    force, forget = "db-force", "pcsx property unset db-record"
+    force = "db-force"
+    forget = "pcsx property unset db-record"
 
     def __init__(self, world: World, me: str, *, is_promotion: bool = False) -> None:
-        self._world, self._me, self._is_promotion = world, me, is_promotion
+        self._world = world
+        self._me = me
+        self._is_promotion = is_promotion
         self.addresses = {node: node for node in world.servers if node != me}
 
     def record(self):
@@ -328,10 +348,13 @@ class FakeRebuild:
         is_rewind = rewind is not None and rewind.common is not None
         extra = server.wal[rewind.common.lsn // RECORD_BYTES :] if is_rewind else server.wal
         if rewind and rewind.verdict == KEEP and (not is_rewind or any(r.is_commit for r in extra)):
-            server.kept, server.source = rewind.key(source), ""
+            server.kept = rewind.key(source)
+            server.source = ""
             return
         server.saved += extra
-        server.wal, server.kept, server.unreplayed = list(server.world[primary].wal), "", 0
+        server.wal = list(server.world[primary].wal)
+        server.kept = ""
+        server.unreplayed = 0
         server.source = primary
         DataEvidence(server).forget()
         DataEvidence(server).publish(SYSTEM)
@@ -341,10 +364,17 @@ class World:
     """A cluster whose primary is `n1`, with all other nodes as its synchronous standbys."""
 
     def __init__(self, place: Path, size: int = 3, mode: str = "sync") -> None:
-        self.place, self.mode, self.ids = place, mode, count(1)
+        self.place = place
+        self.mode = mode
+        self.ids = count(1)
         self.record = DatabaseRecord(SYSTEM, "n1", NO_NODES, mode == "async")
-        self.quorum, self.promotions, self.requests, self.previews = (None, 1), [], {}, {}
-        self.stray_timeline, self.primary_position, self.can_compare_wal = 0, ORIGIN, True
+        self.quorum = (None, 1)
+        self.promotions = []
+        self.requests = {}
+        self.previews = {}
+        self.stray_timeline = 0
+        self.primary_position = ORIGIN
+        self.can_compare_wal = True
         self.restored: DatabaseRecord | None = None
         """The record that pcsx has taken from a backup."""
         self.refused: set[tuple[str, str]] = set()
@@ -369,7 +399,8 @@ class World:
         return True
 
     def replica_role(self, node: str) -> replica.ReplicaRole:
-        cluster, peers = FakeCluster(self, node), FakePeers(self, node)
+        cluster = FakeCluster(self, node)
+        peers = FakePeers(self, node)
         return replica.ReplicaRole(self[node], cluster, peers, FakeRebuild(self[node]))
 
     def monitor(self, node: str) -> str:
@@ -412,13 +443,17 @@ class World:
             DataEvidence(server).inspect(self.record)
             server.note_start(by_agent=True)
             server.is_running = server.is_standby = True
-            server.source, server.setting, server.unreplayed = "", SyncSetting(), 0
+            server.setting = SyncSetting()
+            server.source = ""
+            server.unreplayed = 0
 
     def start_by_hand(self, node: str) -> None:
         """Start a server with pg_ctl, as the primary that it was."""
         self[node].note_start(by_agent=False)
-        self[node].is_running, self[node].is_standby = True, False
-        self[node].source, self[node].setting = "", SyncSetting()
+        self[node].is_running = True
+        self[node].is_standby = False
+        self[node].setting = SyncSetting()
+        self[node].source = ""
         self[node].wal.append(WalRecord(self[node].timeline, next(self.ids)))
 
     def commit(self, node: str, *receivers: str) -> WalRecord:

@@ -44,7 +44,9 @@ class PostgresqlNode:
     """The only node, `n1`, of a cluster with the resource `db`."""
 
     def __init__(self, place: Path) -> None:
-        self.place, self.data, self.own = place, place / "db", place / "db.pcsx"
+        self.place = place
+        self.data = place / "db"
+        self.own = place / "db.pcsx"
         self.account = pwd.getpwnam("postgres") if os.getuid() == 0 else pwd.getpwuid(os.getuid())
         os.chown(place, self.account.pw_uid, self.account.pw_gid)
         for folder in ("tools", "attributes"):

@@ -57,7 +57,9 @@ class RedisNode:
     """One node of a cluster with the resource `db`."""
 
     def __init__(self, place: Path, name: str, port: int) -> None:
-        self.place, self.name, self.port = place, name, str(port)
+        self.place = place
+        self.name = name
+        self.port = str(port)
         self.data, self.config, self.run = (place / f"{name}.{x}" for x in ("data", "conf", "run"))
         self.password = PASSWORD
         self._by_hand: list[subprocess.Popen[bytes]] = []

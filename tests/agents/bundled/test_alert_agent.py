@@ -42,7 +42,8 @@ def no_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def certificate(path: Path) -> ssl.SSLContext:
     """Write a certificate for 127.0.0.1 to *path*; return the context of its server."""
-    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
+    key = ec.generate_private_key(ec.SECP256R1())
+    now = datetime.now(UTC)
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "test")])
     address = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))])
     builder = x509.CertificateBuilder(
@@ -54,7 +55,8 @@ def certificate(path: Path) -> ssl.SSLContext:
         now.replace(tzinfo=None) + timedelta(days=1),
     )
     signed = builder.add_extension(address, critical=False).sign(key, hashes.SHA256())
-    pem, form = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8
+    pem = serialization.Encoding.PEM
+    form = serialization.PrivateFormat.PKCS8
     private = key.private_bytes(pem, form, serialization.NoEncryption())
     path.write_bytes(signed.public_bytes(pem) + private)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -206,7 +208,8 @@ def test_encoded_word_in_the_title_adds_no_header():
 
 def test_password_outside_ascii_works_with_auth_login():
     with receiving(Smtp) as server:
-        server.mechanism, server.account = "LOGIN", "me:Grüße"
+        server.mechanism = "LOGIN"
+        server.account = "me:Grüße"
         send_mail({"server": server.place, "user": "me", "password": "Grüße"}, "a@x", message())
     assert len(server.received) == 1
 
@@ -223,7 +226,8 @@ def test_title_names_the_health_check_and_the_problem_that_remains():
 def send_with_login(mechanisms: str, password: str = "hush") -> int:
     """Return how many mails arrive at a server that offers *mechanisms*."""
     with receiving(Smtp) as server:
-        server.mechanism, server.account = mechanisms, "me:hush"
+        server.mechanism = mechanisms
+        server.account = "me:hush"
         send_mail({"server": server.place, "user": "me", "password": password}, "a@x", message())
     return len(server.received)
 

@@ -46,7 +46,9 @@ class Asked:
     """An agent that is loaded once; what its calls have in common."""
 
     def __init__(self, agent: str, warm: Warm, **common: str) -> None:
-        self.agent, self.warm, self.common = agent, warm, common
+        self.agent = agent
+        self.warm = warm
+        self.common = common
 
     def __call__(self, action: str, target: str = "", **params: str) -> Exit:
         return self.warm.run(call(self.agent, action, target, **{**self.common, **params}))
@@ -117,7 +119,8 @@ def demo(tmp_path: Path) -> Iterator[Demo]:
 
 
 def test_off_ends_all_processes_of_the_node_and_of_no_other(demo: Demo):
-    mine, other = demo.node("n2"), demo.node("n3")
+    mine = demo.node("n2")
+    other = demo.node("n3")
     supervisor = demo.process("sleep 60 & sleep 60", PCSX_RUN_DIR=str(mine))
     service = demo.process("trap '' TERM; exec setsid sleep 60", PCSX_RUN_DIR=str(mine))
     neighbour = demo.process("exec sleep 60", PCSX_RUN_DIR=str(other))
@@ -209,7 +212,8 @@ def test_ipmi_switches_a_bmc_and_believes_only_what_it_says(tmp_path: Path):
 
 @pytest.mark.skipif(shutil.which("openssl") is None, reason="needs openssl")
 def test_redfish_switches_a_bmc_whose_certificate_it_knows(tmp_path: Path):
-    key, certificate = tmp_path / "bmc.key", tmp_path / "bmc.crt"
+    key = tmp_path / "bmc.key"
+    certificate = tmp_path / "bmc.crt"
     subprocess.run(
         [
             "openssl",
@@ -243,7 +247,8 @@ def test_redfish_switches_a_bmc_whose_certificate_it_knows(tmp_path: Path):
         .partition("=")[2]
     )
     port = str(free_port())
-    hook, stuck = tmp_path / "hook", tmp_path / "stuck"
+    hook = tmp_path / "hook"
+    stuck = tmp_path / "stuck"
     hook.write_text(f"#!/bin/sh\n! test -e {stuck}\n")
     hook.chmod(0o755)
     server = subprocess.Popen(

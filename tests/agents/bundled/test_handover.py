@@ -20,7 +20,8 @@ from tests.agents.bundled.redis_nodes import PASSWORD, bring_up, nodes
 
 __all__ = ["node", "nodes"]
 slow = pytest.mark.slow
-REMOVED, MANAGED = '<primitive id="db2"/>', '<primitive class="ocf" id="db"/>'
+REMOVED = '<primitive id="db2"/>'
+MANAGED = '<primitive class="ocf" id="db"/>'
 IN_HANDOVER = f'{MANAGED}<rsc_location id="db-handover"/>'
 
 

@@ -10,7 +10,8 @@ from tests.agents.bundled.postgresql_node import HOST, node
 
 __all__ = ["node"]
 pytestmark = pytest.mark.slow
-OPEN, READ_ONLY = "host all all 192.0.2.0/24 md5", "SET default_transaction_read_only"
+OPEN = "host all all 192.0.2.0/24 md5"
+READ_ONLY = "SET default_transaction_read_only"
 SCHEMA = ("CREATE USER app PASSWORD 'app'", "CREATE DATABASE shop OWNER app")
 CASES = (
     (OPEN, "", ""),

@@ -39,7 +39,9 @@ def create_segment(server, name: str) -> None:
 def server(tmp_path):
     """The primary of timeline 2, whose archiver has one file left."""
     server = World(tmp_path, 2)["n1"]
-    server.system, server.reload, server.environment = lambda: SYSTEM, lambda: None, {}
+    server.system = lambda: SYSTEM
+    server.reload = lambda: None
+    server.environment = {}
     server.sql = lambda _: [[str(SEGMENT_BYTES)]]
     (status := Path(server.data, "pg_wal/archive_status")).mkdir()
     (status.parent / f"{2:08X}{0:016X}").unlink()  # the fake's empty stand-in for its WAL
@@ -148,7 +150,8 @@ def test_gap_with_a_damaged_file_is_reported_and_stays_open(server, text):
 
 
 def test_progress_ends_at_the_first_segment_of_the_timeline_that_is_not_done(server):
-    file, earlier = Path(server.data, ARCHIVER_PROGRESS), f"{SYSTEM} {RECEIVED}\n"
+    file = Path(server.data, ARCHIVER_PROGRESS)
+    earlier = f"{SYSTEM} {RECEIVED}\n"
     file.write_text(f"8 {2:08X}{9:016X}\n{earlier}")
     create_segment(server, later := f"{2:08X}{4:016X}")
     create_segment(server, f"{2:08X}{5:016X}")
@@ -194,7 +197,8 @@ def test_complete_segment_without_a_status_is_marked_as_ready(server, mode, is_p
     for name in (unmarked, current, recycled, abandoned):
         create_segment(server, name)
     server.sql = lambda query: [[mode]] if "archive_mode" in query else [["f", ""]]
-    wal_archive, end = archive_of(server), WalPoint(2, 5 * SEGMENT_BYTES)
+    wal_archive = archive_of(server)
+    end = WalPoint(2, 5 * SEGMENT_BYTES)
     if is_promotion:
         wal_archive.prepare_promotion(end, "n1")
     else:
@@ -204,7 +208,8 @@ def test_complete_segment_without_a_status_is_marked_as_ready(server, mode, is_p
 
 def test_status_of_a_new_history_is_flushed_while_a_promotion_would_queue_it(server, monkeypatch):
     server.mark("archived-to", "0/4000000")
-    archived_to, flushed = Path(server.state_dir, "archived-to"), {}
+    archived_to = Path(server.state_dir, "archived-to")
+    flushed = {}
     monkeypatch.setattr(
         archive, "sync", lambda *paths: flushed.update(dict.fromkeys(paths, archived_to.exists()))
     )

@@ -57,7 +57,8 @@ def test_copy_is_flushed_before_it_replaces_the_old_data(tmp_path):
 def test_flush_covers_every_disk_of_a_copy_and_avoids_an_unreliable_syncfs(
     tmp_path, monkeypatch, kernel
 ):
-    data, calls = tmp_path / "db", []
+    data = tmp_path / "db"
+    calls = []
     create_database(data, tmp_path / "space", tmp_path / "wal", "new")
     monkeypatch.setattr(server.os, "uname", lambda: SimpleNamespace(release=kernel))
     monkeypatch.setattr(

@@ -123,7 +123,8 @@ def test_stall_of_the_next_primary_causes_no_second_failover(primary):
 
 def test_slow_monitor_ends_its_watcher_with_the_rights_of_the_caller(primary, monkeypatch):
     """The watcher is root while it reports, and the database's account cannot signal it then."""
-    uids, killers = [(26, 26, 0)], []
+    uids = [(26, 26, 0)]
+    killers = []
     with monkeypatch.context() as patch:
         patch.setattr("os.getresuid", lambda: uids[-1])
         patch.setattr("os.setresuid", lambda *new: uids.append(new))

@@ -304,7 +304,8 @@ def test_missing_failover_slot_lowers_the_score_and_its_loss_is_reported(node):
 
 def test_server_of_the_last_release_gets_settings_without_a_restart(node, tmp_path):
     unpack_released(tmp_path, "0.3.0")
-    present, node.package = node.package, node.place / "postgresql"
+    present = node.package
+    node.package = node.place / "postgresql"
     shutil.copytree(tmp_path / "pcsx/agents/bundled/postgresql", node.package)
     node.create_database()
     node.bring_up()

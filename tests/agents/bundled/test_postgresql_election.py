@@ -71,7 +71,8 @@ def test_standby_may_be_absent_if_commits_waited_for_two_or_for_none():
 
 @pytest.mark.parametrize(("end", "basis"), [(599, ""), (600, ASYNC)])
 def test_asynchronous_promotion_needs_one_replica_at_the_required_position(end: int, basis: str):
-    record, required = RECORD._replace(replicas=frozenset(), is_async=True), WalPoint(TIMELINE, 600)
+    record = RECORD._replace(replicas=frozenset(), is_async=True)
+    required = WalPoint(TIMELINE, 600)
     seen = {"n1": standby(500), "n2": standby(end)}
     assert decide(seen, record=record, required=required) == (basis, "n2")
 

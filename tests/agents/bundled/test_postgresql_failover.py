@@ -195,7 +195,8 @@ def test_former_primary_that_cannot_fetch_the_newest_wal_gets_no_score(pair):
 def test_replica_promoted_by_hand_neither_changes_the_record_nor_wins(world):
     record = world.record
     world["n2"].begin_timeline(record.timeline + 1)
-    stray, commit = world.commit("n2"), world.commit("n1", "n3")
+    stray = world.commit("n2")
+    commit = world.commit("n1", "n3")
     world.monitor("n2")
     assert world.record == record and not world["n2"].is_primary
     world.stop("n1")
@@ -313,7 +314,8 @@ def test_older_data_started_by_hand_replaces_no_wal_that_it_cannot_be_compared_w
 ):
     backup = list(pair["n1"].wal)
     commit = pair.commit("n1", "n2")
-    pair["n2"].is_running, pair.can_compare_wal = is_replica_running, False
+    pair["n2"].is_running = is_replica_running
+    pair.can_compare_wal = False
     restore_snapshot(pair, "n1", backup)
     pair.start_by_hand("n1")
     pair.commit("n1")
@@ -458,7 +460,8 @@ def test_doubtful_record_cannot_be_overridden_while_a_server_is_replaying(world,
 def test_forced_promotion_does_not_reuse_a_timeline_that_a_restored_server_had_reached(pair):
     backup = list(pair["n2"].wal)
     pair.record, _ = fail_over_and_stop(pair)
-    timeline, pair["n2"].wal = pair["n2"].timeline, backup
+    timeline = pair["n2"].timeline
+    pair["n2"].wal = backup
     pair["n2"].is_standby = True
     pair.start("n1", "n2")
     pair.monitor("n1")
@@ -526,7 +529,8 @@ def test_only_copy_is_kept_after_a_snapshot_was_promoted(pair, restored, absent)
 
 def test_async_failover_saves_the_diverged_wal(tmp_path):
     world = World(tmp_path, mode="async")
-    fetched, lost = world.commit("n1", "n3"), world.commit("n1")
+    fetched = world.commit("n1", "n3")
+    lost = world.commit("n1")
     world.stop("n1")
     assert world.promote("n2")
     world.start("n1")
@@ -727,7 +731,8 @@ def test_unused_force_expires_with_an_ordinary_promotion(outage):
 
 def test_paused_replay_is_a_warning_with_its_lag(world):
     world.commit("n1", "n2")
-    world["n2"].is_paused, world["n2"].unreplayed = True, 1
+    world["n2"].is_paused = True
+    world["n2"].unreplayed = 1
     assert world.monitor("n2") == (
         "warning: replica, timeline 2, 9 bytes and 40 s behind; WAL replay is paused"
     )
@@ -792,7 +797,8 @@ def test_subscriber_with_the_name_of_a_node_empties_the_record(world):
 def test_subscriber_with_the_name_of_a_node_does_not_count_as_that_node(world):
     nodes = frozenset(("n2", "n3"))
     assert Senders(world["n1"], nodes).counts_only(nodes)
-    world["n2"].source, world["n1"].subscribers = "", ["n2"]
+    world["n2"].source = ""
+    world["n1"].subscribers = ["n2"]
     senders = Senders(world["n1"], nodes)
     assert set(senders.ends) == {"n3"} and not senders.counts_only(nodes)
 
@@ -802,7 +808,9 @@ def test_only_the_last_primary_ends_the_transactions_that_keep_it_from_opening(w
     for node in ("n1", "n2"):
         world[node].is_waiting = True
     assert "cannot accept connections until a primary" in world.monitor("n2")
-    recorded, world.record = world.record, world.record._replace(timeline=3)  # it never began that
+    # it never began that
+    recorded = world.record
+    world.record = world.record._replace(timeline=3)
     assert "cannot accept connections until a primary" in world.monitor("n1")
     world.record = recorded
     world.monitor("n1")

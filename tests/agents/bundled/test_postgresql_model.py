@@ -19,7 +19,8 @@ class Scenario:
     """One seeded run. The agent's real roles act on fake servers."""
 
     def __init__(self, place: Path, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.chance, self.monkeypatch = Random(seed), monkeypatch
+        self.chance = Random(seed)
+        self.monkeypatch = monkeypatch
         monkeypatch.delenv("OCF_RESKEY_synchronous_count", raising=False)
         mode = self.chance.choice(("sync", "sync", "strict", "async"))
         self.world = World(place / str(seed), self.chance.randint(2, 4), mode)
@@ -61,7 +62,8 @@ class Scenario:
         world = self.world
         for node in [node for node, server in world.servers.items() if server.is_primary]:
             receivers = [other for other in world.servers if self.chance.random() < 0.6]
-            commit, setting = world.commit(node, *receivers), world[node].setting
+            commit = world.commit(node, *receivers)
+            setting = world[node].setting
             self.excuse_hidden_rollback(node)
             holders = [n for n in setting.nodes & set(world.servers) if commit in world[n].wal]
             if not setting.nodes or len(holders) >= setting.quorum:
@@ -134,7 +136,9 @@ class Scenario:
             return
         if server.wal[: len(self.backups[node])] == self.backups[node]:
             self.restored_over[node] = len(server.wal)
-            server.wal, server.is_running, server.is_standby = list(self.backups[node]), False, True
+            server.wal = list(self.backups[node])
+            server.is_running = False
+            server.is_standby = True
             self.acknowledged &= self.surviving()
 
     def rebuild_cluster(self, _: str) -> None:
@@ -148,7 +152,8 @@ class Scenario:
             return
         world.stop(*world.servers)
         world.record = world.restored = self.saved_record
-        world.requests, world.quorum = {}, (None, 1)
+        world.requests = {}
+        world.quorum = (None, 1)
 
     def set_count(self, _: str) -> None:
         self.monkeypatch.setenv("OCF_RESKEY_synchronous_count", self.chance.choice("12"))

@@ -15,7 +15,8 @@ from tests.waiting import until
 __all__ = ["node"]
 pytestmark = pytest.mark.slow
 
-FAILED, FAILED_PROMOTED = 1, 9
+FAILED = 1
+FAILED_PROMOTED = 9
 
 
 def postmaster(node: PostgresqlNode) -> int:

@@ -28,12 +28,15 @@ from tests.agents.bundled.postgresql_fakes import FakePeers, World, without_wait
 def test_server_that_was_promoted_since_its_verdict_is_not_rewound(
     tmp_path, verdict, has_signal_file, state, is_rewound
 ):
-    world, steps = World(tmp_path, 2), []
-    server, source = world["n2"], world["n1"].standing()
+    world = World(tmp_path, 2)
+    steps = []
+    server = world["n2"]
+    source = world["n1"].standing()
     rewind = Rewind(server.standing(), WalPoint(source.timeline, 9), verdict)
     server.stop = lambda _: setattr(server, "is_standby", has_signal_file)
     server.control = lambda: {"Database cluster state": state}
-    server.start, server.is_blank = lambda _: steps.append("start"), lambda: False
+    server.start = lambda _: steps.append("start")
+    server.is_blank = lambda: False
     rebuild = Rebuild(server, FakePeers(world, "n2"))
     rebuild._job.start = lambda work: work()
     rebuild._count_commits = lambda _: 0
@@ -47,15 +50,18 @@ def test_server_that_was_promoted_since_its_verdict_is_not_rewound(
 
 def test_reason_for_a_copy_in_place_of_a_rewind_is_shown_while_the_old_data_exists(tmp_path):
     world = World(tmp_path, 2)
-    server, source = world["n2"], world["n1"].standing()
+    server = world["n2"]
+    source = world["n1"].standing()
 
     def fail(*_):
         raise ActionFailed("pg_rewind: error: no space")
 
-    server.start, old = lambda _: None, tmp_path / "n2.old-1"
+    server.start = lambda _: None
+    old = tmp_path / "n2.old-1"
     rebuild = Rebuild(server, FakePeers(world, "n2"))
     rebuild._job.start = lambda work: work()
-    rebuild._stop, rebuild._rewind = lambda _: None, fail
+    rebuild._stop = lambda _: None
+    rebuild._rewind = fail
     rebuild._take_base_backup = lambda *_: old.mkdir()
 
     rebuild.begin("n1", source, Rewind(server.standing(), WalPoint(source.timeline, 9), SAVE))
@@ -69,7 +75,8 @@ def test_reason_for_a_copy_in_place_of_a_rewind_is_shown_while_the_old_data_exis
     ("stored", "is_retried"), [("warning: cannot copy from n1", False), ("copying from n1", True)]
 )
 def test_rebuild_that_has_just_failed_is_not_retried_at_once(tmp_path, stored, is_retried):
-    world, jobs = World(tmp_path, 2), []
+    world = World(tmp_path, 2)
+    jobs = []
     Path(world["n2"].state_dir, "rebuild").write_text(stored)
     rebuild = Rebuild(world["n2"], FakePeers(world, "n2"))
     rebuild._job.start = jobs.append
@@ -89,7 +96,8 @@ def fill(directory: Path, text: str, *names: str) -> None:
 
 @pytest.mark.parametrize("tool", ["pg_rewind", "pg_basebackup"])
 def test_rebuild_keeps_the_own_files_and_links_of_the_node(tmp_path, tool):
-    data, links = tmp_path / "db", {"pg_hba.conf": "../hba.conf", "certs": "/nowhere"}
+    data = tmp_path / "db"
+    links = {"pg_hba.conf": "../hba.conf", "certs": "/nowhere"}
     server = SimpleNamespace(data=str(data), state_dir=f"{data}.pcsx", is_blank=lambda: False)
     for name in ("db", "wal"):
         (tmp_path / name).mkdir()

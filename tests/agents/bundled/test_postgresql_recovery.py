@@ -121,8 +121,10 @@ def test_logical_wal_level_that_awaits_a_restart_ends_no_standby(node: Postgresq
 def standby(tmp_path):
     """A stopped standby whose postmaster got as far as recovery."""
     server = World(tmp_path, 2)["n2"]
-    server.is_running, server.configuration.errors = False, []
-    server.options_stamp, server.readable_control = lambda: "1", dict
+    server.is_running = False
+    server.configuration.errors = []
+    server.options_stamp = lambda: "1"
+    server.readable_control = dict
     return server
 
 
@@ -139,7 +141,8 @@ def test_failed_start_is_blamed_on_the_data_only_without_another_cause(standby, 
 
 @pytest.mark.parametrize("state", ["in archive recovery", "shut down in recovery"])
 def test_running_standby_must_exit_uncleanly_twice_to_count_as_corrupt(standby, state):
-    standby.readable_control, verdicts = lambda: {"Database cluster state": state}, []
+    standby.readable_control = lambda: {"Database cluster state": state}
+    verdicts = []
     for stamp in "112":
         standby.options_stamp = lambda stamp=stamp: stamp
         verdicts.append(StandbyRecovery(standby).has_replay_failed(is_starting=False))
@@ -153,7 +156,8 @@ def test_running_standby_must_exit_uncleanly_twice_to_count_as_corrupt(standby, 
 def test_dead_end_needs_a_standby_without_wal_that_never_streams(
     standby, is_at_end, streams_at, is_dead_end
 ):
-    standby.is_running, watch = True, StandbyRecovery(standby)
+    watch = StandbyRecovery(standby)
+    standby.is_running = True
     watch.has_read_all_wal = lambda: is_at_end
     monitors = range(recovery.IDLE_MONITORS_MAX + 1)
     *early, last = (watch.is_at_dead_end(2, is_streaming=n == streams_at) for n in monitors)

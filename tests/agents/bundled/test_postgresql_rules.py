@@ -26,10 +26,15 @@ class Database:
     def __init__(
         self, seed: int, next_step=rules.next_step, is_certain=rules.has_all_commits
     ) -> None:
-        self.chance, self.next_step, self.is_certain = Random(seed), next_step, is_certain
+        self.chance = Random(seed)
+        self.next_step = next_step
+        self.is_certain = is_certain
         self.logs = dict.fromkeys(NODES, 0)
-        self.record, self.quorum = DatabaseRecord("1", "a"), 1
-        self.setting, self.wanted, self.acknowledged = SyncSetting(), SyncSetting(), 0
+        self.record = DatabaseRecord("1", "a")
+        self.quorum = 1
+        self.setting = SyncSetting()
+        self.wanted = SyncSetting()
+        self.acknowledged = 0
 
     @property
     def recorded(self) -> SyncSetting:
@@ -43,7 +48,8 @@ class Database:
         return SyncSetting(chosen, self.chance.randint(1, max(1, len(chosen))))
 
     def live(self) -> None:
-        primary, others = self.record.primary, set(NODES) - {self.record.primary}
+        primary = self.record.primary
+        others = set(NODES) - {self.record.primary}
         match self.chance.randrange(5):
             case 0:
                 self.logs[primary] += 1
@@ -73,12 +79,14 @@ class Database:
     def fail_over(self, seen: frozenset[str]) -> None:
         if not seen or not self.is_certain(self.record, seen, self.quorum):
             return
-        end, new = max(self.logs[node] for node in seen), self.chance.choice(sorted(seen))
+        end = max(self.logs[node] for node in seen)
+        new = self.chance.choice(sorted(seen))
         assert end >= self.acknowledged, "an acknowledged commit is lost"
         if self.chance.random() < 0.8:  # most are only tried, so that a primary takes many steps
             return
         self.logs = {node: min(log, end) for node, log in self.logs.items()} | {new: end}
-        self.record, self.quorum = DatabaseRecord("1", new), 1
+        self.record = DatabaseRecord("1", new)
+        self.quorum = 1
         self.setting = self.wanted = SyncSetting(seen - {new})
 
 
@@ -128,7 +136,8 @@ def test_a_weaker_rule_is_caught(variant):
 def test_four_steps_reach_any_wanted_replicas(seed: int):
     database = Database(seed)
     recorded, database.setting, wanted = (database.some_setting("bcd") for _ in range(3))
-    database.record, database.quorum = DatabaseRecord("1", "a", recorded.nodes), recorded.quorum
+    database.record = DatabaseRecord("1", "a", recorded.nodes)
+    database.quorum = recorded.quorum
     for _ in range(4):
         database.take(rules.next_step(database.recorded, database.setting, wanted))
     assert database.recorded == database.setting == wanted
@@ -221,7 +230,8 @@ def test_a_replica_whose_log_the_primary_has_removed_is_known():
 
 
 def test_segment_with_a_fork_is_read_from_the_newer_timeline():
-    size, forks = 16 << 20, {1: 0x2000100, 2: 0x4000000}
+    size = 16 << 20
+    forks = {1: 0x2000100, 2: 0x4000000}
     names = [wal.locate_segment(lsn, 5, forks, size) for lsn in (0x1000050, 0x2000050, 0x4000050)]
     assert [(int(name[:8]), int(name[8:])) for name in names] == [(1, 1), (2, 2), (5, 4)]
 

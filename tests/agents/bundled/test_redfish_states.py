@@ -33,7 +33,8 @@ def test_only_the_state_off_counts_as_off_and_all_others_are_switched_off(ask, b
         bmc.power = state
         assert (state, ask("status").code, ask("monitor").code) == (state, 0, 0)
         assert (state, ask("off", "n1").code, bmc.power, ask("status").code) == (state, 0, "Off", 2)
-        bmc.power, bmc.orders = state, []
+        bmc.power = state
+        bmc.orders = []
         assert (state, ask("reboot", "n1").code, bmc.orders) == (state, 0, ["ForceOff", "On"])
 
 
@@ -52,7 +53,8 @@ def test_a_machine_that_has_power_is_not_switched_on_again(ask, bmc):
     ],
 )
 def test_an_order_waits_while_the_power_changes(ask, bmc, state, settles, action, orders):
-    bmc.power, bmc.settles = state, settles
+    bmc.power = state
+    bmc.settles = settles
     assert (ask(action, "n1").code, bmc.power.lower(), bmc.orders) == (0, action, orders)
 
 
@@ -68,7 +70,8 @@ def test_a_bmc_may_close_idle_connections(ask, bmc):
 
 
 def test_a_bmc_without_a_free_session_is_asked_with_the_password(ask, bmc):
-    bmc.room, bmc.basic = 0, True
+    bmc.room = 0
+    bmc.basic = True
     assert (ask("off", "n1").code, bmc.power) == (0, "Off")
 
 
@@ -98,13 +101,17 @@ def test_busy_bmc_is_asked_again(ask, bmc):
 @pytest.mark.parametrize("lagging_reads", [0, 3])
 @pytest.mark.parametrize("hangs_up", [False, True])
 def test_power_off_whose_response_is_lost_is_verified(ask, bmc, lagging_reads, hangs_up):
-    bmc.lost_responses, bmc.refuses_repeats = 1, True
-    bmc.lagging_reads, bmc.hangs_up = lagging_reads, hangs_up
+    bmc.lost_responses = 1
+    bmc.refuses_repeats = True
+    bmc.lagging_reads = lagging_reads
+    bmc.hangs_up = hangs_up
     assert (ask("off", "n1").code, bmc.orders, bmc.lagging_reads) == (0, ["ForceOff"], 0)
 
 
 def test_lost_response_is_no_success_while_the_power_is_on(ask, bmc):
-    bmc.lost_responses, bmc.refuses_repeats, bmc.lagging_reads = 1, True, 1000
+    bmc.lost_responses = 1
+    bmc.refuses_repeats = True
+    bmc.lagging_reads = 1000
     result = ask("off", "n1", power_timeout="0")
     assert result.code == 1 and b"status 409" in result.stderr
 
@@ -120,6 +127,8 @@ def test_lost_response_is_no_success_while_the_power_is_on(ask, bmc):
     ],
 )
 def test_retry_after_as_a_date_is_read_by_the_clock_of_the_bmc(ask, bmc, retry_after, status):
-    bmc.busy_reads, bmc.retry_after, bmc.date = 1, retry_after, "Sat, 01 Jan 2050 00:00:00 GMT"
+    bmc.busy_reads = 1
+    bmc.retry_after = retry_after
+    bmc.date = "Sat, 01 Jan 2050 00:00:00 GMT"
     result = ask("status")
     assert (result.code, b"status 503" in result.stderr) == (status, bool(status))

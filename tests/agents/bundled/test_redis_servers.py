@@ -395,7 +395,8 @@ def test_adapter_reports_link_position_and_refused_login(nodes: Nodes):
     assert not report(replica, is_promoted=True).replica["serves"]
     replica.cut_link()
     primary.add(101, 600)
-    ahead, behind = report(primary, is_promoted=True), report(replica, is_promoted=False)
+    ahead = report(primary, is_promoted=True)
+    behind = report(replica, is_promoted=False)
     assert not behind.replica["is_current"] and behind.severity == "warning"
     assert ahead.replica["position"] > behind.replica["position"]
     primary.ask("CONFIG", "SET", "requirepass", "unknown")

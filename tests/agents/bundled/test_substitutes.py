@@ -26,7 +26,9 @@ class Machine:
     """A machine with an empty directory of agents, and a directory of programs."""
 
     def __init__(self, place: Path) -> None:
-        self.place, self.programs, self.kernel = place, place / "bin", place / "kernel"
+        self.place = place
+        self.programs = place / "bin"
+        self.kernel = place / "kernel"
         self.programs.mkdir()
         self.host = Host(
             node="n1",

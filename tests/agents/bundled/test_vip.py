@@ -14,8 +14,10 @@ import pytest
 from pcsx.agents.invoke import Host
 from tests.waiting import until
 
-MAC, OTHER_MAC = "02:00:00:00:00:01", "02:00:00:00:00:99"
-V4, V6 = "192.0.2.9", "2001:db8::9"
+MAC = "02:00:00:00:00:01"
+OTHER_MAC = "02:00:00:00:00:99"
+V4 = "192.0.2.9"
+V6 = "2001:db8::9"
 UNSHARE = ["unshare", "--net", "--map-root-user"]
 SERVER = """import socket, sys
 family = socket.AF_INET6 if sys.argv[1] else socket.AF_INET

@@ -44,7 +44,8 @@ class Hosts:
             environment=self.environment,
         )
         meta = (("migrate_target", "n2"), *meta)
-        agent, timeout_ms = ("ocf", "pcsx", "vm"), timeout_s * 1000
+        agent = ("ocf", "pcsx", "vm")
+        timeout_ms = timeout_s * 1000
         call = Call(agent, task, "web", tuple(params.items()), meta, interval_ms, timeout_ms)
         invocation = invocation_of(call, host)
         assert isinstance(invocation, Invocation)
@@ -316,7 +317,8 @@ def test_definition_follows_the_guest_to_a_new_disk_image(hosts: Hosts, task):
 
 
 def test_definition_follows_a_new_disk_image_without_a_monitor(hosts: Hosts):
-    guests, pair = hosts.libvirt.directory / "n1/guests", hosts.libvirt.bin / "pair"
+    guests = hosts.libvirt.directory / "n1/guests"
+    pair = hosts.libvirt.bin / "pair"
     disk = "<devices><disk><source file='/dev/null'/><target dev='vda'/></disk></devices>"
     hosts.definition = f"<domain><name>vm1</name>{disk}</domain>"
     hosts.environment = (("PCSX_LIBVIRT_RUN_DIR", str(guests)),)

@@ -30,7 +30,8 @@ def test_devices_and_rules_follow_a_node_to_its_new_name(given: dict[str, str], 
     pairs = (f'<nvpair id="{name}" name="{name}" value="{text}"/>' for name, text in given.items())
     old = Cib.from_bytes(TEXT.format("".join(pairs)).encode())
     new = with_node_renamed(old, "n3", "db")
-    (before,), (after,) = devices_of(old).devices, devices_of(new).devices
+    (before,) = devices_of(old).devices
+    (after,) = devices_of(new).devices
     assert static_names(after) == static_names(before) - {"n3"} | {"db"}
     assert plug_of(after, "db") == plug
     assert plug_of(after, "n1") == plug_of(before, "n1")

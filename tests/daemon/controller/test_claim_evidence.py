@@ -30,7 +30,8 @@ DB = '<primitive id="db"/>'
 VM = """<primitive id="vm"><meta_attributes><nvpair name="remote-node" value="guest"/>
 </meta_attributes></primitive>"""
 EXEMPT = VM.replace("<nvpair", '<nvpair name="requires" value="quorum"/><nvpair')
-ON_1, TO_2 = Claim("db", False, 1, 0, 0), Claim("db", False, 2, 0, 0, is_incoming=True)
+ON_1 = Claim("db", False, 1, 0, 0)
+TO_2 = Claim("db", False, 2, 0, 0, is_incoming=True)
 IN_GUEST = (Claim("vm", False, 1, 0, 0), Claim("db", False, GUEST, 0, 0))
 
 
@@ -42,7 +43,8 @@ def state_with(*claims: Claim, resources: str = DB + VM) -> ClusterState:
     text = f"<cib><configuration><resources>{resources}</resources></configuration></cib>"
     ledger = Ledger(Replica(Cib.from_bytes(text.encode())))
     ledger.apply(1, RemoteAdded("guest", b"key", "root"))
-    ledger.claims, ledger.remotes.machines = OwnershipRecord(claims), {"guest": "vm"}
+    ledger.claims = OwnershipRecord(claims)
+    ledger.remotes.machines = {"guest": "vm"}
     state = ThreeMembers(3, configuration(3), ledger, term=STOP.term)
     for id in (1, 2, 3, GUEST):
         state.node_table.nodes[id] = NodeStatusTable(Boot(1, 1), present=id != GUEST)

@@ -14,7 +14,8 @@ from tests.steps import calls_of
 
 
 def test_the_wait_for_a_lost_node_is_worked_out_once_for_each_configuration():
-    dc, asked = Dc(20), []
+    dc = Dc(20)
+    asked = []
     honest = dc.takeover.wait_for
     dc.takeover.wait_for = lambda node, *rest, **more: (
         asked.append(node) or honest(node, *rest, **more)
@@ -29,12 +30,14 @@ def test_the_wait_for_a_lost_node_is_worked_out_once_for_each_configuration():
 
 
 def test_an_event_costs_the_same_with_many_resources():
-    few, many = Dc(50), Dc(800)
+    few = Dc(50)
+    many = Dc(800)
     assert calls_of(many.event) == calls_of(few.event)
 
 
 def test_starting_many_resources_takes_no_more_work_for_each():
-    few, many = Dc(50), Dc(800)
+    few = Dc(50)
+    many = Dc(800)
     assert calls_of(many.start_all) / 800 < 1.5 * calls_of(few.start_all) / 50
 
 

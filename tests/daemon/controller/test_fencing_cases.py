@@ -18,10 +18,8 @@ from tests.bench.takeover import LOST, Dc
 
 def test_a_case_that_the_log_closes_with_another_wants_no_more_ticks():
     dc = Dc(1)
-    cases, ledger = (
-        FencingCases(dc.cluster_state, lambda _target, _action: [1]),
-        dc.cluster_state.ledger,
-    )
+    cases = FencingCases(dc.cluster_state, lambda _target, _action: [1])
+    ledger = dc.cluster_state.ledger
     ledger.apply(10, FenceIntent(LOST, 1, "reboot", 60_000, True, "the cluster", 0))
     cases.advance(dc.now)
     assert cases.deadlines_ms
@@ -33,7 +31,8 @@ def test_a_case_that_the_log_closes_with_another_wants_no_more_ticks():
 @pytest.mark.parametrize(("timeout", "reset_ms"), [("-1", 20_000), ("45s", 45_000)])
 def test_node_counts_as_fenced_only_once_its_watchdog_must_have_fired(timeout: str, reset_ms: int):
     dc = Dc(1)
-    state, began = dc.cluster_state, dc.now
+    state = dc.cluster_state
+    began = dc.now
     options = {"stonith-enabled": "true", "stonith-watchdog-timeout": timeout}
     state.ledger.replica = Replica(set_properties(state.ledger.replica.cib, options))
     state.node_table.nodes[LOST].attributes[WATCHDOG] = "10000:quorum"

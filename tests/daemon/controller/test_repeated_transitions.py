@@ -39,7 +39,8 @@ def carry_out(dc: Dc, job: int) -> None:
 
 def decisions(dc: Dc, *, for_ms: int) -> int:
     """Have something ask for a new decision every 50 ms; return how many were made."""
-    made, end_ms = 0, dc.ms + for_ms
+    made = 0
+    end_ms = dc.ms + for_ms
     while dc.ms < end_ms:
         dc.ms += 50
         for effect in dc.controller.step(ReplanNeeded("something changed"), dc.now):

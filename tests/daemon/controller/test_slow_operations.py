@@ -39,7 +39,8 @@ class Run:
     """A DC that carries out one transition."""
 
     def __init__(self, *actions):
-        self.dc, self.effects = Dc(4), []
+        self.dc = Dc(4)
+        self.effects = []
         self.orders = {}
         self.plan(*actions)
 

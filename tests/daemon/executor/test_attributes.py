@@ -111,7 +111,10 @@ def test_a_sum_is_made_of_what_is_there(text: str, current: str, value: str):
 def test_the_last_word_on_each_attribute_is_told_in_the_end(
     story: list[tuple[int, str, str | None, int | None, int]],
 ):
-    attributes, reported, wanted, ms = Attributes(), {}, {}, 0
+    attributes = Attributes()
+    reported = {}
+    wanted = {}
+    ms = 0
     for node, name, value, delay_ms, pause_ms in story:
         wanted[node, name] = value or ""
         changes = attributes.step(Update(node, name, value, delay_ms), at(ms))

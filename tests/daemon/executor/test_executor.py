@@ -392,7 +392,8 @@ def test_without_parameters_the_digest_is_the_fields_own():
 
 def test_what_forces_a_restart_and_what_is_secret_is_told_once_the_metadata_is_known():
     params = (("fake", "1"), ("passwd", "s"), ("state", "x"))
-    unknown, known = Rig(), Rig(metadata=METADATA)
+    unknown = Rig()
+    known = Rig(metadata=METADATA)
     for rig in (unknown, known):
         rig.obey("start", params=params)
     [record] = unknown.records()

@@ -25,7 +25,8 @@ TIMINGS = [DeviceTiming(*ms) for ms in product((0, 4000, 40_000), (0, 20_000), (
 
 def orders(me: RaceParticipant, partner: RaceParticipant) -> list[tuple[int, int]]:
     """Return from when to when each of the first orders of *me* may be on its way."""
-    turns, timing = turns_of(me, partner), me.timing
+    turns = turns_of(me, partner)
+    timing = me.timing
     if turns.schedule is None:
         return [(turns.delay_ms + timing.fixed_delay_ms, turns.delay_ms + timing.turn_ms)]
     return [
@@ -47,17 +48,16 @@ def test_orders_of_the_two_nodes_never_overlap():
 
 
 def test_short_priority_delay_chooses_the_winner_but_does_not_shorten_the_wait():
-    important, leader = (
-        RaceParticipant(DeviceTiming(), False),
-        RaceParticipant(DeviceTiming(), True, 2000),
-    )
+    important = RaceParticipant(DeviceTiming(), False)
+    leader = RaceParticipant(DeviceTiming(), True, 2000)
     assert turns_of(important, leader).delay_ms == 0
     assert turns_of(leader, important).delay_ms == 15_000
 
 
 def test_sbd_yields_for_five_seconds():
     timing = timing_of([Device("sbd", "fence_sbd")], "n2", ())
-    leader, follower = RaceParticipant(timing, True), RaceParticipant(timing, False)
+    leader = RaceParticipant(timing, True)
+    follower = RaceParticipant(timing, False)
     assert turns_of(follower, leader).delay_ms == 5000
     assert turns_of(leader, follower).delay_ms == 0
 
@@ -92,7 +92,8 @@ def test_turn_covers_every_delay_the_power_cut_and_a_margin_of_five_seconds():
 
 
 def test_second_node_sends_no_order_until_the_turn_of_the_first_is_over():
-    first, second = RaceParticipant(QUICK, False), RaceParticipant(SLOW, True)
+    first = RaceParticipant(QUICK, False)
+    second = RaceParticipant(SLOW, True)
     assert turns_of(first, second).delay_ms == 0
     assert turns_of(second, first).delay_ms + SLOW.fixed_delay_ms == QUICK.turn_ms
     assert first_turns(first, second)[0].start_ms == 777
@@ -101,14 +102,16 @@ def test_second_node_sends_no_order_until_the_turn_of_the_first_is_over():
 
 def test_node_with_the_shorter_sum_of_delays_goes_first_and_else_the_leader():
     for priority_ms, leads in product((601, 602, 603), (False, True)):
-        me, partner = RaceParticipant(QUICK, leads, priority_ms), RaceParticipant(SLOW, not leads)
+        me = RaceParticipant(QUICK, leads, priority_ms)
+        partner = RaceParticipant(SLOW, not leads)
         is_first = priority_ms < 602 or (priority_ms == 602 and leads)
         assert turns_of(me, partner).schedule.is_first == is_first
         assert turns_of(partner, me).schedule.is_first != is_first
 
 
 def test_each_turn_leaves_time_for_the_status_call_the_delays_and_the_power_cut():
-    first, second = RaceParticipant(QUICK, True), RaceParticipant(SLOW, False)
+    first = RaceParticipant(QUICK, True)
+    second = RaceParticipant(SLOW, False)
     for me, partner in ((first, second), (second, first)):
         for turn in first_turns(me, partner):
             assert turn.end_ms - turn.order_by_ms == me.timing.cut_ms
@@ -118,7 +121,8 @@ def test_each_turn_leaves_time_for_the_status_call_the_delays_and_the_power_cut(
 
 
 def test_retries_alternate_with_a_pause_for_a_last_moment_order():
-    first, second = RaceParticipant(QUICK, True), RaceParticipant(SLOW, False)
+    first = RaceParticipant(QUICK, True)
+    second = RaceParticipant(SLOW, False)
     turns = sorted(
         [(turn.start_ms, turn, QUICK) for turn in first_turns(first, second)[1:]]
         + [(turn.start_ms, turn, SLOW) for turn in first_turns(second, first)]
@@ -130,7 +134,8 @@ def test_retries_alternate_with_a_pause_for_a_last_moment_order():
 
 def test_retries_are_mostly_short_and_one_in_five_outlasts_the_timeout_of_the_agent():
     turns = first_turns(RaceParticipant(QUICK, True), RaceParticipant(SLOW, False))
-    single, full = QUICK.turn_ms, QUICK.check_ms + 90_000 + 5000
+    single = QUICK.turn_ms
+    full = QUICK.check_ms + 90_000 + 5000
     lengths = [turn.end_ms + 1500 - turn.start_ms for turn in turns]
     assert lengths == [single, 2 * single, single, full, single, single, 2 * single]
 
@@ -145,7 +150,8 @@ def test_opening_turn_has_a_pause_only_if_the_priority_delay_leaves_room(spare_m
 
 
 def test_attempt_that_is_too_late_for_a_turn_waits_for_the_next():
-    me, partner = RaceParticipant(QUICK, True), RaceParticipant(SLOW, False)
+    me = RaceParticipant(QUICK, True)
+    partner = RaceParticipant(SLOW, False)
     opening, retry = first_turns(me, partner, 2)
     schedule = turns_of(me, partner, 90_000).schedule
     turns = [schedule.next_turn(777, opening.last_start_ms + late_ms) for late_ms in (-1, 0, 1)]
@@ -153,7 +159,8 @@ def test_attempt_that_is_too_late_for_a_turn_waits_for_the_next():
 
 
 def test_node_that_gives_up_its_opening_turn_waits_for_its_second():
-    me, partner = RaceParticipant(QUICK, True), RaceParticipant(SLOW, False)
+    me = RaceParticipant(QUICK, True)
+    partner = RaceParticipant(SLOW, False)
     turns = turns_of(me, partner, 90_000)
     retry_ms = first_turns(me, partner)[1].start_ms - 777
     assert turns.without_first(4000) == Turns(retry_ms, turns.schedule)

@@ -196,7 +196,8 @@ def test_all_devices_of_a_level_must_succeed_and_then_the_next_level_is_tried():
 def test_a_reboot_by_two_devices_is_all_off_and_then_all_on():
     rig = Rig(device("d"), device("e"), levels=(DeviceLevel(1, ("d", "e"), target="b"),))
     rig.fence(action="reboot")
-    actions, reported = [], []
+    actions = []
+    reported = []
     for code in (0, 0, 1, 1, 0):
         actions.append(rig.options["action"])
         rig.end(code)

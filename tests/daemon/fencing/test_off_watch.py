@@ -27,7 +27,8 @@ class Slow(Watch):
     def trial(self, *answers: tuple[int, dict[str, Any]]) -> int:
         """Answer the questions of a trial, each after its time; return how many were asked."""
         self.step(HealthyNodes((("b", 5),)))
-        asked, began_ms = self.spawned, self.ms
+        asked = self.spawned
+        began_ms = self.ms
         for spawn, (after_ms, answer) in zip(asked, answers, strict=False):
             self.ms = began_ms + after_ms
             self.end(child=spawn.child, **answer)

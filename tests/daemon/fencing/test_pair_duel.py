@@ -86,7 +86,8 @@ def test_what_was_withdrawn_in_time_proves_nothing():
 
 
 def test_a_failure_is_tried_again_later_and_later():
-    solo, now_ms = fencing(), 0
+    solo = fencing()
+    now_ms = 0
     for failures in (1, 2, 3):
         case = -failures
         assert acts(solo.step(FenceDone(case, False, "no answer", "", 5), at(now_ms))) == []

@@ -41,7 +41,8 @@ def describe(rig: Rig) -> None:
 
 def calls(rig: Rig) -> tuple[str, bool]:
     """Let each agent succeed; return the calls, and whether the case has succeeded."""
-    found, done = [], rig.done
+    found = []
+    done = rig.done
     while rig.spawned:
         found.append(f"{rig.options['name']}:{rig.options['action']}")
         rig.end(0)

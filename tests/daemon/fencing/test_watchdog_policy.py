@@ -116,7 +116,8 @@ def test_watchdog_is_disarmed_only_after_it_was_fed_and_each_command_is_sent_onc
 
 def test_discovered_watchdog_is_disarmed_only_once_all_know_that():
     policy = armed()
-    policy.is_discovered, policy.search = True, WatchdogSearch.HARDWARE
+    policy.is_discovered = True
+    policy.search = WatchdogSearch.HARDWARE
     policy.on_attribute_sent(policy.attribute[1])
     policy.search = WatchdogSearch.NONE
     policy.on_attribute_sent(policy.attribute[1])

@@ -22,7 +22,8 @@ class Daemon:
 
     def __init__(self, script: Path) -> None:
         self.argv = (*Host().bundled(str(script)), "start")
-        self.loop, self.groups = asyncio.new_event_loop(), []
+        self.loop = asyncio.new_event_loop()
+        self.groups = []
         self.children = Children(
             self.loop,
             lambda _, exit: self.exit.set_result(exit),

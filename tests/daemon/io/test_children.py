@@ -318,7 +318,8 @@ def test_a_fence_agent_gets_a_secret_as_cibsecret_stored_it(
     (tmp_path / "power").mkdir()
     (tmp_path / "power/passwd").write_text("hush\n")
     (tmp_path / "power/passwd.sign").write_text(f"{hashlib.md5(b'hush').hexdigest()}\n")
-    host, params = Host(secrets_dir=str(tmp_path)), {"passwd": "lrm://"}
+    host = Host(secrets_dir=str(tmp_path))
+    params = {"passwd": "lrm://"}
     made = fence_invocation("fence_a", action, params, host, timeout_ms=60_000, device="power:0")
     (exit,) = run(replace(made, argv=("/bin/cat",)))
     assert exit.stdout.decode().split() == [f"action={action}", f"passwd={shown}"]
@@ -335,7 +336,8 @@ def test_without_its_secret_or_with_a_wrong_digest_nothing_is_begun(tmp_path: Pa
 
 
 def test_a_script_without_an_interpreter_is_run_by_the_shell(tmp_path: Path):
-    script, empty = tmp_path / "old", tmp_path / "empty"
+    script = tmp_path / "old"
+    empty = tmp_path / "empty"
     script.write_text('echo "$0 $1"; exit 7\n')
     empty.touch()
     for file in (script, empty):

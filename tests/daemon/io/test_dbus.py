@@ -24,7 +24,8 @@ def test_types_strung_together_are_told_apart():
 
 def test_a_call_is_a_message_with_its_path_member_and_values():
     data = encode_call(9, "/a/b", "i.f", "Do", "ss", ("one", "two"), destination="org.x")
-    head, rest = data[:16], data[16:]
+    head = data[:16]
+    rest = data[16:]
     assert remaining_size(head) == len(rest)
     message = decode_message(head, rest)
     assert (message.path, message.interface, message.member) == ("/a/b", "i.f", "Do")

@@ -274,7 +274,9 @@ class FaultyOs:
     """The system's calls as the disk sees them, of which one, and all that write later, fail."""
 
     def __init__(self, number: int, code: int, lacks: str = "") -> None:
-        self._left, self._code, self._lacks = number, code, lacks
+        self._left = number
+        self._code = code
+        self._lacks = lacks
         self.struck = False
 
     def __getattr__(self, name: str) -> Any:
@@ -310,7 +312,8 @@ def test_whatever_call_fails_what_was_answered_is_there_and_nothing_is_answered_
         Persist(4, snapshot=Snapshot(7, 2, CONFIG, b"seven")),
         Persist(5, entries=app(10, 12, 2)),
     )
-    number, struck = 0, True
+    number = 0
+    struck = True
     while struck:
         place = tmp_path / f"{number}"
         disk.create(place, FOUNDING)
@@ -433,7 +436,8 @@ def test_an_end_that_is_told_keeps_no_segment_from_being_removed(place: Path) ->
 
 
 def test_a_disk_that_is_too_far_behind_fails_and_its_log_has_no_gap(place: Path, monkeypatch):
-    goes_on, perform = threading.Event(), disk._Files.perform
+    goes_on = threading.Event()
+    perform = disk._Files.perform
     monkeypatch.setattr(disk, "QUEUED_MAX", 1500)
     monkeypatch.setattr(disk._Files, "perform", lambda *args: goes_on.wait(60) and perform(*args))
     running = Running(place)

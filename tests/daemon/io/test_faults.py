@@ -10,7 +10,8 @@ from pcsx.daemon.state.crash_records import Crash
 
 
 def test_short_write_keeps_the_earlier_crashes(tmp_path: Path):
-    file, first = tmp_path / faults.FILE, Crash(1, 70, "KeyError")
+    file = tmp_path / faults.FILE
+    first = Crash(1, 70, "KeyError")
     faults.store_crash(str(file), first)
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (file.stat().st_size, limits[1]))

@@ -17,7 +17,9 @@ from pcsx.system.fencing_hardware import (
 )
 from pcsx.system.watchdog import INITIAL_PID_NAMESPACE
 
-SOFTDOG, ESB, TCO = "Software Watchdog", "i6300ESB timer", "iTCO_wdt"
+SOFTDOG = "Software Watchdog"
+ESB = "i6300ESB timer"
+TCO = "iTCO_wdt"
 
 
 def put(path: Path, text: str) -> None:

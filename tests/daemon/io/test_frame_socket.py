@@ -34,7 +34,8 @@ def test_frames_of_any_size_arrive_whole_and_in_order() -> None:
 
 def test_what_does_not_fit_is_dropped_whole_and_counted_and_nobody_waits() -> None:
     one, two = pair()
-    small, other = FrameSocket(one, backlog=RESERVE + 100_000), FrameSocket(two)
+    small = FrameSocket(one, backlog=RESERVE + 100_000)
+    other = FrameSocket(two)
     frames = [PeerMessage(1, Boot(1, 1), bytes([n]) * 50_000) for n in range(250)]
     taken = [frame for frame in frames if small.send(frame)]
     assert 0 < len(taken) < len(frames)

@@ -78,7 +78,8 @@ def test_a_copy_stays_out_until_it_is_started_and_is_the_node_from_then_on(state
 
 def test_a_copy_gives_the_reason_and_the_one_command_that_makes_it_the_node(state: StateDirectory):
     install("uuid-2", "c d")
-    stored, chance = read(state), Random(1)
+    stored = read(state)
+    chance = Random(1)
     brain = Brain(
         me("a"),
         host=Host(),

@@ -57,7 +57,8 @@ class Hearts:
                 ours.close()
                 os._exit(run_heart(theirs, None, HeartSettings(realtime=False)))
             theirs.close()
-            self.pids[node], self.brains[node] = pid, FrameSocket(ours)
+            self.pids[node] = pid
+            self.brains[node] = FrameSocket(ours)
         for node in self.brains:
             self.configure(node, self.config)
 

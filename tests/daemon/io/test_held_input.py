@@ -83,7 +83,8 @@ def call(agent: Path, timeout_ms: int = 20_000, **more: str) -> Invocation:
 
 def loaded(agent: Path) -> int:
     """Return the process that waits for its options."""
-    file, limit = agent.parent / "loaded", time.monotonic() + 20
+    file = agent.parent / "loaded"
+    limit = time.monotonic() + 20
     while not file.exists() and time.monotonic() < limit:
         time.sleep(0.005)
     return int(file.read_text())

@@ -55,7 +55,8 @@ def _sockets() -> tuple[int, int]:
 @pytest.mark.parametrize("ends", [os.pipe, _sockets, pty.openpty])
 def test_a_journal_that_does_not_read_blocks_nobody_and_learns_what_it_missed(ends):
     reader, writer = ends()
-    stream, count = BufferedLog(writer), 4 * BUFFER_MAX // 1000
+    stream = BufferedLog(writer)
+    count = 4 * BUFFER_MAX // 1000
     for number in range(count):
         stream.write(f"{number} {'x' * 1000}\n")
     got = b""

@@ -16,7 +16,9 @@ def test_an_address_is_here_only_if_the_machine_can_listen_there():
 
 
 def test_a_late_address_is_reported_once_and_used_when_it_comes(monkeypatch: pytest.MonkeyPatch):
-    looks, lines, places = iter([False, False, True]), [], []
+    looks = iter([False, False, True])
+    lines = []
+    places = []
     monkeypatch.setattr(late_address, "RETRY_S", 0)
     monkeypatch.setattr(late_address, "has_address", lambda _: next(looks))
 

@@ -52,7 +52,8 @@ def asked_by(
 
     The second value ends the service's silence, and is set when the groups were asked for.
     """
-    asked, answers = Event(), Event()
+    asked = Event()
+    answers = Event()
 
     def hang(user: str, gid: int) -> list[int]:
         asked.set()

@@ -15,7 +15,8 @@ from pcsx.daemon.io.world import World
 
 
 def test_a_name_that_dns_cannot_hold_has_no_address():
-    names, fed = ("a..b", "a" * 70), []
+    names = ("a..b", "a" * 70)
+    fed = []
     asyncio.run(World._resolve(SimpleNamespace(feed=fed.append), Resolve(2, names)))
     assert [event.answers for event in fed] == [tuple((name, ()) for name in names)]
 

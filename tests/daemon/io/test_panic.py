@@ -104,7 +104,8 @@ def test_the_script_for_kdump_sends_what_the_command_sends(
 def test_peers_of_a_killed_daemon_learn_by_the_file_that_it_left(tmp_path: Path) -> None:
     hearts = Hearts(2, "standard", alone=1)
     secret = secret_of(2)
-    path, pids = tmp_path / "panic", tmp_path / "pids"
+    path = tmp_path / "panic"
+    pids = tmp_path / "pids"
 
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
         pids.write_text(f"{os.getpid()}")

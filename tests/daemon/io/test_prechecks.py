@@ -67,7 +67,8 @@ def test_an_agent_that_objects_to_the_running_instance_is_no_fault(machine: Mach
 def test_a_wrong_path_on_shared_storage_fails_on_every_node(machine: Machine, status):
     machine.agent(NEEDS_FILE % status)
     mounts = (str(machine.place),)
-    old, new = web(machine.place / "units", mounts=mounts), web(machine.place / "x", mounts=mounts)
+    old = web(machine.place / "units", mounts=mounts)
+    new = web(machine.place / "x", mounts=mounts)
     assert failing_nodes(machine, [old], [new]) == ["n1", "n2"]
     # The file system is not here: the service is stopped, it gets a new one, or that changes.
     assert failing_nodes(machine, [old], [new], active="") == []
@@ -91,7 +92,8 @@ def test_a_new_virtual_ip_that_its_agent_rejects_is_a_fault(machine: Machine):
     assert failing_nodes(machine, [], [new], active="") == ["n1", "n2"]
 
 
-HELD, OTHER = "127.0.0.100", "127.0.0.110"
+HELD = "127.0.0.100"
+OTHER = "127.0.0.110"
 
 
 def vip(address: str, **more) -> StartCheck:
@@ -115,7 +117,8 @@ def vip(address: str, **more) -> StartCheck:
 def test_an_address_counts_only_if_it_is_there_at_the_start(
     machine: Machine, monkeypatch, new_vip, provided, starting, quirk, fails
 ):
-    config, lines = machine.place / "nginx.conf", MachineFacts.lines
+    config = machine.place / "nginx.conf"
+    lines = MachineFacts.lines
     config.write_text(f"listen {'*' if quirk == 'wildcard' else HELD}:8080;")
     machine.program("nginx", "#!/bin/sh\n")
     machine.program("resource.d/heartbeat/nginx", AGENT % (VALIDATES, "exit 0"))
@@ -131,7 +134,8 @@ def test_an_address_counts_only_if_it_is_there_at_the_start(
     new = [*filter(None, [new_vip]), replace(server, addresses=tuple(provided.split()))]
     activity = Activity(frozenset({"vip", "web"}))
     if quirk == "changed in maintenance":
-        old, activity = [], replace(activity, runs={"vip": ServiceRun(1, (("ip", HELD),), 0)})
+        old = []
+        activity = replace(activity, runs={"vip": ServiceRun(1, (("ip", HELD),), 0)})
 
     def run(checks):
         servers = [check for check in checks if check.resource == "web"]

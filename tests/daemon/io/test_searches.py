@@ -43,7 +43,8 @@ def test_one_user_takes_no_place_of_another(monkeypatch, tmp_path):
     os.mkfifo(tmp_path / "pipe")
 
     async def act() -> None:
-        places, wait = Searches(), (tmp_path / "pipe").read_bytes
+        places = Searches()
+        wait = (tmp_path / "pipe").read_bytes
         slow = [asyncio.create_task(places.run(Search(n, "bob", wait))) for n in range(2)]
         slow.append(asyncio.create_task(places.run(Search(2, "bob", bytes))))
         await asyncio.sleep(0)

@@ -22,7 +22,8 @@ HAPROXY = ("systemd", "", "haproxy")
 
 
 def certificate(last_year: int, key=None) -> bytes:
-    key, name = key or ec.generate_private_key(ec.SECP256R1()), x509.Name([])
+    key = key or ec.generate_private_key(ec.SECP256R1())
+    name = x509.Name([])
     period = (datetime(2000, 1, 1), datetime(last_year, 1, 1))  # noqa: DTZ001
     builder = x509.CertificateBuilder(name, name, key.public_key(), 1, *period)
     return builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
@@ -128,7 +129,8 @@ def test_full_run_directory_is_a_fault_of_servers_and_a_doubt_for_others(server,
     ],
 )
 def test_haproxy_needs_the_directory_of_its_socket(server, setting, kinds):
-    config, program = server.place / "haproxy.cfg", server.place / "haproxy"
+    config = server.place / "haproxy.cfg"
+    program = server.place / "haproxy"
     config.write_text("global\n stats socket /run/no-such/admin.sock mode 660")
     server.program("haproxy", "#!/bin/sh\n")
     start = f"ExecStart={{ path={program} ; argv[]={program} -f {config} ; ignore_errors=no }}"
@@ -174,7 +176,8 @@ def tls_host(certificate_file: str, key: str = "", engine: str = "on") -> str:
     ],
 )
 def test_apache_needs_certificates_that_match_their_keys(server, config, kind, words):
-    key, place = ec.generate_private_key(ec.SECP256R1()), server.place
+    key = ec.generate_private_key(ec.SECP256R1())
+    place = server.place
     (place / "moving").mkdir()
     for name, content in {
         "cert": certificate(2100, key),

@@ -165,7 +165,8 @@ def test_a_unit_is_loaded_not_enabled_and_has_a_process(machine: Machine, proper
 def test_empty_assignment_in_a_drop_in_clears_the_conditions(
     machine: Machine, key: str, drop_in: str, is_required: bool
 ):
-    unit, override = machine.place / "web.service", machine.place / "override.conf"
+    unit = machine.place / "web.service"
+    override = machine.place / "override.conf"
     unit.write_text(f"[Unit]\n{key}=/no/such\n")
     override.write_text(drop_in)
     properties = f"LoadState=loaded\nFragmentPath={unit}\nDropInPaths={override}"
@@ -194,7 +195,8 @@ def test_other_mount_is_a_fault_although_the_device_starts_with_the_service(mach
 
 def test_files_are_compared_but_not_those_that_the_service_makes(machine: Machine):
     machine.agent("exit 0")
-    config, state = machine.place / "web.conf", machine.place / "web.pid"
+    config = machine.place / "web.conf"
+    state = machine.place / "web.pid"
     params = (("config", str(config)), ("pidfile", str(state)))
 
     def report(text: str) -> dict:
@@ -203,7 +205,9 @@ def test_files_are_compared_but_not_those_that_the_service_makes(machine: Machin
             state.write_text(text)
         return machine.report(params=params)
 
-    none, one, two = report(""), report("one"), report("two")
+    none = report("")
+    one = report("one")
+    two = report("two")
     assert collect_remarks({"a": one, "b": one}) == collect_remarks({"a": none, "b": none}) == []
     assert absent_files({"a": none, "b": none}) == [("web", f"config={config}")]
     assert [remark.text for remark in collect_remarks({"a": one, "b": two, "c": none})] == [
@@ -223,7 +227,8 @@ def test_guessed_excuse_and_hung_program_do_not_pass(machine: Machine):
 
 
 def test_server_of_a_unit_tests_its_configuration_and_needs_its_port(machine: Machine):
-    config, program = machine.place / "haproxy.cfg", machine.place / "haproxy"
+    config = machine.place / "haproxy.cfg"
+    program = machine.place / "haproxy"
     machine.program("haproxy", f'#!/bin/sh\n[ "$*" = "-c -f {config}" ] && ! grep ALERT "$3"')
     start = f"path={program} ; argv[]={program} -Ws -f $CONFIG -p /run/x ; ignore_errors=no"
     properties = f"LoadState=loaded\nEnvironment=CONFIG={config}\nExecStart={{ {start} }}"
@@ -286,7 +291,8 @@ def test_service_is_tested_after_its_health_checks_until_something_changes(machi
     machine.agent("exit 0")
     config = machine.place / "web.conf"
     config.write_text("one")
-    params, checks = (("config", str(config)),), (("#check-of-web.1", "tcp://a:1"),)
+    params = (("config", str(config)),)
+    checks = (("#check-of-web.1", "tcp://a:1"),)
 
     def tested(call: int, passed_s: int = 105, started_with=params, **more) -> int | None:
         runs = {"web": ServiceRun(call, started_with, 100)}

@@ -59,7 +59,8 @@ def test_others_have_their_turn_between_slices_and_while_bytes_are_made() -> Non
 
 def test_what_is_written_is_what_there_was_when_it_was_asked_for() -> None:
     whole = ledger()
-    before, still = whole.snapshot(), whole.still()
+    before = whole.snapshot()
+    still = whole.still()
     slices = still.slices()
     next(slices)
     whole.apply(2, BootEnded(1, 9, "left"))

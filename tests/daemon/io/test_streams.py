@@ -102,7 +102,8 @@ def test_strangers_take_no_place_of_known_machines_or_of_other_addresses():
             await server.until(lambda: len(server.of(StreamOpened)) > before)
             return writer
 
-        known, other = await connect("127.0.0.9"), await connect("127.0.0.2")
+        known = await connect("127.0.0.9")
+        other = await connect("127.0.0.2")
         server.streams.perform(TrustStream(1))
         idle = [await connect("127.0.0.9") for _ in range(STRANGERS_MAX + 1)]
         await server.until(lambda: len(server.of(StreamClosed)) == 2)
@@ -133,7 +134,8 @@ def test_name_with_two_addresses_is_refused_only_if_neither_listens(monkeypatch,
             monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: records)
             server.streams.perform(OpenStream(2, "remote1.invalid", port, timeout_ms=20_000))
             await server.until(lambda: bool(server.events))
-        opened, refused = StreamOpened(2, "127.0.0.3", False), StreamClosed(2, "ECONNREFUSED")
+        opened = StreamOpened(2, "127.0.0.3", False)
+        refused = StreamClosed(2, "ECONNREFUSED")
         assert server.events[0] == (opened if is_listening else refused)
 
     serve(act)

@@ -310,7 +310,8 @@ def test_running_operations_are_ended_before_the_will_and_services_live_on(story
 
         def brain(heart: socket.socket, supervisor: socket.socket) -> int:
             groups = ProcessGroupNames(supervisor)
-            running, service = spawn(), spawn()
+            running = spawn()
+            service = spawn()
             groups.begin(running)
             groups.begin(service)
             groups.end(service)
@@ -340,7 +341,8 @@ def test_running_operations_are_ended_before_the_will_and_services_live_on(story
 def test_the_next_supervisor_ends_the_operations_of_one_that_was_killed(story: Story) -> None:
     def first(heart: socket.socket, supervisor: socket.socket) -> int:
         groups = ProcessGroupNames(supervisor, story.groups)
-        running, service = spawn(), spawn()
+        running = spawn()
+        service = spawn()
         groups.begin(running)
         groups.begin(service)
         groups.end(service)

@@ -43,7 +43,8 @@ def work(path: Path) -> None:
     os.access(f"{MARK}founding", os.F_OK)
     disk.begin_boot(path)
     os.access(f"{MARK}boot", os.F_OK)
-    running, names = Running(path), iter(STEPS)
+    running = Running(path)
+    names = iter(STEPS)
     running.close()
 
     def answer(event):
@@ -58,7 +59,9 @@ def work(path: Path) -> None:
 
 def answers(record: str, place: Path) -> dict[str, tuple[set[str], set[str]]]:
     """Return for each answer the files written since the last one, and what is not durable."""
-    found, written, unsynced = {}, set(), set()
+    found = {}
+    written = set()
+    unsynced = set()
     for call, words in re.findall(r"^\d+ +(\w+)\((.*)$", record, re.MULTILINE):
         file = "".join(re.findall(r"^\d+<([^>]*)>", words))
         paths = re.findall(r'"([^"]*)"', words)
@@ -80,7 +83,8 @@ def answers(record: str, place: Path) -> dict[str, tuple[set[str], set[str]]]:
 @pytest.mark.skipif(shutil.which("strace") is None, reason="strace is not installed")
 @pytest.mark.parametrize("before", ["pass", "vars(os).pop('RWF_DSYNC', None)"])
 def test_nothing_is_answered_before_it_is_synced(tmp_path: Path, before: str):
-    place, record = tmp_path.resolve() / "state", tmp_path / "record"
+    place = tmp_path.resolve() / "state"
+    record = tmp_path / "record"
     place.mkdir()
     calls = ",".join(f"?{call}" for call in (*WRITES, *SYNCS, *RENAMES, "access", "faccessat"))
     code = f"import os; {before}; from {__name__} import *; work(Path({str(place / 'c')!r}))"

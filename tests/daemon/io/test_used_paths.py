@@ -18,7 +18,8 @@ from pcsx.tools.local import local_facts
 from tests.daemon.io.test_service_setup import NGINX, WebServer
 from tests.daemon.io.test_start_checks import AGENT, VALIDATES
 
-AGENT_A, FILE_SYSTEM = ("ocf", "test", "a"), ("ocf", "heartbeat", "Filesystem")
+AGENT_A = ("ocf", "test", "a")
+FILE_SYSTEM = ("ocf", "heartbeat", "Filesystem")
 RUNNING = Activity(frozenset(["web"]), running=frozenset(["web"]))
 STOPPED = Activity(probed=frozenset())  # not probed, so that no port is tried
 
@@ -174,7 +175,8 @@ def test_mount_point_of_a_shared_document_root_is_not_compared(node):
 
 @pytest.mark.parametrize("name", ["", "other"])
 def test_owners_are_compared_by_name(node, monkeypatch, name):
-    owner, stat = pwd.getpwuid(os.getuid()), Path.stat
+    owner = pwd.getpwuid(os.getuid())
+    stat = Path.stat
 
     def renumber() -> None:
         def other_id(path, **options):
@@ -182,7 +184,8 @@ def test_owners_are_compared_by_name(node, monkeypatch, name):
             is_root = path == node.place / "www"
             return os.stat_result((*status[:4], 4711, *status[5:])) if is_root else status
 
-        entry, find = pwd.struct_passwd((name or owner.pw_name, *owner[1:])), pwd.getpwuid
+        entry = pwd.struct_passwd((name or owner.pw_name, *owner[1:]))
+        find = pwd.getpwuid
         monkeypatch.setattr(Path, "stat", other_id)
         monkeypatch.setattr(pwd, "getpwuid", lambda id: entry if id == 4711 else find(id))
 
@@ -215,7 +218,8 @@ def test_missing_file_in_a_parameter_is_unverified(node):
 
 @pytest.mark.parametrize("is_linked", [False, True])
 def test_page_on_shared_storage_is_not_missed(node, is_linked):
-    resource, page = site(node), node.place / "www/index.html"
+    resource = site(node)
+    page = node.place / "www/index.html"
     if is_linked:
         node.program("shared/index.html", "")
         page.unlink()

@@ -100,7 +100,8 @@ def test_only_the_machines_own_daemon_may_reset_it(tmp_path: Path, monkeypatch: 
 
 
 def test_a_device_that_its_last_holder_has_not_released_yet_is_tried_again(tmp_path, monkeypatch):
-    device, real_open = tmp_path / "device", os.open
+    device = tmp_path / "device"
+    real_open = os.open
     device.touch()
     refusals = [OSError(errno.EBUSY, "busy")] * 3
 

@@ -69,7 +69,9 @@ def test_a_witness_with_clusters_does_not_make_a_lost_identity_anew(files: Files
 
 def test_tokens_are_listed_and_revoked(files: Files, capsys: pytest.CaptureFixture[str]):
     (files.path / "identity.key").write_bytes(IDENTITY)
-    first, second, place = token_of(files), token_of(files), ["--state-dir", str(files.path)]
+    first = token_of(files)
+    second = token_of(files)
+    place = ["--state-dir", str(files.path)]
     assert witness_main(["revoke", first.id.hex(), *place]) == 0
     assert witness_main(["revoke", first.id.hex(), *place]) == 1
     assert witness_main(["tokens", *place]) == 0

@@ -191,7 +191,8 @@ FAULTS = [
 @pytest.mark.usefixtures("impatient")
 @pytest.mark.parametrize(("fault", "cause"), FAULTS)
 def test_a_worker_that_fails_is_replaced_and_the_cause_is_named(monkeypatch, fault, cause):
-    poisoned, lines = _poisoned(monkeypatch, fault), []
+    poisoned = _poisoned(monkeypatch, fault)
+    lines = []
 
     async def act(planner, answers, pid):
         for job in (1, 2):
@@ -211,7 +212,8 @@ def test_a_worker_that_fails_is_replaced_and_the_cause_is_named(monkeypatch, fau
 @pytest.mark.usefixtures("impatient")
 @pytest.mark.parametrize(("fault", "cause"), FAULTS)
 def test_a_trial_names_the_cause_and_holds_up_no_other_job(monkeypatch, fault, cause):
-    good, bad = _situation().configuration, _poisoned(monkeypatch, fault).configuration
+    good = _situation().configuration
+    bad = _poisoned(monkeypatch, fault).configuration
 
     async def act(planner, answers, _pid):
         planner.submit(TryPlan(2, bad, good, NOON))
@@ -343,7 +345,8 @@ def test_the_successor_of_the_dc_waits_for_the_plan_that_was_begun(
 
 def test_states_and_trials_beyond_the_limits_are_answered_at_once() -> None:
     answers: list[Any] = []
-    planner, cib = Planner(None, answers.append), _situation().configuration
+    planner = Planner(None, answers.append)
+    cib = _situation().configuration
     for job in range(STATUS_JOBS_MAX + 1):
         planner.submit(ComputeStatus(job, cib, {}, NOON, False))
     for job in range(TRIALS_MAX + 1):

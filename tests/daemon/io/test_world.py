@@ -93,7 +93,9 @@ def test_a_request_beyond_the_bound_is_answered_as_busy_and_no_other_event_is_lo
     )
     world = World.__new__(World)
     world._settings, world._listener = Settings(requests_max=2), listener  # type: ignore[assignment]
-    world._client_requests, world._node, world._refusing = RequestQueue(2), None, False
+    world._client_requests = RequestQueue(2)
+    world._node = None
+    world._refusing = False
     nobody = events.Caller(0, 0, 1, "root")
     for id in (1, 2, 3):
         world._feed_client_event(events.Requested(7, id, {"do": "status"}, nobody))
@@ -120,7 +122,9 @@ def test_start_waits_until_the_preceding_stop_is_stored():
         world._state = SimpleNamespace(  # type: ignore[assignment]
             cluster=lambda: "c", set_stopped=set_stopped, open=open_cluster
         )
-        world._state_lock, world._disk, world._background = asyncio.Lock(), None, set()
+        world._state_lock = asyncio.Lock()
+        world._disk = None
+        world._background = set()
         world.feed = lambda _event: None  # type: ignore[assignment,method-assign]
         async with asyncio.TaskGroup() as world._tasks:
             world._perform_all([effects.RememberStopped(on=True), effects.StartNewBoot(1, "c")])

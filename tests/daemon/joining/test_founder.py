@@ -287,7 +287,8 @@ def test_a_daemon_of_another_name_is_told():
 
 def test_a_copied_identity_is_refused():
     made = town()
-    other, copied = made.houses["n3"].own, made.houses["n2"].own.me.identity
+    other = made.houses["n3"].own
+    copied = made.houses["n2"].own.me.identity
     other.me = replace(other.me, identity=copied)
     made.found()
     error = refusal(made)

@@ -53,7 +53,8 @@ def test_machine_that_was_admitted_and_never_heard_of_it_joins_again(same_token:
 def test_other_machine_of_that_name_is_refused():
     made = cluster(3)
     made.boot(made.add().id)
-    token, key = Token.from_text(token_of(made, 1)), public_of(identity_of(9))
+    token = Token.from_text(token_of(made, 1))
+    key = public_of(identity_of(9))
     admitted = NodeAdmit(token.id.hex(), "n4", ("10.0.0.4 5450",), key.hex())
     assert done(made, made.ask(1, admitted)).ok == {"node": "n4"}
     refused = done(made, join(made, token_of(made, 1)))
@@ -81,7 +82,8 @@ def test_second_client_waits_for_the_join_that_runs():
     made = cluster(1)
     made.boot(made.add().id)
     request = ClusterJoin(token_of(made, 1), ("10.0.0.2",), 20_000)
-    first, second = made.ask(2, request), made.ask(2, request)
+    first = made.ask(2, request)
+    second = made.ask(2, request)
     assert done(made, second).ok is not None and done(made, first).ok == second.ok
 
 

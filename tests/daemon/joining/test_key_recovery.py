@@ -131,7 +131,10 @@ class Call:
         self.recall = KeyRecovery(Credentials(me("n3"), chance.randbytes), count(2, 2))
         self.acceptor = ConnectionAcceptor(Credentials(me(answers), chance.randbytes), count(2, 2))
         self.acceptor.is_node = lambda _key: True
-        self.known, self.quorate, self.answers, self.former = known, quorate, answers, former
+        self.known = known
+        self.quorate = quorate
+        self.answers = answers
+        self.former = former
         self.got: list[Any] = []
         self.opened: list[OpenStream] = []
 

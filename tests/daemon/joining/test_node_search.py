@@ -98,14 +98,16 @@ def test_a_network_with_a_closed_port_gives_way_to_the_next():
 
 def test_addresses_that_come_late_are_waited_for():
     made = town("172.17.0.1/16", "10.1.0.#/24")
-    whole, interfaces = made.announced, made.home.interfaces
+    whole = made.announced
+    interfaces = made.home.interfaces
     made.announced = [replace(whole[1], addresses=("172.17.0.1",))]
     made.home.interfaces = interfaces[:1]
     made.found(*NAMES, patient=True)
     while made.now_ms < 40_000:
         made.wait()
     assert made.lines[-1] == "waiting for a network address on this machine"
-    made.announced, made.home.interfaces = whole, interfaces
+    made.announced = whole
+    made.home.interfaces = interfaces
     assert hosts(made) == "10.1.0.1 10.1.0.2 10.1.0.3"
 
 

@@ -15,7 +15,8 @@ SEEDS = [*range(1, 41), *(pytest.param(s, marks=pytest.mark.slow) for s in range
 
 def run(town: Town, acts: list[Callable[[], None]]) -> None:
     """Do *acts* at random moments, until all setups have ended."""
-    chance, houses = town.chance, town.houses.values()
+    chance = town.chance
+    houses = town.houses.values()
     eagerness = chance.choice((1, 0.2, 0.03, 0.005))
     while acts or any(house.setup for house in houses):
         assert town.now_ms < 600_000
@@ -66,7 +67,8 @@ def test_different_or_interrupted_setups_leave_whole_clusters_or_nothing(seed: i
 
 
 def test_an_interrupt_at_any_moment_leaves_every_node_as_it_was():
-    steps, is_moving = 0, True
+    steps = 0
+    is_moving = True
     while is_moving:
         town = Town(*NAMES)
         town.begin(town.home)

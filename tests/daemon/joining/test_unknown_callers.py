@@ -18,7 +18,8 @@ from tests.daemon.witness.test_witness import PAIR, Stand
 )
 def test_caller_is_asked_again_only_after_an_error(monkeypatch, reply, is_asked_again: bool):
     monkeypatch.setattr(Dialogue, "step", lambda _self, _event: DialogueStep(message=reply))
-    stand, callers = Stand(), {7: Address("192.0.2.7", 5450)}
+    stand = Stand()
+    callers = {7: Address("192.0.2.7", 5450)}
     asker = UnknownCallers(stand.own("n1"), count(2, 2))
     (opening,) = asker.poll(callers, PAIR, stand.now())
     asker.step(StreamData(opening.stream, b""), ())

@@ -88,7 +88,8 @@ class Town:
         self.houses = {
             name: House(name, f"192.0.2.{number}") for number, name in enumerate(names, 1)
         }
-        self.chance, self._is_random = Random(seed or 1), seed is not None
+        self.chance = Random(seed or 1)
+        self._is_random = seed is not None
         for house in self.houses.values():
             identity = hashlib.sha256(house.name.encode()).digest()
             me = LocalEndpoint(house.name, "", 5450, identity, "0.1.0")
@@ -131,7 +132,8 @@ class Town:
         for word in words or tuple(f"{h.name}={h.address}" for h in self.houses.values()):
             host, _, addresses = word.partition("=")
             nodes.append(SetupNode(host, tuple(filter(None, addresses.split(",")))))
-        request, acceptor = ClusterSetup(name, tuple(nodes), **more), house.acceptor
+        request = ClusterSetup(name, tuple(nodes), **more)
+        acceptor = house.acceptor
         house.founded = house.error = None
         house.setup = SharedSetup(
             request,
@@ -256,10 +258,12 @@ class Town:
                 case EnterCluster():
                     house.in_ring = True
                 case SetupSucceeded():
-                    house.founded, house.setup = effect, None
+                    house.founded = effect
+                    house.setup = None
                     house.acceptor.cluster = effect.config.name
                 case SetupFailed(error):
-                    house.error, house.setup = error, None
+                    house.error = error
+                    house.setup = None
 
     def _open(self, house: House, stream: int, host: str) -> None:
         other = next((each for each in self.houses.values() if host in each.hosts), None)

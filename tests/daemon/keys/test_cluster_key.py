@@ -25,7 +25,8 @@ from pcsx.daemon.state.tokens import (
 )
 from pcsx.values import Now
 
-OLD, NEW = b"o" * 32, b"n" * 32
+OLD = b"o" * 32
+NEW = b"n" * 32
 
 
 class Town:
@@ -144,7 +145,9 @@ def test_who_was_away_goes_by_the_keys_that_a_member_gives_and_has_them_on_disk(
 
 
 def test_the_keys_of_who_has_no_quorum_open_too_and_only_until_it_is_known_which_do():
-    ahead, behind, trust = Rotation(1, (NEW,)), Rotation(2, (OLD,)), KeyAndTokenState()
+    ahead = Rotation(1, (NEW,))
+    behind = Rotation(2, (OLD,))
+    trust = KeyAndTokenState()
     trust.apply(KeyPrepared(sha256(NEW).digest(), "asked"))
     trust.apply(KeyActive(sha256(NEW).digest()))
     trust.apply(KeyRetired(sha256(NEW).digest()))
@@ -171,7 +174,8 @@ def test_the_keys_of_who_has_no_quorum_open_too_and_only_until_it_is_known_which
 
 def test_the_active_key_is_offered_to_a_member_that_does_not_have_it():
     trust = KeyAndTokenState()
-    leader, late = Rotation(1, (NEW, OLD)), Rotation(3, (OLD,))
+    leader = Rotation(1, (NEW, OLD))
+    late = Rotation(3, (OLD,))
     digest = sha256(NEW).digest()
     trust.apply(KeyPrepared(digest, "asked"))
     trust.apply(KeyActive(digest))
@@ -186,7 +190,8 @@ def test_the_active_key_is_offered_to_a_member_that_does_not_have_it():
 
 
 def test_a_rotation_that_begins_during_an_overlap_keeps_the_previous_key() -> None:
-    town, third = Town(3), b"t" * 32
+    town = Town(3)
+    third = b"t" * 32
     town.do(1, list(town.nodes[1].begin(NEW, "test")))
     town.run(1000)
     assert town.facts == ["KeyPrepared", "KeyActive"]

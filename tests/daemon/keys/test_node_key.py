@@ -13,7 +13,8 @@ from pcsx.ring.transport.first_trust import public_of
 from pcsx.values import Now
 from tests.ring.network import ring_of
 
-OLD, NEW = bytes([2]) * 32, b"n" * 32
+OLD = bytes([2]) * 32
+NEW = b"n" * 32
 RING = ring_of(3)
 CHANGED = RING.with_key(2, public_of(NEW))
 

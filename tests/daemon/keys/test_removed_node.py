@@ -80,7 +80,8 @@ def test_key_of_a_removed_node_does_not_pass_for_a_new_node(monkeypatch):
     (old,) = member.keys.rotation.keys
     answer(made, 1, NodeRemove("n4", force=True))
     made.until(lambda: member.ledger.trust.overlaps, 5000)
-    new, config = member.keys.rotation.keys[0], member.cluster_state.config
+    new = member.keys.rotation.keys[0]
+    config = member.cluster_state.config
     assert old in member.keys.rotation.keys
 
     def is_believed(id: int, key: bytes) -> bool:

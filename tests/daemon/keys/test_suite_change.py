@@ -121,7 +121,8 @@ def follower_of(cluster):
 @pytest.mark.parametrize("count", [pytest.param(1, marks=slow), pytest.param(2, marks=slow), 3])
 def test_suite_changes_there_and_back_without_a_new_view(count):
     cluster = start(count, profile="fast")
-    before, place = disturbances(cluster), cluster.active("web")
+    before = disturbances(cluster)
+    place = cluster.active("web")
     for suite in (FIPS, DEFAULT):
         change(cluster, suite)
         cluster.run(700)

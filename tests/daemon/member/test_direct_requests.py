@@ -22,7 +22,9 @@ def errand(ticket: int, boot: int = 1) -> DirectRequest:
 
 @pytest.mark.parametrize("seed", range(20))
 def test_each_errand_is_done_once_and_answered_though_packets_are_lost(seed: int) -> None:
-    chance, asker, server = Random(seed), DirectRequests(), DirectRequests()
+    chance = Random(seed)
+    asker = DirectRequests()
+    server = DirectRequests()
     waits = set(range(1, 6))
     done: list[int] = []
 

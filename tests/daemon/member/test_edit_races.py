@@ -30,11 +30,9 @@ def test_two_newcomers_with_one_identity_are_both_answered():
     made = Cluster(1, 3)
     made.boot()
     made.until(made.at_rest, 60_000)
-    lead, tokens, key = (
-        made.machines[1].node.member.cluster_state.leader,
-        [],
-        bytes(range(32)).hex(),
-    )
+    lead = made.machines[1].node.member.cluster_state.leader
+    tokens = []
+    key = bytes(range(32)).hex()
     for _ in range(2):
         call = made.ask(lead, ClusterToken())
         made.until(lambda call=call: call.done, 5_000)

@@ -32,7 +32,8 @@ def after(
     state = SimpleNamespace(quorum=ALONE, fencing=fencing, awaits_leader=False, config=config)
     wait = LeaderWait(StateWriter(state), SimpleNamespace(control=lambda stir, _now: [stir]))
     for quorum in (first, *changes):
-        before, state.quorum = state.quorum, quorum
+        before = state.quorum
+        state.quorum = quorum
         wait.quorum_changed(before, now(0), stop_at_ms=stop_at_ms)
     return wait, state
 

@@ -22,7 +22,8 @@ class Reminder(MemberPart):
     """Notes its name once at *due_ms*, and for each message and news that it asks for."""
 
     def __init__(self, name: str, due_ms: int | None = None) -> None:
-        self.name, self.due_ms = name, due_ms
+        self.name = name
+        self.due_ms = due_ms
 
     @property
     def deadline_ms(self):
@@ -78,10 +79,8 @@ def test_a_message_counts_only_on_the_way_that_is_meant_for_its_kind():
     parts = Parts()
     parts.add(Reminder("a"))
     dispatch = MessageDispatch(None, parts, None, None)
-    ordered, direct = (
-        messages.encode(messages.NodeReleased(1)),
-        messages.encode(messages.KeyOffer(b"k")),
-    )
+    ordered = messages.encode(messages.NodeReleased(1))
+    direct = messages.encode(messages.KeyOffer(b"k"))
     assert dispatch.deliver(2, ordered, 1, at(0)) == [("a", 2)]
     assert dispatch.received(2, direct, at(0)) == [("a", 2)]
     assert dispatch.deliver(2, direct, 2, at(0)) == []

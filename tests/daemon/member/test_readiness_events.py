@@ -17,7 +17,8 @@ def test_readiness_is_not_recorded_while_a_member_misses_heartbeats(
 ):
     verdict = {"state": "whole", "text": "", "nodes": []}
     monkeypatch.setattr(readiness_events, "assess_readiness", lambda _: verdict)
-    state, history = Mock(members=(1, 2), reaches={1: Reach.UP, 2: reach}.get), Mock()
+    state = Mock(members=(1, 2), reaches={1: Reach.UP, 2: reach}.get)
+    history = Mock()
     events = readiness_events.ReadinessEvents(state, history, dict, lambda: True)
     for at_ms in (0, readiness_events.CHECK_MS):
         events.tick(Now(at_ms, 0))

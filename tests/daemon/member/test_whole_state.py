@@ -16,7 +16,8 @@ def test_whole_state_asked_for_between_entries_that_were_committed_together(lead
     made.until(made.at_rest, 60_000)
     members = [machine.node.member for machine in made.machines.values()]
     member = next(each for each in members if each.cluster_state.leading is leads)
-    given, first = [], member.ring.log.commit_index + 1
+    given = []
+    first = member.ring.log.commit_index + 1
 
     def give() -> list:
         return member.take_snapshot(lambda state, _: given.append(state) or [])
@@ -37,7 +38,8 @@ def test_no_whole_state_is_given_while_the_voters_change():
     made.boot()
     made.until(made.at_rest, 60_000)
     leader = next(m for m in made.members() if m.node.member.cluster_state.leading)
-    member, given = leader.node.member, []
+    member = leader.node.member
+    given = []
 
     made.ask(leader.id, QuorumUpdate((("votes.n3", "2"),)))
     made.until(lambda: member.ring.log.voters.joint is not None, 5000, 1)

@@ -146,7 +146,8 @@ def test_a_acceptor_answers_three_handshakes_by_code_whether_they_are_finished_o
 
 def test_a_member_does_not_read_the_bootstrap_key():
     own = Credentials(me("n2"), Random(1).randbytes)
-    acceptor, channel = ConnectionAcceptor(own, count(2, 2), "web"), own.by_bootstrap(bytes(32))()
+    acceptor = ConnectionAcceptor(own, count(2, 2), "web")
+    channel = own.by_bootstrap(bytes(32))()
     acceptor.step(StreamOpened(1, "192.0.2.7", True), now(0))
     answer, closing = acceptor.step(StreamData(1, channel.start()), now(0))
     channel.take(answer.data)

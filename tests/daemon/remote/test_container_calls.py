@@ -87,7 +87,8 @@ def test_calls_end_with_status_and_output_of_the_agent(
 
 
 def test_a_call_is_late_or_killed_by_its_host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    late, killed = call("sleep 60", timeout_ms=50), call("sleep 60")
+    late = call("sleep 60", timeout_ms=50)
+    killed = call("sleep 60")
     exits = ends(tmp_path, monkeypatch, late, killed, then=lambda doors: doors.kill(1))
     assert exits[0].timed_out and exits[1].signal == 9
 

@@ -118,7 +118,8 @@ def test_only_tools_of_agents_are_served(tmp_path: Path):
 def test_a_disk_that_hangs_does_not_delay_the_daemon(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
-    answers, writes = threading.Event(), []
+    answers = threading.Event()
+    writes = []
 
     def hang(place: Path) -> None:
         writes.append(place)

@@ -79,7 +79,8 @@ def test_each_may_what_the_roles_say() -> None:
 @pytest.mark.parametrize("subject", [Subject("reader"), Subject("root", (), AskingNode("reader"))])
 @pytest.mark.parametrize("denied", ['xpath="//primitive"', 'object-type="op"', 'reference="db"'])
 def test_denial_of_something_deleted_still_hides_the_past(kind, subject, denied) -> None:
-    text, role = LISTS.format(on="true"), '<acl_role id="see">'
+    text = LISTS.format(on="true")
+    role = '<acl_role id="see">'
     require_right(Cib.from_bytes(text.encode()), None, TABLE[kind][1], kind.do, subject)
     text = text.replace(role, f'{role}<acl_permission id="d" kind="deny" {denied}/>')
     cib = Cib.from_bytes(text.encode()).edited(lambda tree: drop(tree[0], "db"))

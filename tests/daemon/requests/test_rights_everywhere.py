@@ -33,7 +33,8 @@ LISTS = """<acls><acl_role id="admin"><acl_permission id="a" kind="write" xpath=
 <acl_target id="carol"><role id="operator"/></acl_target>
 <acl_group id="admins"><role id="admin"/></acl_group></acls>"""
 DENIED = "not-authorised"
-CAROL, BOB = user("carol"), user("bob")
+CAROL = user("carol")
+BOB = user("bob")
 
 
 def enable_lists(tree):
@@ -168,7 +169,8 @@ def test_a_remote_node_acts_under_its_own_name(made):
 
 
 def test_a_resource_is_a_remote_node_s_own_from_the_order_to_start_it(made):
-    cluster_state, id = made.machines[1].node.member.cluster_state, made.remote_id("n4")
+    cluster_state = made.machines[1].node.member.cluster_state
+    id = made.remote_id("n4")
     state = cluster_state.node_table.nodes[id]
     order = ActionOrder(9, 9, 9, "new:0", "start", "new:0_start_0", ("", "", ""), (), (), 0, 1)
     state.remember_orders([order])
@@ -243,7 +245,8 @@ def test_operator_confirms_her_own_change_but_not_that_of_root(made, at):
         made.run(500)
         return max(made.machines[at].node.member.ledger.trials, key=lambda name: int(name[2:]))
 
-    of_root, of_carol = on_trial(ROOT, "theirs"), on_trial(CAROL, "mine")
+    of_root = on_trial(ROOT, "theirs")
+    of_carol = on_trial(CAROL, "mine")
     assert code_of(asked(made, at, ask.Confirm(of_root), CAROL)) == DENIED
     assert code_of(asked(made, at, ask.Confirm(of_carol), BOB)) == DENIED
     assert code_of(asked(made, 4, ask.Confirm(of_root))) == DENIED

@@ -95,7 +95,8 @@ def test_the_leader_refuses_an_invalid_xpath(made):
 @pytest.mark.slow
 def test_requests_keep_their_order_and_end_with_their_client(made):
     edit(made, lists)
-    brain, now = made.machines[1].node, made.machines[1].clock.now(made.now_ms)
+    brain = made.machines[1].node
+    now = made.machines[1].clock.now(made.now_ms)
 
     def served(requests, *, is_gone=False):
         found = []

@@ -115,9 +115,11 @@ def test_a_node_that_was_in_another_view_meanwhile_leaves_and_joins_again():
 
 @pytest.mark.parametrize("seed", range(40))
 def test_each_member_gets_a_message_with_the_same_members_however_views_change(seed):
-    chance, nodes = Random(seed), Nodes()
+    chance = Random(seed)
+    nodes = Nodes()
     for _ in range(12):
-        mixed, cut = chance.sample(NODES, 4), chance.randrange(4)
+        mixed = chance.sample(NODES, 4)
+        cut = chance.randrange(4)
         for part in filter(None, (mixed[:cut], mixed[cut:])):
             nodes.view(*sorted(part))
         for _ in range(chance.randrange(25)):

@@ -156,7 +156,8 @@ class Alone:
         return []
 
     def deliver(self) -> None:
-        sent, self.sent = self.sent, []
+        sent = self.sent
+        self.sent = []
         for message in sent:
             self.place += 1
             self.services.receive(1, message, self.place)
@@ -254,7 +255,8 @@ def test_what_clients_do_while_the_view_changes_counts_in_the_next_one(id: int) 
         machine = made.machines[id]
         made._later(machine, 0, lambda: made._node(machine, events.ClientGone(key[0])))
 
-    member, holder = made.ask(id, GroupJoin("old")), made.ask(id, LockAcquire("held"))
+    member = made.ask(id, GroupJoin("old"))
+    holder = made.ask(id, LockAcquire("held"))
     made.until(lambda: bool(member.replies and holder.replies), 5000)
     views = made.machines[id].node.member.ring.views  # type: ignore[union-attr]
     made.partition((3,), (1, 2))

@@ -62,7 +62,8 @@ def test_a_probe_fails_only_where_the_agent_could_not_tell():
 def test_histories_written_share_by_share_are_those_written_at_once():
     names = [f"r{n}" for n in range(10)]
     records = [replace(record("start", 0), resource=name) for name in names]
-    whole, shares = NodeHistory(records), NodeHistory(records)
+    whole = NodeHistory(records)
+    shares = NodeHistory(records)
     done = []
     while count := shares.prepare(NodeName("a"), "0" * 32, 4):
         done.append(count)
@@ -91,7 +92,8 @@ def test_a_running_stop_is_known_where_nothing_else_tells_that_the_resource_may_
 
 
 def test_what_a_lost_node_was_told_to_begin_and_never_answered_for_may_run_there():
-    agent, boot = ("ocf", "pcsx", "dummy"), Boot(1, 1)
+    agent = ("ocf", "pcsx", "dummy")
+    boot = Boot(1, 1)
     node_state = NodeTable()
     node_state.gone(2, boot, ReachReason.SILENCE, 0)
     node = node_state.nodes[2]
@@ -107,7 +109,8 @@ def test_what_a_lost_node_was_told_to_begin_and_never_answered_for_may_run_there
 
 
 def test_what_was_probed_on_a_lost_node_and_runs_elsewhere_is_not_held_for_it():
-    agent, boot = ("ocf", "pcsx", "dummy"), Boot(1, 1)
+    agent = ("ocf", "pcsx", "dummy")
+    boot = Boot(1, 1)
     node_state = NodeTable()
     node_state.take(1, status(boot, record("start", 0)))
     node_state.take(2, status(boot))
@@ -129,7 +132,8 @@ def test_a_boot_lost_before_it_was_probed_may_run_what_the_one_before_it_ran():
 
 def test_of_a_lost_node_what_another_member_has_heard_later_is_taken_and_nothing_earlier():
     boot = Boot(7, 1)
-    started, stopped = replace(record("start", 0), call=4), replace(record("stop", 0), call=9)
+    started = replace(record("start", 0), call=4)
+    stopped = replace(record("stop", 0), call=9)
     elsewhere = replace(started, resource="s", key="s_start_0", call=5)
 
     def table_after(mine: list[OpRecord], theirs: list[OpRecord], *, boot_of_theirs: Boot = boot):

@@ -26,7 +26,8 @@ DB, WEB, FAR = (
 
 def open_after(*attributes):
     """Return the open orders once node 1, with the start of `web` pending, has sent a status."""
-    orders, outcome = OpenOrders(), Outcome(193, OperationStatus.PENDING)
+    orders = OpenOrders()
+    outcome = Outcome(193, OperationStatus.PENDING)
     orders.add(1, (DB, WEB), NOW)
     orders.add(2, (FAR,), NOW)
     history = NodeHistory(
@@ -52,7 +53,8 @@ def test_orders_of_two_partitions_may_have_the_same_number():
 
 
 def test_a_member_can_decline_only_its_own_order_or_that_of_a_remote_node():
-    orders, id = OpenOrders(), (DB.term, DB.transition, DB.action)
+    orders = OpenOrders()
+    id = (DB.term, DB.transition, DB.action)
     orders.add(7, (DB,), NOW)
     assert (orders.addressee(id, 1, [7]), orders.addressee(id, 1, [])) == (7, 1)
     orders.add(1, (DB,), NOW)

@@ -8,7 +8,8 @@ from pcsx.cib.replica import Replica
 from pcsx.daemon.state.ledger import Ledger, decode, encode
 from pcsx.daemon.state.remote_registry import REMOTES_FROM, RemoteAdded, RemoteRemoved
 
-KEY, OTHER = bytes(range(32)), bytes(range(32, 64))
+KEY = bytes(range(32))
+OTHER = bytes(range(32, 64))
 
 
 def ledger() -> Ledger:

@@ -94,7 +94,8 @@ def test_repetitions_are_counted_with_the_last_reason():
 
 
 def test_a_busy_month_fits_and_moves_never_push_out_a_failure():
-    story, day_s = EventHistory(), 24 * HOUR_S
+    story = EventHistory()
+    day_s = 24 * HOUR_S
     for day in range(30):  # each day, 100 resources move and 30 fail
         at_s = (day + 1) * day_s
         story_of(*(failure(at_s, f"service-{n}", reason="x" * 100) for n in range(30)), story=story)

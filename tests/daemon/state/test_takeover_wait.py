@@ -120,7 +120,8 @@ def test_only_an_armed_watchdog_that_bites_on_loss_of_quorum_stands_in_for_fenci
 
 
 def test_stop_duration_of_a_deleted_resource_counts_while_a_node_still_has_it():
-    takeover, node_state = Takeover(), started("a")
+    takeover = Takeover()
+    node_state = started("a")
     takeover.set_stop_rules(LIKELY)
     takeover.record_stop("a", 2000)
     takeover.forget_deleted({"a"}, [node_state])

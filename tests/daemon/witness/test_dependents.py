@@ -10,8 +10,11 @@ from pcsx.daemon.witness.dependents import TcpPeer, dependent_clusters
 from pcsx.ring.config import Address
 from tests.daemon.witness.test_witness import PAIR, WITNESS_CONFIG, config
 
-N1, N2, NAT = "192.0.2.1", "192.0.2.2", "198.51.100.7"
-DB1, DB2 = "203.0.113.1", "203.0.113.2"
+N1 = "192.0.2.1"
+N2 = "192.0.2.2"
+NAT = "198.51.100.7"
+DB1 = "203.0.113.1"
+DB2 = "203.0.113.2"
 OTHER_PAIR = replace(
     PAIR,
     cluster="d" * 32,

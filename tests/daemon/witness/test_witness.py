@@ -239,7 +239,8 @@ def test_who_is_not_of_a_cluster_with_this_state_is_told_and_not_heard(
 
 def test_a_node_that_was_removed_is_heard_no_more():
     stand = enrolled_stand()
-    first, second = stand.line("n1"), stand.line("n2")
+    first = stand.line("n1")
+    second = stand.line("n2")
     rest = replace(PAIR, nodes=PAIR.nodes[:1])
     stand.poll(first, rest, index=9)
     assert first.is_reachable and not second.is_reachable
@@ -250,7 +251,8 @@ def test_a_node_that_was_removed_is_heard_no_more():
 
 def test_a_vote_leaves_only_once_the_disk_has_it_and_others_wait_meanwhile():
     stand = enrolled_stand()
-    first, second = stand.line("n1"), stand.line("n2")
+    first = stand.line("n1")
+    second = stand.line("n2")
     stand.slow = True
     stand.ask(first, Vote(2, 1, 1, 0))
     stand.ask(second, Vote(2, 1, 1, 0))
@@ -258,7 +260,8 @@ def test_a_vote_leaves_only_once_the_disk_has_it_and_others_wait_meanwhile():
     state = VoterState.from_bytes(stand.writes[0].data)
     assert (state.term, state.voted_for) == (2, 1)
     stand.written()
-    (mine,), (theirs,) = stand.received(first), stand.received(second)
+    (mine,) = stand.received(first)
+    (theirs,) = stand.received(second)
     assert isinstance(mine, VoteResp) and mine.granted and not theirs.granted
 
 
@@ -324,7 +327,8 @@ def test_a_token_does_not_take_the_state_of_other_nodes():
 def test_ping_during_a_write_does_not_break_the_connection():
     stand = enrolled_stand()
     line = stand.line("n1")
-    stand.slow, stand.ms = True, 1000
+    stand.slow = True
+    stand.ms = 1000
     stand.ask(line, Vote(2, 1, 1, 0))
     stand.poll(line)
     assert stand.writes and not stand.received(line)
@@ -335,7 +339,8 @@ def test_ping_during_a_write_does_not_break_the_connection():
 @pytest.mark.parametrize("profile", PROFILES)
 @pytest.mark.parametrize("opened_ms", [None, 700])
 def test_line_to_a_silent_witness_gives_up_at_its_deadline(profile: str, opened_ms: int | None):
-    stand, known = Stand(), replace(PAIR, profile=profile)
+    stand = Stand()
+    known = replace(PAIR, profile=profile)
     line = WitnessLine(stand.own("n1"), count(2, 2))
     (opening,) = line.poll(known, (1, known), 1, stand.now())
     if opened_ms is not None:

@@ -25,9 +25,13 @@ SLOW_S = 20
 
 def fuzz(name: str, given: argparse.Namespace) -> tuple[int, int]:
     """Run the fuzz test *name*; return the numbers of inputs and of faults."""
-    until_s, inputs, faults, seen = time.monotonic() + 60 * given.minutes, 0, 0, set()
+    until_s = time.monotonic() + 60 * given.minutes
+    inputs = 0
+    faults = 0
+    seen = set()
     for number in count() if given.round is None else (given.round,):
-        last, began_s = None, time.process_time()
+        last = None
+        began_s = time.process_time()
         try:
             for each in FUZZ_TESTS[name](Random(f"{given.seed}.{number}")):
                 assert time.process_time() - began_s < SLOW_S, "an input took too long"

@@ -38,7 +38,8 @@ QUESTIONS = (
 @contextmanager
 def spoiling(chance: Random, share: float) -> Iterator[list[bytes]]:
     """Spoil this *share* of all messages; the list gets each spoiled one."""
-    seal, spoiled = TrustChannel.seal, []
+    seal = TrustChannel.seal
+    spoiled = []
 
     def spoil(channel: TrustChannel, payload: bytes) -> bytes:
         if chance.random() < share:
@@ -93,7 +94,8 @@ def of_cluster(chance: Random) -> Iterator[object]:
 
 def of_strangers(chance: Random) -> Iterator[object]:
     """Ask a member, a remote node and a waiting node with any key, and spoil handshakes too."""
-    made, numbers = with_remote(chance), count(10**6 + 1, 2)
+    made = with_remote(chance)
+    numbers = count(10**6 + 1, 2)
     for _ in range(150):
         machine = made.machines[chance.choice((1, 3, 4))]
         key = chance.choice((identity_of(2), chance.randbytes(32), chance.randbytes(32)))
@@ -101,7 +103,8 @@ def of_strangers(chance: Random) -> Iterator[object]:
         channel = chance.choice((*[own.by_node_key("c" * 32)] * 6, own.by_token(TOKEN)))
         dialogue = Dialogue(numbers, [Address("10.0.0.1", 5450)], channel)
         dialogue.connect()
-        stream, question = dialogue.stream, spoiled_json(chance, chance.choice(QUESTIONS))
+        stream = dialogue.stream
+        question = spoiled_json(chance, chance.choice(QUESTIONS))
         yield question
         now = machine.clock.now(made.now_ms)
         machine.node.step(StreamOpened(stream, "10.0.0.99", True), now)

@@ -137,7 +137,8 @@ def spoiled_bytes(chance: Random, data: bytes) -> bytes:
 def spoil_xml(chance: Random, root: etree._Element) -> None:
     """Change a value in the tree *root*, or leave out, copy or rename a part."""
     element = chance.choice(list(root.iter(etree.Element)))
-    parent, names = element.getparent(), [name for name in element.attrib if name != "id"]
+    parent = element.getparent()
+    names = [name for name in element.attrib if name != "id"]
     way = chance.randrange(14)
     if way == 0 and parent is not None:
         parent.remove(element)

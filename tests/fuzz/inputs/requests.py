@@ -138,7 +138,8 @@ def edit(chance: Random, tree: etree._Element) -> None:
             etree.SubElement(options, "nvpair", id=name, name=name, value=chance.choice(IN_XML))
     elif way < 0.7:
         path, text = chance.choice(PARTS)
-        part, parent = etree.fromstring(text), configuration.find(path)
+        part = etree.fromstring(text)
+        parent = configuration.find(path)
         if parent is None:
             return
         if chance.random() < 0.8:

@@ -89,7 +89,8 @@ def crm(chance: Random) -> Iterator[object]:
 def _rule_words(chance: Random, depth: int = 0) -> list[str]:
     if depth > 2 or chance.random() < 0.5:
         return chance.choice(CONDITIONS).split()
-    left, right = _rule_words(chance, depth + 1), _rule_words(chance, depth + 1)
+    left = _rule_words(chance, depth + 1)
+    right = _rule_words(chance, depth + 1)
     return ["(", *left, chance.choice(("and", "or")), *right, ")"]
 
 
@@ -105,7 +106,8 @@ def rules(chance: Random) -> Iterator[object]:
             if chance.random() < 0.7:
                 spoil_xml(chance, element)
                 yield etree.tostring(element)
-            rule, attributes = Rule.from_xml(element), {"a": chance.choice(IN_XML)}
+            rule = Rule.from_xml(element)
+            attributes = {"a": chance.choice(IN_XML)}
             where = RuleContext(NOON, attributes, ("ocf", "pcsx", "dummy"), ("monitor", 10_000))
             passes(rule, where, finder)
             next_change(rule, where, finder)

@@ -29,7 +29,8 @@ def manual(start: str) -> str:
 
 
 def test_the_ticket_moves_after_the_loss_of_a_site(waiting_nodes: Cluster, figure: Figure):
-    machines, run = waiting_nodes.machines, waiting_nodes.run
+    machines = waiting_nodes.machines
+    run = waiting_nodes.run
 
     def serving() -> list[str]:
         return list(filter(is_serving, SITES))

@@ -12,7 +12,8 @@ from tests.machines.scenario import PATIENCE_S
 pytestmark = pytest.mark.live
 
 ADDRESS = f"{NET}.81"
-DATA, SETTINGS = "/var/lib/postgresql/17/main", "/etc/postgresql/17/main"
+DATA = "/var/lib/postgresql/17/main"
+SETTINGS = "/etc/postgresql/17/main"
 POSTGRESQL = f"""set -e
 pg_dropcluster 17 main; pg_createcluster --locale=C.UTF-8 17 main -- --no-sync; cd {SETTINGS}
 cat >>postgresql.conf <<END

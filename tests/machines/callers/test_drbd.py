@@ -14,7 +14,8 @@ from tests.machines.scenario import PATIENCE_S
 
 pytestmark = pytest.mark.live
 
-OUTDATED, FENCED = 4, 7
+OUTDATED = 4
+FENCED = 7
 """The handler's answers: the peer cannot be promoted any more; it is powered off."""
 BAN = "drbd-fence-by-handler-r0-mirror-clone"
 
@@ -39,7 +40,9 @@ class Mirror:
     """A promotable resource on n1 and n2, and the handlers of one release of DRBD."""
 
     def __init__(self, cluster: Cluster, suffix: str) -> None:
-        self.cluster, self.suffix, self.seconds = cluster, suffix, 0.0
+        self.cluster = cluster
+        self.suffix = suffix
+        self.seconds = 0.0
         put(cluster, "/usr/sbin/drbdsetup.test", DRBDSETUP)
         cluster.machines.everywhere(PREPARE)
         cluster.run(
@@ -79,7 +82,9 @@ class Mirror:
 @pytest.mark.parametrize("suffix", [".9", ""], ids=["9", "8.4"])
 def test_a_peer_with_old_data_is_not_promoted(cluster: Cluster, suffix: str, figure: Figure):
     mirror = Mirror(cluster, suffix)
-    primary, peer, title = mirror.primary, mirror.peer, f"crm-fence-peer{suffix}.sh"
+    primary = mirror.primary
+    peer = mirror.peer
+    title = f"crm-fence-peer{suffix}.sh"
 
     for disk in ("Consistent", "UpToDate"):
         assert mirror.handle("fence", primary, disk, "DUnknown") == OUTDATED

@@ -51,7 +51,8 @@ class Connection(ConnectionBase):
     ) -> tuple[int, bytes, bytes]:
         """Run a shell line; return its status, output and errors."""
         super().exec_command(cmd, in_data=in_data, sudoable=sudoable)
-        given, errors = self._shared(), self._shared()
+        given = self._shared()
+        errors = self._shared()
         given.write_bytes(in_data or b"")
         errors.touch()
         line = f"{{ {cmd}\n}} </host/{given.name} 2>/host/{errors.name}"

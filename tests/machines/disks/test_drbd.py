@@ -21,7 +21,8 @@ from tests.machines.scenario import PATIENCE_S
 
 pytestmark = pytest.mark.live
 
-PAGE, BAN = "services/drbd", "drbd-fence-by-handler-r0-crm-disk"
+PAGE = "services/drbd"
+BAN = "drbd-fence-by-handler-r0-crm-disk"
 CONNECTION = (
     f"host={NET}.83 user=app password=app dbname=postgres sslmode=disable "
     "connect_timeout=10 tcp_user_timeout=5000 keepalives_idle=2 keepalives_interval=2"
@@ -101,7 +102,9 @@ class MirroredDatabase:
 
     def start_alone_with_old_data(self, node: str, client: Visitor) -> None:
         """Cut the power of *node*, and after more writes that of the primary. Start *node*."""
-        cluster, machines, primary = self.cluster, self.cluster.machines, other(node)
+        cluster = self.cluster
+        machines = self.cluster.machines
+        primary = other(node)
         with machines.unplugged(node):
             until(lambda: cluster.online() == [primary], PATIENCE_S, f"{node} is lost", 5)
             client.wait_for_a_success()
@@ -155,12 +158,14 @@ def client(database: MirroredDatabase) -> Iterator[Visitor]:
 def test_a_planned_move_takes_the_data_along(
     database: MirroredDatabase, client: Visitor, figure: Figure
 ):
-    cluster, (_, peer) = database.cluster, database.wait_until_whole()
+    cluster = database.cluster
+    _, peer = database.wait_until_whole()
     score = f"crm_attribute -q -l reboot -N {peer} -n master-crm-drbd"
     until(
         lambda: "10000" in cluster.run(score), PATIENCE_S, "the agent has seen the peer's disk", 5
     )
-    fenced, began = cluster.fenced(), time.monotonic()
+    fenced = cluster.fenced()
+    began = time.monotonic()
     database.follow("Switch over", n2=peer)
     client.wait_for_a_success()
     figure("DRBD", "no write in a planned move", client.longest_gap_s(began))
@@ -168,7 +173,8 @@ def test_a_planned_move_takes_the_data_along(
 
 
 def test_a_peer_without_a_disk_cannot_take_over(database: MirroredDatabase, client: Visitor):
-    cluster, (primary, peer) = database.cluster, database.wait_until_whole()
+    cluster = database.cluster
+    primary, peer = database.wait_until_whole()
     cluster.run("drbdadm detach r0", peer)  # as DRBD does after an I/O error
     database.wait_for_status("disk has failed", ONE_COPY, f"{primary} must not fail")
     refused = cluster.machines.run(primary, f"pcsx resource move crm {peer}", check=False)
@@ -178,7 +184,8 @@ def test_a_peer_without_a_disk_cannot_take_over(database: MirroredDatabase, clie
 
 
 def test_a_primary_without_a_disk_hands_over(database: MirroredDatabase, client: Visitor):
-    cluster, (primary, peer) = database.cluster, database.wait_until_whole()
+    cluster = database.cluster
+    primary, peer = database.wait_until_whole()
     cluster.run("drbdadm detach r0", primary)
     until(lambda: cluster.place("crm-ip") == peer, 2 * PATIENCE_S, f"{peer} serves", 10)
     database.wait_for_status("disk has failed", f"{peer} must not fail")
@@ -186,7 +193,9 @@ def test_a_primary_without_a_disk_hands_over(database: MirroredDatabase, client:
 
 
 def test_a_power_cut_loses_no_row(database: MirroredDatabase, client: Visitor, figure: Figure):
-    cluster, (lost, peer), began = database.cluster, database.wait_until_whole(), time.monotonic()
+    cluster = database.cluster
+    lost, peer = database.wait_until_whole()
+    began = time.monotonic()
     with cluster.machines.unplugged(lost):
         until(lambda: cluster.place("crm-ip") == peer, PATIENCE_S, f"{peer} serves", 10)
         client.wait_for_a_success()
@@ -196,7 +205,8 @@ def test_a_power_cut_loses_no_row(database: MirroredDatabase, client: Visitor, f
 def test_writes_resume_when_the_lost_secondary_is_confirmed_late(
     database: MirroredDatabase, client: Visitor
 ):
-    cluster, (primary, peer) = database.cluster, database.wait_until_whole()
+    cluster = database.cluster
+    primary, peer = database.wait_until_whole()
     stuck = cluster.machines.place / "bmcs" / peer / "stuck"
     stuck.touch()
     cluster.machines.cut_power(peer)
@@ -211,7 +221,9 @@ def test_writes_resume_when_the_lost_secondary_is_confirmed_late(
 def test_a_node_with_old_data_is_not_promoted(
     database: MirroredDatabase, client: Visitor, figure: Figure
 ):
-    cluster, (lost, peer), began = database.cluster, database.wait_until_whole(), time.monotonic()
+    cluster = database.cluster
+    lost, peer = database.wait_until_whole()
+    began = time.monotonic()
     cluster.run("pcsx resource meta crm-ip note=1 && pcsx cluster cib /host/saved.xml", peer)
     database.break_link(peer)
     client.wait_for_a_success()
@@ -232,14 +244,16 @@ def test_a_node_with_old_data_is_not_promoted(
 def test_a_cold_start_with_the_outdated_node_first_waits(
     database: MirroredDatabase, client: Visitor
 ):
-    cluster, (last, first) = database.cluster, database.wait_until_whole()
+    cluster = database.cluster
+    last, first = database.wait_until_whole()
     database.start_alone_with_old_data(first, client)
     assert not cluster.run("drbdadm role r0 2>/dev/null || :", first).startswith("Primary")
     power_on(cluster, last)
 
 
 def test_a_split_brain_is_named_and_the_way_out_works(database: MirroredDatabase):
-    cluster, (lost, survivor) = database.cluster, database.wait_until_whole()
+    cluster = database.cluster
+    lost, survivor = database.wait_until_whole()
     with Visitor(database.insert, 3) as client:
         client.wait_for_a_success()
         on_both = set(database.acknowledged)

@@ -20,7 +20,9 @@ from tests.machines.scenario import PATIENCE_S
 
 pytestmark = pytest.mark.live
 
-PAGE, SHARE, CLIENT = "services/nfs", "/srv/files/share", "n3"
+PAGE = "services/nfs"
+SHARE = "/srv/files/share"
+CLIENT = "n3"
 MOUNTS = {"3": "/mnt", "4.1": "/opt", "4.2": "/media"}
 """The server takes each version for a client of its own. Each has a file of that name."""
 OWNERS = {"write-3": "/mnt/3", "write-4.2": "/media/4.2", "hold-4.1": "/opt/4.1"}
@@ -118,7 +120,8 @@ def test_clients_do_not_see_the_state_of_the_server(share: Share):
 
 
 def test_a_frozen_disk_and_a_renamed_export_are_reported_and_restart_nothing(share: Share):
-    cluster, node = share.cluster, share.server()
+    cluster = share.cluster
+    node = share.server()
 
     def says(text: str) -> bool:
         return any(text in problem["text"] for problem in cluster.status()["problems"])
@@ -133,8 +136,10 @@ def test_a_frozen_disk_and_a_renamed_export_are_reported_and_restart_nothing(sha
 
 
 def test_a_planned_move_keeps_locks_and_fences_nobody(share: Share, figure: Figure):
-    cluster, began = share.cluster, time.time()
-    fenced, target = cluster.fenced(), other(share.server())
+    cluster = share.cluster
+    began = time.time()
+    fenced = cluster.fenced()
+    target = other(share.server())
     share.move(target)
     share.check_whole(target)
     share.report(figure, "in a planned move", began)
@@ -142,7 +147,8 @@ def test_a_planned_move_keeps_locks_and_fences_nobody(share: Share, figure: Figu
 
 
 def test_a_move_back_within_the_grace_period_keeps_locks(share: Share, figure: Figure):
-    began, home = time.time(), share.server()
+    began = time.time()
+    home = share.server()
     share.move(other(home))
     share.move(home)
     share.check_whole(home)
@@ -150,8 +156,10 @@ def test_a_move_back_within_the_grace_period_keeps_locks(share: Share, figure: F
 
 
 def test_a_server_that_does_not_answer_is_restarted(share: Share, figure: Figure):
-    cluster, began = share.cluster, time.time()
-    fenced, node = cluster.fenced(), share.server()
+    cluster = share.cluster
+    began = time.time()
+    fenced = cluster.fenced()
+    node = share.server()
     cluster.run("rpc.nfsd 0", node)  # its unit stays active, so that only the check notices
     share.check_whole(node)
     share.report(figure, "in a restart by the check", began)
@@ -159,7 +167,9 @@ def test_a_server_that_does_not_answer_is_restarted(share: Share, figure: Figure
 
 
 def test_a_power_cut_keeps_locks_and_acknowledged_lines(share: Share, figure: Figure):
-    cluster, began, lost = share.cluster, time.time(), share.server()
+    cluster = share.cluster
+    began = time.time()
+    lost = share.server()
     with cluster.machines.unplugged(lost):
         share.check_whole(other(lost))
     share.report(figure, "after a power cut", began)
@@ -167,7 +177,9 @@ def test_a_power_cut_keeps_locks_and_acknowledged_lines(share: Share, figure: Fi
 
 
 def test_a_cold_start_with_the_standby_first_keeps_locks(share: Share, figure: Figure):
-    cluster, began, last = share.cluster, time.time(), share.server()
+    cluster = share.cluster
+    began = time.time()
+    last = share.server()
     for node in (other(last), last):
         cluster.machines.cut_power(node)
     power_on(cluster, other(last))
@@ -180,7 +192,8 @@ def test_a_cold_start_with_the_standby_first_keeps_locks(share: Share, figure: F
 
 
 def test_a_restart_of_the_unit_by_a_package_upgrade_keeps_locks(share: Share, figure: Figure):
-    began, node = time.time(), share.server()
+    began = time.time()
+    node = share.server()
     share.cluster.run("systemctl restart nfs-server", node)
     share.check_whole(node)
     share.report(figure, "in a restart of the unit", began)
@@ -188,7 +201,8 @@ def test_a_restart_of_the_unit_by_a_package_upgrade_keeps_locks(share: Share, fi
 
 def test_a_server_whose_disk_has_failed_is_replaced(share: Share):
     """This is the last test, because the clients get I/O errors until the server has stopped."""
-    cluster, broken = share.cluster, share.server()
+    cluster = share.cluster
+    broken = share.server()
     count = len(share.answers("write-3"))
     cluster.run("xfs_io -x -c shutdown /srv/files", broken)  # as XFS does after a failed write
     until(lambda: share.server() == other(broken), PATIENCE_S, "the other node serves", 10)

@@ -97,7 +97,9 @@ def test_lost_node_is_fenced_only_with_a_device_and_with_quorum_or_the_policy_ig
     for is_enabled, has_device, is_quorate, policy in product(*[(False, True)] * 3, QuorumPolicy):
         work = working_set("a")
         work.options = replace(work.options, fencing_enabled=is_enabled, no_quorum_policy=policy)
-        work.fencing_available, work.quorate, work.nodes[0].online = has_device, is_quorate, False
+        work.fencing_available = has_device
+        work.quorate = is_quorate
+        work.nodes[0].online = False
         may_act = is_quorate or policy is QuorumPolicy.IGNORE
         assert can_fence(work, work.nodes[0]) == (is_enabled and has_device and may_act)
 
@@ -116,7 +118,8 @@ def test_without_quorum_a_remote_node_is_fenced_only_if_no_lost_node_may_connect
 def test_guest_can_be_fenced_unless_it_may_run_on_a_lost_host_that_cannot() -> None:
     for hosts, has_device in product(("a", "a lost"), (False, True)):
         work = fencing_cluster("a lost guest")
-        work.fencing_available, node_of(work, "lost").online = has_device, False
+        work.fencing_available = has_device
+        node_of(work, "lost").online = False
         add_connection(work, guest := node_of(work, "guest"), hosts=hosts, container="vm")
         assert can_fence(work, guest) == (has_device or hosts == "a")
 
@@ -126,7 +129,8 @@ def test_guest_is_fenced_by_stopping_its_container_if_that_is_managed_and_has_no
         work = fencing_cluster("a guest")
         guest = node_of(work, "guest")
         vm = add_connection(work, guest, hosts="a", container="vm").launcher
-        vm.managed, vm.failed = is_managed, has_failed
+        vm.managed = is_managed
+        vm.failed = has_failed
         request(work, guest, "one")
         assert guest.to_be_reset == vm.must_stop == (is_managed and not has_failed)
         assert vm.failed == (is_managed or has_failed) and not work.node_actions
@@ -136,7 +140,8 @@ def test_remote_node_is_fenced_unless_it_is_a_guest_that_was_deleted() -> None:
     for is_removed, container, is_managed in product((False, True), ("", "vm"), (False, True)):
         work = fencing_cluster("remote")
         connection = add_connection(work, remote := work.nodes[0])
-        connection.removed, connection.managed = is_removed, is_managed
+        connection.removed = is_removed
+        connection.managed = is_managed
         connection.meta["container"] = container
         request(work, remote, "one")
         was_guest = is_removed and bool(container)

@@ -68,7 +68,8 @@ def test_a_frozen_partition_starts_nothing_new() -> None:
     work = cluster("a")
     work.quorate = False
     work.options = replace(work.options, no_quorum_policy=QuorumPolicy.FREEZE)
-    new, old = add_primitive(work, "new"), add_primitive(work, "old", active="a")
+    new = add_primitive(work, "new")
+    old = add_primitive(work, "old", active="a")
     for rsc in (new, old):
         rsc.requires = Requires.QUORUM
         rsc.next_role = Role.STARTED
@@ -82,7 +83,9 @@ def test_the_policy_demote_lowers_what_is_promoted_and_stops_the_rest() -> None:
     work.quorate = False
     work.options = replace(work.options, no_quorum_policy=QuorumPolicy.DEMOTE)
     rsc = add_primitive(work, "x", active="a")
-    rsc.requires, rsc.role, rsc.next_role = Requires.QUORUM, Role.PROMOTED, Role.PROMOTED
+    rsc.requires = Requires.QUORUM
+    rsc.role = Role.PROMOTED
+    rsc.next_role = Role.PROMOTED
     assert ensure_action(work, rsc, "start", work.nodes[0], required=False).flags & RUNNABLE
     assert rsc.next_role == Role.UNPROMOTED
     plain = add_primitive(work, "y")

@@ -11,9 +11,11 @@ from ..small import cluster, decided, history, operation, primitive, started
 def test_every_way_between_two_roles_ends() -> None:
     for role, targets in NEXT_ROLE.items():
         for target in targets:
-            step, seen = role, 0
+            step = role
+            seen = 0
             while step != target:
-                step, seen = NEXT_ROLE[step][target], seen + 1
+                step = NEXT_ROLE[step][target]
+                seen = seen + 1
                 assert seen < 5, (role, target)
 
 

@@ -125,7 +125,8 @@ def colocate(
 ) -> Colocation:
     """Return a new colocation that both ends know of."""
     colocation = Colocation(f"{dependent.id}-with-{primary.id}", score, dependent, primary)
-    colocation.dependent_role, colocation.primary_role = dependent_role, primary_role
+    colocation.dependent_role = dependent_role
+    colocation.primary_role = primary_role
     colocation.explicit = explicit
     colocation.influence = influence
     colocation.attribute = attribute

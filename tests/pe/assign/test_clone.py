@@ -25,7 +25,8 @@ def places(clone):
 def promotable(work, count, *, active="", promoted_max=1):
     clone = add_clone(work, "p", count, active=active)
     clone.promotable = True
-    clone.promoted_max, clone.promoted_node_max = promoted_max, 1
+    clone.promoted_max = promoted_max
+    clone.promoted_node_max = 1
     for instance in clone.children:
         instance.promotable = True
         for node in instance.active:
@@ -90,7 +91,8 @@ def test_an_instance_on_a_forbidden_node_is_served_last():
 
 def test_interleaved_instances_meet_on_their_nodes_and_stop_where_there_is_none():
     work = cluster("a b")
-    below, above = add_clone(work, "low", 1), add_clone(work, "up", 2)
+    below = add_clone(work, "low", 1)
+    above = add_clone(work, "up", 2)
     above.interleave = True
     colocate(above, below)
     assign(work, above)
@@ -100,7 +102,8 @@ def test_interleaved_instances_meet_on_their_nodes_and_stop_where_there_is_none(
 
 def test_a_primitive_must_be_where_some_instance_is():
     work = cluster("a b")
-    clone, rsc = add_clone(work, "c", 1), add_primitive(work, "d", "b=100")
+    clone = add_clone(work, "c", 1)
+    rsc = add_primitive(work, "d", "b=100")
     colocate(rsc, clone)
     clone.allowed[node_of(work, "b")] = NEVER
     assign(work, rsc)

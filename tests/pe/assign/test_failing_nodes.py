@@ -24,7 +24,9 @@ from tests.pe.small import (
     started,
 )
 
-WEB, VIP, BATCH = primitive("web"), primitive("vip"), primitive("batch")
+WEB = primitive("web")
+VIP = primitive("vip")
+BATCH = primitive("batch")
 SITE = group("site", VIP, WEB)
 DB = clone("db-clone", primitive("db"), "promotable=true")
 PROMOTED = history("db", operation("db", "promote", 3))
@@ -132,7 +134,8 @@ def test_a_failed_service_is_not_restarted_on_a_failing_node():
 
 @pytest.mark.parametrize(("stickiness", "after_repair"), [(1, "web@b"), (200, "")])
 def test_failback_waits_for_the_repair_and_obeys_stickiness(stickiness: int, after_repair: str):
-    web, preference = primitive("web", meta=f"resource-stickiness={stickiness}"), ("web", "b", 100)
+    web = primitive("web", meta=f"resource-stickiness={stickiness}")
+    preference = ("web", "b", 100)
     given = {"histories": {"c": started("web")}, "attributes": {}}
     assert not decided(rated(web, {"b": "web"}, location(*preference), **given))
     assert starts(web, {}, location(*preference), **given) == after_repair
@@ -173,10 +176,8 @@ def test_no_running_service_loses_its_capacity(capacity: int, expected: str):
     )
     text = cib.to_bytes().decode()
     for node in "bc":
-        size, start = (
-            pairs("utilization", node, f"cpu={capacity}"),
-            f'<node id="{node}" uname="{node}"',
-        )
+        size = pairs("utilization", node, f"cpu={capacity}")
+        start = f'<node id="{node}" uname="{node}"'
         text = text.replace(f"{start}/>", f"{start}>{size}</node>")
     assert decided(cib.from_bytes(text.encode())) == [f"start {expected.replace('@', ' ')}"]
 
@@ -187,7 +188,8 @@ def test_a_clone_uses_a_failing_node_only_for_its_last_instance():
 
 
 def test_a_dependent_avoids_the_node_on_which_its_clone_will_not_start():
-    resources, constraint = clone("c", WEB) + VIP, colocation("vip", "c")
+    resources = clone("c", WEB) + VIP
+    constraint = colocation("vip", "c")
     assert "vip@c" in starts(resources, {"b": "web"}, constraint)
     running = dict.fromkeys("bc", started("web"))
     assert starts(resources, {"b": "web"}, constraint, histories=running) == "vip@b"
@@ -249,7 +251,8 @@ def test_the_choice_is_explained_for_each_member():
 
 def test_incremental_scheduling_gives_the_same_transition():
     others = [f"other{number}" for number in range(4)]
-    resources, replanner = WEB + "".join(map(primitive, others)), Replanner()
+    resources = WEB + "".join(map(primitive, others))
+    replanner = Replanner()
 
     def replan(faults, web: str) -> bool:
         histories = {"b": "".join(map(started, others)), "c": web}

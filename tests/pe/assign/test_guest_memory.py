@@ -24,7 +24,8 @@ def vm(name: str, meta: str = "") -> str:
 def hosts(sizes, running=None, *, memory=None, standby="", meta=None, more="", **options):
     """Return hosts a, b and c, by default of 8 MiB. Each has reported the *sizes* of all guests."""
     reported = " ".join(f"pcsx-memory-{name}={size}" for name, size in sizes.items())
-    attributes, histories = {}, {}
+    attributes = {}
+    histories = {}
     for host in "abc":
         total = (memory or {}).get(host, 8)
         attributes[host] = f"{reported} standby={host in standby}"
@@ -143,7 +144,8 @@ def test_readiness_says_whether_all_guests_fit_after_the_loss_of_a_host(size, fi
     ],
 )
 def test_start_that_uses_up_the_spare_memory_gives_a_warning(size, expected):
-    sizes, running = {"v1": 5, "v2": 5, "v3": size}, {"a": "v1", "b": "v2"}
+    sizes = {"v1": 5, "v2": 5, "v3": size}
+    running = {"a": "v1", "b": "v2"}
     before = hosts(sizes, running, meta={"v3": "target-role=Stopped"})
     texts = [text for _, text in memory_warnings(before, hosts(sizes, running), NOON)]
     assert len(texts) == bool(expected) and all(text.startswith(expected) for text in texts)

@@ -92,7 +92,8 @@ def test_it_takes_along_what_it_must_run_with(meta: str, moved: list[str]):
 
 
 def test_a_clone_stops_only_where_others_are_better():
-    web, everywhere = clone("all", primitive("web")), dict.fromkeys("abc", started("web"))
+    web = clone("all", primitive("web"))
+    everywhere = dict.fromkeys("abc", started("web"))
     (stop,) = actions("fails holds unsure", web, id="all", histories=everywhere)
     assert stop.startswith("stop web") and stop.endswith(" a")
     assert actions("fails fails fails", web, id="all", histories=everywhere) == []

@@ -16,21 +16,24 @@ from tests.pe.assign.build import (
 
 def test_a_mandatory_dependent_adds_its_scores_whole():
     work = cluster("a b")
-    primary, dependent = add_primitive(work, "p"), add_primitive(work, "d", "a=7 b=-3")
+    primary = add_primitive(work, "p")
+    dependent = add_primitive(work, "d", "a=7 b=-3")
     add_dependent(work, colocate(dependent, primary), primary)
     assert scores_of(primary) == {"a": 7, "b": -3}
 
 
 def test_an_optional_dependent_adds_a_share_but_never_nothing():
     work = cluster("a b")
-    primary, dependent = add_primitive(work, "p"), add_primitive(work, "d", "a=4000 b=1")
+    primary = add_primitive(work, "p")
+    dependent = add_primitive(work, "d", "a=4000 b=1")
     add_dependent(work, colocate(dependent, primary, 4000), primary)
     assert scores_of(primary) == {"a": 16, "b": 1}
 
 
 def test_dependents_of_dependents_are_asked_too():
     work = cluster("a b")
-    primary, middle = add_primitive(work, "p"), add_primitive(work, "m")
+    primary = add_primitive(work, "p")
+    middle = add_primitive(work, "m")
     last = add_primitive(work, "l", "b=9")
     colocate(last, middle)
     add_dependent(work, colocate(middle, primary), primary)
@@ -57,7 +60,8 @@ def test_a_clone_is_never_banned_by_its_dependents():
 
 def test_without_influence_a_dependent_is_heard_only_while_the_primary_is_inactive():
     work = cluster("a b")
-    primary, dependent = add_primitive(work, "p"), add_primitive(work, "d", "a=7")
+    primary = add_primitive(work, "p")
+    dependent = add_primitive(work, "d", "a=7")
     colocation = colocate(dependent, primary, influence=False)
     primary.active = [node_of(work, "b")]
     add_dependent(work, colocation, primary)
@@ -69,7 +73,8 @@ def test_without_influence_a_dependent_is_heard_only_while_the_primary_is_inacti
 
 def test_a_group_speaks_through_its_first_member_and_the_chain_behind_it():
     work = cluster("a b")
-    primary, group = add_primitive(work, "p"), add_group(work, "g", "m1 m2 m3")
+    primary = add_primitive(work, "p")
+    group = add_group(work, "g", "m1 m2 m3")
     for member in group.children:
         member.allowed[node_of(work, "b")] = 10
     add_dependent(work, colocate(group, primary), primary)
@@ -78,7 +83,8 @@ def test_a_group_speaks_through_its_first_member_and_the_chain_behind_it():
 
 def test_a_loop_of_colocations_ends_when_it_comes_to_one_that_is_asked_already():
     work = cluster("a b")
-    first, second = add_primitive(work, "p", "a=1"), add_primitive(work, "q", "a=2")
+    first = add_primitive(work, "p", "a=1")
+    second = add_primitive(work, "q", "a=2")
     colocate(first, second)
     add_dependent(work, colocate(second, first), first)
     assert scores_of(first) == {"a": 4, "b": 0}
@@ -86,7 +92,8 @@ def test_a_loop_of_colocations_ends_when_it_comes_to_one_that_is_asked_already()
 
 def test_to_keep_apart_is_to_avoid_what_the_other_prefers():
     work = cluster("a b")
-    primary, dependent = add_primitive(work, "p"), add_primitive(work, "d", "a=100")
+    primary = add_primitive(work, "p")
+    dependent = add_primitive(work, "d", "a=100")
     add_dependent(work, colocate(dependent, primary, -INFINITY), primary)
     assert scores_of(primary) == {"a": -100, "b": 0}
 
@@ -103,14 +110,16 @@ def test_equal_attributes_count_instead_of_equal_nodes():
     work = cluster("a b c")
     for name, site in (("a", "north"), ("b", "North"), ("c", "south")):
         node_of(work, name).attrs["site"] = site
-    primary, dependent = add_primitive(work, "p"), add_primitive(work, "d", "a=5")
+    primary = add_primitive(work, "p")
+    dependent = add_primitive(work, "d", "a=5")
     add_dependent(work, colocate(dependent, primary, attribute="site"), primary)
     assert scores_of(primary) == {"a": 5, "b": 5, "c": 0}
 
 
 def test_upward_the_wishes_of_primaries_are_added_to_a_copy():
     work = cluster("a b")
-    primary, dependent = add_primitive(work, "p", "b=4"), add_primitive(work, "d", "a=1")
+    primary = add_primitive(work, "p", "b=4")
+    dependent = add_primitive(work, "d", "a=1")
     colocate(dependent, primary)
     upward = upward_scores(work, dependent)
     assert {node.name: score for node, score in upward.items()} == {"a": 1, "b": 4}

@@ -90,7 +90,8 @@ def test_a_frozen_partition_raises_no_role():
 
 def test_a_dependent_must_follow_its_primary():
     work = cluster("a b")
-    primary, dependent = add_primitive(work, "p", "b=1"), add_primitive(work, "d", "a=500")
+    primary = add_primitive(work, "p", "b=1")
+    dependent = add_primitive(work, "d", "a=500")
     colocate(dependent, primary)
     primary.allowed[node_of(work, "a")] = NEVER
     assign(work, dependent)
@@ -99,7 +100,8 @@ def test_a_dependent_must_follow_its_primary():
 
 def test_a_primary_that_runs_nowhere_stops_those_that_must_be_with_it():
     work = cluster("a")
-    primary, dependent = add_primitive(work, "p", "a=-200"), add_primitive(work, "d")
+    primary = add_primitive(work, "p", "a=-200")
+    dependent = add_primitive(work, "d")
     colocate(dependent, primary)
     dependent.allowed[node_of(work, "a")] = 100
     assign(work, dependent)
@@ -109,7 +111,8 @@ def test_a_primary_that_runs_nowhere_stops_those_that_must_be_with_it():
 
 def test_a_wish_that_would_leave_no_node_is_dropped():
     work = cluster("a")
-    primary, dependent = add_primitive(work, "p"), add_primitive(work, "d")
+    primary = add_primitive(work, "p")
+    dependent = add_primitive(work, "d")
     colocate(dependent, primary, -5)
     assign(work, dependent)
     assert place_of(dependent) == "a"
@@ -117,7 +120,8 @@ def test_a_wish_that_would_leave_no_node_is_dropped():
 
 def test_must_not_be_together_is_not_dropped():
     work = cluster("a")
-    primary, dependent = add_primitive(work, "p"), add_primitive(work, "d")
+    primary = add_primitive(work, "p")
+    dependent = add_primitive(work, "d")
     colocate(dependent, primary, -INFINITY)
     assign(work, dependent)
     assert place_of(dependent) is None
@@ -137,7 +141,8 @@ def test_a_loop_of_colocations_is_broken_where_it_closes():
 
 def test_a_role_that_differs_leaves_a_dependent_free():
     work = cluster("a b")
-    primary, dependent = add_primitive(work, "p", "a=1"), add_primitive(work, "d", "b=1")
+    primary = add_primitive(work, "p", "a=1")
+    dependent = add_primitive(work, "d", "b=1")
     colocate(dependent, primary, primary_role=Role.PROMOTED)
     assign(work, dependent)
     assert place_of(dependent) == "b"
@@ -149,7 +154,9 @@ def test_a_connection_with_a_node_brings_its_node_online_and_without_one_takes_i
         connection = add_primitive(work, name, f"a={score}")
         connection.is_connection = True
         remote = node_of(cluster(name), name)
-        remote.online, remote.is_pcmk_remote, remote.unclean = False, True, True
+        remote.online = False
+        remote.is_pcmk_remote = True
+        remote.unclean = True
         connection.connects = remote
         remote.connection = connection
         assign(work, connection)
@@ -197,7 +204,8 @@ def test_a_node_that_only_its_state_rules_out_is_told():
 
 def test_a_wish_of_a_dependent_is_told_where_it_changes_something():
     work = cluster("a b")
-    primary, dependent = add_primitive(work, "p"), add_primitive(work, "d", "b=3")
+    primary = add_primitive(work, "p")
+    dependent = add_primitive(work, "d", "b=3")
     colocate(dependent, primary, explicit=True)
     assign(work, primary)
     assert (Why.DEPENDENT_WISH, "p", "", ("d-with-p", "d")) in work.notes

@@ -36,10 +36,12 @@ class Database:
         self.work = cluster("a b c")
         self.clone = add_clone(self.work, "db", 3, active="a b c")
         self.clone.promotable = True
-        self.clone.promoted_max, self.clone.promoted_node_max = promoted_max, 1
+        self.clone.promoted_max = promoted_max
+        self.clone.promoted_node_max = 1
         self.a, self.b, self.c = self.instances = [*self.clone.children]
         for instance, node in zip(self.instances, self.work.nodes, strict=True):
-            instance.assigned, instance.is_assigned = node, True
+            instance.assigned = node
+            instance.is_assigned = True
         for node, score in zip(self.work.nodes, scores, strict=False):
             if score is not None:
                 node.attrs["master-db"] = str(score)
@@ -68,7 +70,8 @@ class Database:
     def wrap_in_group(self, instance: Resource) -> tuple[ResourceGroup, Resource]:
         """Put *instance* into a group with a second member, and return both."""
         group = ResourceGroup("group:0", None, self.clone)
-        group.allowed, group.active = dict(instance.allowed), instance.active
+        group.allowed = dict(instance.allowed)
+        group.active = instance.active
         group.children.append(instance)
         member = add_primitive(self.work, "ip", active=instance.assigned.name, parent=group)
         member.assigned = instance.assigned
@@ -155,7 +158,8 @@ def test_positive_score_attracts_the_instance_once_and_raises_its_priority(score
 
 def test_score_on_an_unavailable_node_attracts_nothing():
     db = Database(9, 5, 3)
-    db.a.active, db.a.assigned.standby = [], True
+    db.a.active = []
+    db.a.assigned.standby = True
     add_promotion_scores(db.work, db.clone)
     assert (scores_of(db.a), db.a.priority) == ({"a": 0, "b": 5, "c": 3}, 5)
 
@@ -185,7 +189,8 @@ def test_promoted_instances_on_one_node_are_limited(node_max: int, nodes: str):
     db = Database(5, promoted_max=3)
     db.clone.promoted_node_max = node_max
     for instance in db.instances:
-        instance.assigned, instance.active = db.a.assigned, db.a.active
+        instance.assigned = db.a.assigned
+        instance.active = db.a.active
     assert db.promote() == nodes
 
 
@@ -201,7 +206,8 @@ def test_primary_keeps_its_role_against_equal_scores_only(primary: int):
 
 def test_primary_that_restarts_elsewhere_loses_to_a_running_replica():
     db = Database(5, 5)
-    db.a.role, db.a.active = Role.PROMOTED, [db.c.assigned]
+    db.a.role = Role.PROMOTED
+    db.a.active = [db.c.assigned]
     db.a.known = {db.a.assigned: None}
     assert db.promote() == "b"
 
@@ -257,7 +263,8 @@ def test_planned_promotion_is_not_undone_by_a_location():
 def test_promoted_role_follows_the_resource_that_it_is_colocated_with():
     db = Database(50, 1)
     storage = add_primitive(db.work, "storage")
-    storage.assigned, storage.is_assigned = db.b.assigned, True
+    storage.assigned = db.b.assigned
+    storage.is_assigned = True
     colocate(db.clone, storage, dependent_role=Role.PROMOTED)
     assert db.promote() == "b"
 
@@ -277,8 +284,10 @@ def test_preference_of_a_dependent_counts_once_if_it_follows_the_primary_and_has
 def test_nothing_is_promoted_without_the_ticket_that_the_promoted_role_needs():
     roles = (Role.UNPROMOTED, Role.PROMOTED)
     for role, is_granted, is_standby in product(roles, (False, True), (False, True)):
-        db, ticket = Database(5), Ticket("site")
-        ticket.granted, ticket.standby = is_granted, is_standby
+        db = Database(5)
+        ticket = Ticket("site")
+        ticket.granted = is_granted
+        ticket.standby = is_standby
         db.clone.tickets.append(TicketEffect("needs-site", db.clone, ticket, "demote", role))
         is_allowed = role != Role.PROMOTED or (is_granted and not is_standby)
         assert db.promote() == "a" * is_allowed
@@ -298,7 +307,8 @@ def test_best_instance_is_passed_over_if_it_cannot_be_promoted(fault: str):
     db = Database(90, 50)
     node = db.a.assigned
     node.standby = fault == "standby"
-    db.a.priority, db.b.priority = -1 if fault == "priority" else 0, 1
+    db.a.priority = -1 if fault == "priority" else 0
+    db.b.priority = 1
     db.a.managed = fault != "unmanaged"
     if fault == "no host":
         node.connection = add_primitive(db.work, "connection")
@@ -310,7 +320,9 @@ def test_best_instance_is_passed_over_if_it_cannot_be_promoted(fault: str):
 
 def test_unmanaged_primary_stays_promoted_and_counts_against_the_limit():
     db = Database(None, 50)
-    db.a.managed, db.a.role, db.a.next_role = False, Role.PROMOTED, Role.PROMOTED
+    db.a.managed = False
+    db.a.role = Role.PROMOTED
+    db.a.next_role = Role.PROMOTED
     db.clone.allowed[db.a.assigned] = NEVER
     assert db.promote() == "a"
 
@@ -345,7 +357,9 @@ def test_group_is_promoted_only_if_every_member_can_be_on_one_node():
 def test_primary_that_a_pinned_guest_needs_stays_unless_it_must_be_demoted(role, next_role, nodes):
     db = Database(INFINITY, -1)
     db.work.has_kept_resources = True
-    db.b.kept_on, db.b.role, db.b.next_role = db.b.assigned, role, next_role
+    db.b.kept_on = db.b.assigned
+    db.b.role = role
+    db.b.next_role = next_role
     assert db.promote() == nodes
 
 
@@ -353,14 +367,16 @@ def test_pinned_guests_do_not_raise_the_limit_of_promoted_instances():
     db = Database(5, 6, 7)
     db.work.has_kept_resources = True
     for instance in db.instances:
-        instance.kept_on, instance.role = instance.assigned, Role.PROMOTED
+        instance.kept_on = instance.assigned
+        instance.role = Role.PROMOTED
     assert db.promote() == "c"
 
 
 @pytest.mark.parametrize("is_shown", [False, True])
 def test_promotion_scores_are_listed_only_on_request(is_shown: bool):
     db = Database(5)
-    db.work.show_scores, db.c.assigned = is_shown, None
+    db.work.show_scores = is_shown
+    db.c.assigned = None
     db.promote()
     lines = ["on a: 5", "on b: -1", "(inactive): -INFINITY"] * is_shown
     assert [line.partition(" score ")[2] for line in db.work.score_lines] == lines
@@ -404,7 +420,9 @@ def test_scores_of_the_clone_do_not_come_back_to_it_through_a_colocation_loop():
 def test_unmanaged_instance_that_is_not_planned_as_primary_does_not_take_the_place_of_one():
     for role in (Role.UNKNOWN, Role.UNPROMOTED):
         db = Database(1, 50)
-        db.a.managed, db.a.role, db.a.next_role = False, Role.PROMOTED, role
+        db.a.managed = False
+        db.a.role = Role.PROMOTED
+        db.a.next_role = role
         assert db.promote() == "b"
 
 
@@ -417,7 +435,8 @@ def test_instance_that_is_not_allowed_on_its_node_does_not_add_to_the_scores_of_
 
 def test_primary_that_no_pinned_guest_needs_is_demoted_for_a_negative_score():
     db = Database(-1)
-    db.work.has_kept_resources, db.a.role = True, Role.PROMOTED
+    db.work.has_kept_resources = True
+    db.a.role = Role.PROMOTED
     assert db.promote() == ""
 
 

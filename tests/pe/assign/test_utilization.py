@@ -53,8 +53,10 @@ def test_room_is_wanted_for_all_that_must_be_together():
 
 def test_where_nothing_can_hold_all_the_roomiest_node_takes_what_it_can():
     work = spacious("a b", a=1, b=2)
-    first, second = add_primitive(work, "x"), add_primitive(work, "y")
-    first.utilization, second.utilization = {"cpu": 1}, {"cpu": 2}
+    first = add_primitive(work, "x")
+    second = add_primitive(work, "y")
+    first.utilization = {"cpu": 1}
+    second.utilization = {"cpu": 2}
     colocate(second, first)
     assign(work, first)
     assert place_of(first) == "b"
@@ -62,7 +64,8 @@ def test_where_nothing_can_hold_all_the_roomiest_node_takes_what_it_can():
 
 def test_where_capacity_counts_those_that_wish_more_are_served_first():
     work = spacious("a", a=1)
-    first, second = add_primitive(work, "x"), add_primitive(work, "y", "a=10")
+    first = add_primitive(work, "x")
+    second = add_primitive(work, "y", "a=10")
     first.utilization = second.utilization = {"cpu": 1}
     assign_all(work)
     assert (place_of(first), place_of(second)) == (None, "a")
@@ -70,7 +73,8 @@ def test_where_capacity_counts_those_that_wish_more_are_served_first():
 
 def test_capacities_and_uses_are_told_on_demand():
     work = spacious("a", a=2)
-    work.show_scores, work.show_utilization = False, True
+    work.show_scores = False
+    work.show_utilization = True
     rsc = add_primitive(work, "x")
     rsc.utilization = {"cpu": 1}
     assign_all(work)

@@ -43,7 +43,8 @@ def document(
     tickets: str = "",
 ) -> Cib:
     """Return a document; *attributes* and *histories* (resources that run) are by node."""
-    attributes, histories = attributes or {}, histories or {}
+    attributes = attributes or {}
+    histories = histories or {}
     nodes = states = ""
     for number, name in enumerate("abc", 1):
         nodes += (

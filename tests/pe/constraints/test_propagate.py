@@ -43,7 +43,8 @@ def work() -> WorkingSet:
 
 def settled(work: WorkingSet, kind: int, change: Change) -> tuple[Action, Action]:
     """Return x's stop and y's start, both optional and runnable, changed and settled."""
-    x, y = add_primitive(work, "x", active="a"), add_primitive(work, "y", active="a")
+    x = add_primitive(work, "x", active="a")
+    y = add_primitive(work, "y", active="a")
     first = ensure_action(work, x, "stop", work.nodes[0], required=False)
     then = ensure_action(work, y, "start", work.nodes[0], required=False)
     change(first, then)
@@ -209,6 +210,7 @@ def test_a_stop_that_cannot_be_of_a_blocked_resource_blocks_what_follows(work: W
     def stuck(first: Action, then: Action) -> None:
         forbid_first(first, then)
         assert first.rsc is not None
-        first.rsc.managed, first.rsc.blocked = False, True
+        first.rsc.managed = False
+        first.rsc.blocked = True
 
     assert not settled(work, FIRST_IMPLIES_THEN, stuck)[1].flags & RUNNABLE

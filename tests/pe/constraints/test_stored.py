@@ -8,8 +8,10 @@ from ..assign.build import add_group, add_primitive, cluster
 
 def stored(first: bool, then: bool, tasks: tuple[str, str]) -> list[tuple[str, str, int]]:
     work = cluster("a")
-    x, y = add_primitive(work, "x"), add_primitive(work, "y")
-    x.allow_migrate, y.allow_migrate = first, then
+    x = add_primitive(work, "x")
+    y = add_primitive(work, "y")
+    x.allow_migrate = first
+    y.allow_migrate = then
     order(work, x, tasks[0], y, tasks[1], ORDERED | FIRST_IMPLIES_THEN)
     return [(o.first_task, o.then_task, o.kind) for o in work.orderings[1:]]
 

@@ -127,7 +127,8 @@ def _sequence_violations(scenario: Scenario, transition: Transition) -> Iterator
         return [a for a in changes if a.task == task and a.resource in scenario.members_of(id)]
 
     for first, first_task, then, then_task in _orders(scenario):
-        one, other = scenario.service_of(first), scenario.service_of(then)
+        one = scenario.service_of(first)
+        other = scenario.service_of(then)
         is_interleaved = "interleave" in one.meta + other.meta
         is_per_node = one.is_clone and other.is_clone and (one is other or is_interleaved)
         # Nothing waits for an instance of a cloned group of which only some members can start.

@@ -11,7 +11,9 @@ from lxml import etree
 from pcsx.cib.document import Cib
 from tests.pe import small
 
-ANY, PROMOTED, UNPROMOTED = "", "Promoted", "Unpromoted"
+ANY = ""
+PROMOTED = "Promoted"
+UNPROMOTED = "Unpromoted"
 
 
 @dataclass
@@ -74,7 +76,8 @@ def draw(seed: int) -> Scenario:
 
 
 def _draw_service(chance: Random, id: str, node_count: int) -> Service:
-    is_group, is_clone = chance.random() < 0.35, chance.random() < 0.35
+    is_group = chance.random() < 0.35
+    is_clone = chance.random() < 0.35
     is_promotable = is_clone and chance.random() < 0.5
     members = [f"{id}{letter}" for letter in "abc"[: chance.randint(2, 3) if is_group else 1]]
     meta = [f"resource-stickiness={chance.choice((0, 1, 100, 'INFINITY'))}"]
@@ -111,8 +114,10 @@ def _element(tag: str, inner: str = "", **attributes: object) -> str:
 
 
 def _add_location(chance: Random, scenario: Scenario, id: str) -> None:
-    service, node = chance.choice(scenario.services), chance.choice(scenario.nodes)
-    name, score = _draw_name(chance, service), chance.choice(("-INFINITY", "INFINITY", "50"))
+    service = chance.choice(scenario.services)
+    node = chance.choice(scenario.nodes)
+    name = _draw_name(chance, service)
+    score = chance.choice(("-INFINITY", "INFINITY", "50"))
     role = PROMOTED if _draw_role(chance, service) == PROMOTED else ANY
     scenario.constraints.append(
         _element("rsc_location", id=id, rsc=name, node=node, score=score, role=role)
@@ -124,8 +129,10 @@ def _add_location(chance: Random, scenario: Scenario, id: str) -> None:
 def _add_colocation(chance: Random, scenario: Scenario, id: str) -> None:
     primary, dependent = _draw_ascending(chance, scenario, 2)
     score = chance.choice(("INFINITY", "INFINITY", "-INFINITY", "-INFINITY", "100", "-100"))
-    rsc, role = _draw_name(chance, dependent), _draw_role(chance, dependent)
-    with_rsc, with_role = _draw_name(chance, primary), _draw_role(chance, primary)
+    rsc = _draw_name(chance, dependent)
+    role = _draw_role(chance, dependent)
+    with_rsc = _draw_name(chance, primary)
+    with_role = _draw_role(chance, primary)
     role = ANY if role == UNPROMOTED else role
     scenario.constraints.append(
         _element(

@@ -80,7 +80,8 @@ def main():
     folder.mkdir(exist_ok=True)
     differ = 0
     for name, line in COMMANDS.items():
-        text, path = run(node, line), folder / f"{name}.txt"
+        text = run(node, line)
+        path = folder / f"{name}.txt"
         if verb == "record":
             path.write_text(text)
         elif text != (want := path.read_text()):

@@ -8,7 +8,9 @@ import hmac
 import sys
 from importlib.machinery import PathFinder
 
-_md5, _hmac_digest, _hmac_init = hashlib.md5, hmac.digest, hmac.HMAC.__init__
+_md5 = hashlib.md5
+_hmac_digest = hmac.digest
+_hmac_init = hmac.HMAC.__init__
 
 
 def _refuse(*_arguments, **_options):

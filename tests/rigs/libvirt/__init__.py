@@ -27,7 +27,8 @@ class FakeLibvirt:
     """Hosts whose state is in *directory*. Agents need `bin` at the beginning of their PATH."""
 
     def __init__(self, directory: Path, *, with_processes: bool = False) -> None:
-        self.directory, self.bin = directory, directory / "bin"
+        self.directory = directory
+        self.bin = directory / "bin"
         self.bin.mkdir(parents=True, exist_ok=True)
         (directory / "hooks").mkdir(exist_ok=True)
         (directory / "events").touch()

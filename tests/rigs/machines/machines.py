@@ -104,7 +104,8 @@ def kernel():
 def start(node):
     with open(DIR / "rig.json") as f:
         rig = json.load(f)
-    number, home = int(node.removeprefix("n")), DIR / node
+    number = int(node.removeprefix("n"))
+    home = DIR / node
     home.mkdir(exist_ok=True)
     tap = f"tap{number}"
     sh(
@@ -112,7 +113,9 @@ def start(node):
         f"master br0 up"
     )
     if rig["image"]:
-        root, init, access = home / "root", "/rig-init", "rw"
+        root = home / "root"
+        init = "/rig-init"
+        access = "rw"
         if not root.is_mount():
             for name in ("root", "written", "work"):
                 (home / name).mkdir(exist_ok=True)
@@ -121,7 +124,9 @@ def start(node):
                 f"lowerdir={rig['image']},upperdir={home}/written,workdir={home}/work {root}"
             )
     else:
-        root, init, access = "/", HERE / "quick-init.sh", "ro"
+        root = "/"
+        init = HERE / "quick-init.sh"
+        access = "ro"
     disk = f"ubd0sc={DIR}/disk" if (DIR / "disk").exists() else ""
     # A machine's processes hand over to each other at each system call. On a busy host, that is
     # three times as fast on one processor.

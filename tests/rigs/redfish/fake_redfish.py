@@ -34,7 +34,10 @@ EVENTS = {
 
 class Bmc:
     def __init__(self, node, hook):
-        self.node, self.hook, self.power, self.lock = node, hook, "On", threading.Lock()
+        self.node = node
+        self.hook = hook
+        self.power = "On"
+        self.lock = threading.Lock()
 
     def reset(self, kind):
         event, state = EVENTS[kind]

@@ -9,7 +9,8 @@ from pcsx.ring.port import EntryKind, LogEntry
 from pcsx.ring.quorum import Voters
 from tests.ring.world import config_of
 
-ONE, TWO = config_of(1), config_of(2)
+ONE = config_of(1)
+TWO = config_of(2)
 
 
 def app(*places: tuple[int, int]) -> list[LogEntry]:

@@ -201,8 +201,10 @@ def test_answer_to_a_round_that_was_never_sent_does_not_count_later() -> None:
 
 
 def test_repeated_or_delayed_answer_does_not_replace_the_newest_one() -> None:
-    rounds, voters = Rounds(), Voters(config_of(5))
-    first, second = rounds.begin(1000), rounds.begin(1300)
+    rounds = Rounds()
+    voters = Voters(config_of(5))
+    first = rounds.begin(1000)
+    second = rounds.begin(1300)
     assert not rounds.answer(1, 2, second, 1000, voters)
     assert not rounds.answer(1, 2, second, 9000, voters)
     assert not rounds.answer(1, 2, first, 9000, voters)
@@ -211,7 +213,8 @@ def test_repeated_or_delayed_answer_does_not_replace_the_newest_one() -> None:
 
 
 def test_lease_is_four_fifths_of_the_shortest_promise_behind_its_round() -> None:
-    rounds, voters = Rounds(), Voters(config_of(5))
+    rounds = Rounds()
+    voters = Voters(config_of(5))
     first, second, third = (rounds.begin(now_ms) for now_ms in (1000, 1300, 1600))
     rounds.answer(1, 2, third, 3001, voters)
     rounds.answer(1, 4, first, 10, voters)
@@ -222,7 +225,8 @@ def test_lease_is_four_fifths_of_the_shortest_promise_behind_its_round() -> None
 
 
 def test_only_voter_confirms_each_round_once_without_an_answer() -> None:
-    rounds, voters = Rounds(lease_ms=800), Voters(config_of(1))
+    rounds = Rounds(lease_ms=800)
+    voters = Voters(config_of(1))
     rounds.begin(1000)
     assert rounds.count(1, voters) and rounds.lease_until_ms == 1800
     assert not rounds.count(1, voters)
@@ -236,7 +240,8 @@ def test_stamp_of_a_node_never_goes_back() -> None:
 
 
 def test_stamps_and_answers_of_a_restarted_node_do_not_count_in_open_rounds() -> None:
-    rounds, voters = Rounds(), Voters(config_of(5))
+    rounds = Rounds()
+    voters = Voters(config_of(5))
     rounds.stamp(2, 70)
     rounds.stamp(3, 80)
     number = rounds.begin(1000)
@@ -287,7 +292,8 @@ class Reader:
 
 
 def test_requests_are_numbered_within_the_range_of_their_boot() -> None:
-    reader, base = Reader(), Boot(1, 1).first_request
+    reader = Reader()
+    base = Boot(1, 1).first_request
     assert [reader.ask(7), reader.ask(8)] == [base + 1, base + 2]
 
 

@@ -9,7 +9,8 @@ from tests.ring.log.test_proposals import cut_off_leader
 def test_entries_of_an_older_term_are_not_committed_when_a_quorum_has_them() -> None:
     world, leader = cut_off_leader(1)
     log = world.machine(leader).log
-    committed, term = log.commit_index, log.term
+    committed = log.commit_index
+    term = log.term
     for number in range(6):  # too large for one message, so they are acknowledged in parts
         world.propose(leader, b"%d" % number * 200_000)
     world.run(100)

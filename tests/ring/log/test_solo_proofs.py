@@ -36,8 +36,11 @@ from pcsx.values import Now
 from tests.ring.world import WITNESS_CONFIG, config_of
 
 NOW = Now(1000, datetime(2026, 1, 1, tzinfo=UTC))
-TERM, LAST_INDEX, TICKET = 13, 21, 77
-MY_BOOT, PARTNER_BOOT = 400, 600
+TERM = 13
+LAST_INDEX = 21
+TICKET = 77
+MY_BOOT = 400
+PARTNER_BOOT = 600
 
 
 def cluster(*votes: int) -> RingConfig:
@@ -164,7 +167,8 @@ def test_intent_or_proof_about_another_node_or_boot_is_refused(other: tuple[int,
 @pytest.mark.parametrize("has_lost_log", [False, True])
 @pytest.mark.parametrize("boot", [PARTNER_BOOT - 1, PARTNER_BOOT, PARTNER_BOOT + 1])
 def test_later_boot_of_the_partner_voids_a_proof_or_is_one_if_it_has_no_log(boot, has_lost_log):
-    with_proof, without_proof = Survivor(), Survivor()
+    with_proof = Survivor()
+    without_proof = Survivor()
     for survivor in (with_proof, without_proof):
         survivor.meet_partner(boot, has_lost_log=has_lost_log)
     assert with_proof.accepts_proof() == (boot <= PARTNER_BOOT or has_lost_log)
@@ -230,7 +234,8 @@ def test_force_new_is_refused_on_a_damaged_log_or_in_a_running_cluster(fault: st
 def test_force_new_stops_waiting_for_the_other_nodes_and_writes_its_facts():
     survivor = Survivor(cluster(1, 1, 1))
     state = survivor.state
-    state.blocked, state.known_commit_index = True, 50
+    state.blocked = True
+    state.known_commit_index = 50
     state.promises.give(2, TERM, 9000)
     assert survivor.accepts_force_new()
     assert (state.blocked, state.known_commit_index, state.promises.until_ms) == (False, 0, 0)

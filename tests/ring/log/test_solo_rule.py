@@ -149,7 +149,8 @@ def test_a_proof_is_refused_while_a_later_boot_is_in_the_view() -> None:
 def test_a_partner_that_returns_without_its_log_proves_its_earlier_end() -> None:
     world = pair_at_rest()
     lose(world, 2)
-    world.sites[2].disk.entries, world.sites[2].disk.damage = [], Damage.AMNESIAC
+    world.sites[2].disk.entries = []
+    world.sites[2].disk.damage = Damage.AMNESIAC
     world.start(2)
     rest(world)
     assert world.leader() == 1

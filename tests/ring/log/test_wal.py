@@ -15,7 +15,9 @@ SLOT = wal.Slot(3, 0, HardState(2, 1, 5, 9))
 
 def segment(groups: list[list[bytes]], *, first: int = 2) -> tuple[bytes, list[int]]:
     """Return the bytes of one batch a group, and where each ends."""
-    data, ends, index = b"", [], first
+    data = b""
+    ends = []
+    index = first
     for number, group in enumerate(groups, 1):
         entries = []
         for payload in group:
@@ -65,7 +67,8 @@ def test_missing_sectors_in_the_last_batch_keep_earlier_batches(
     sectors = range(start // wal.SECTOR, (len(whole) - 1) // wal.SECTOR + 1)
     lost = data.draw(st.sets(st.sampled_from(sectors), min_size=1))
     for sector in lost:
-        first, last = max(start, sector * wal.SECTOR), (sector + 1) * wal.SECTOR
+        first = max(start, sector * wal.SECTOR)
+        last = (sector + 1) * wal.SECTOR
         torn[first : min(last, len(torn))] = bytes(max(0, min(last, len(torn)) - first))
     found = replayed(bytes(torn))
     before = [payload for group in groups[:-1] for payload in group]
@@ -177,7 +180,8 @@ marked = st.lists(st.tuples(payloads, st.booleans()), min_size=1, max_size=6)
 def test_the_commit_index_is_read_from_complete_batches(
     groups: list[tuple[bytes, bool]], data: st.DataObject
 ) -> None:
-    whole, ends = b"", [0]
+    whole = b""
+    ends = [0]
     for number, (payload, tells) in enumerate(groups, 1):
         records: list[wal.Record] = [LogEntry(number + 1, 2, EntryKind.APP, payload)]
         if tells:

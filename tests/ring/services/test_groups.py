@@ -3,7 +3,8 @@
 from pcsx.ring.services.groups import GroupChanged, GroupChangeReason, Groups
 from pcsx.ring.services.service_messages import Entered, Exited, Process, ServiceState
 
-A, B = Process(1, 1, 100), Process(2, 1, 200)
+A = Process(1, 1, 100)
+B = Process(2, 1, 200)
 
 
 def standing(*groups: tuple[str, Process]) -> ServiceState:

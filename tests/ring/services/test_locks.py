@@ -15,7 +15,9 @@ from pcsx.ring.services.service_messages import (
     ServiceState,
 )
 
-A, B, C = Process(1, 1, 10), Process(2, 1, 20), Process(3, 1, 30)
+A = Process(1, 1, 10)
+B = Process(2, 1, 20)
+C = Process(3, 1, 30)
 
 
 def standing(*locks: Holding, others: tuple[Holding, ...] = ()) -> ServiceState:
@@ -94,7 +96,8 @@ def test_locks_of_this_node_are_lost_with_quorum() -> None:
 
 def random_message(chance: Random) -> tuple[int, Asked | Granted | Freed | HolderEnded]:
     """Return a sender and its message, which is usually about one of its own processes."""
-    name, process = chance.choice("xy"), chance.choice((A, B, C))
+    name = chance.choice("xy")
+    process = chance.choice((A, B, C))
     sender = process.node if chance.random() < 0.8 else chance.randint(1, 3)
     kind = chance.choice((Asked, Granted, Freed, HolderEnded))
     return sender, HolderEnded(process.node) if kind is HolderEnded else kind(name, process)
@@ -102,7 +105,8 @@ def random_message(chance: Random) -> tuple[int, Asked | Granted | Freed | Holde
 
 @pytest.mark.parametrize("seed", range(5))
 def test_equal_messages_give_equal_lock_tables(seed: int) -> None:
-    chance, tables = Random(seed), [Locks(1), Locks(2)]
+    chance = Random(seed)
+    tables = [Locks(1), Locks(2)]
     holders: dict[str, Process] = {}
     tokens: dict[str, tuple[int, int]] = {}
     releases = 0
@@ -119,5 +123,6 @@ def test_equal_messages_give_equal_lock_tables(seed: int) -> None:
             elif isinstance(effect, Grant):
                 assert effect.name not in holders
                 assert effect.token > tokens.get(effect.name, (0, 0))
-                holders[effect.name], tokens[effect.name] = effect.process, effect.token
+                holders[effect.name] = effect.process
+                tokens[effect.name] = effect.token
     assert releases > 5, "the messages must get locks granted and released"

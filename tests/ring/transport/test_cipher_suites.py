@@ -101,7 +101,8 @@ def test_fips_call_without_the_noise_flag_is_dropped():
 
 
 def test_working_session_is_replaced_only_by_one_in_the_active_suite():
-    caller, called = node_in(PREPARE, 1), node_in(PREPARE, 2)
+    caller = node_in(PREPARE, 1)
+    called = node_in(PREPARE, 2)
     joined(caller, called)
     reconfigure(caller, OVERLAP)
     for now_ms in (2000, 4000, 6000):
@@ -110,7 +111,8 @@ def test_working_session_is_replaced_only_by_one_in_the_active_suite():
 
 
 def test_sessions_of_the_retired_suite_are_forgotten():
-    caller, called = node_in(PREPARE, 1), node_in(PREPARE, 2)
+    caller = node_in(PREPARE, 1)
+    called = node_in(PREPARE, 2)
     joined(caller, called)
     reconfigure(caller, OVERLAP)
     assert not caller.drop_retired_suite()
@@ -138,7 +140,9 @@ def test_direct_path_hands_over_to_the_heart_when_its_key_is_worn(monkeypatch):
 
 
 def test_cookie_admits_a_fips_call_and_has_a_key_of_its_own():
-    caller, called, gate = node_in(AFTER, 1), node_in(AFTER, 2), Gate(Random(5).randbytes)
+    caller = node_in(AFTER, 1)
+    called = node_in(AFTER, 2)
+    gate = Gate(Random(5).randbytes)
     gate.BUSY = 0
     call = caller.start_attempt(0)[0]
     assert not gate.admits(call, HERE, 0)

@@ -21,13 +21,15 @@ from pcsx.ring.transport.frames import (
 )
 from pcsx.ring.transport.packets import HEADER
 
-A, B = b"a" * 32, b"b" * 32
+A = b"a" * 32
+B = b"b" * 32
 TO_2 = DirectSession(2, Boot(2, 2), 10, 20, DirectKeys(1, A, B), True, 0, "10.0.0.2", 5450, 1200)
 TO_1 = DirectSession(1, Boot(1, 1), 20, 10, DirectKeys(1, B, A), True, 0, "10.0.0.1", 5450, 1200)
 
 
 def path_with(session: DirectSession) -> DirectPath:
-    path, first = DirectPath(), Transmit((session.node,), b"first")
+    path = DirectPath()
+    first = Transmit((session.node,), b"first")
     assert path.send(first.nodes, first.payload) == ([], [first, AskDirect()])
     path.use(DirectSessions((session,)))
     return path
@@ -44,7 +46,8 @@ def packets_of(path: DirectPath, payload: bytes = b"hello") -> list[bytes]:
 @seed(1)
 @given(st.integers(1, DIRECT_MAX) | st.integers(1160, 1176), st.randoms(use_true_random=True))
 def test_a_message_arrives_once_in_any_order_of_its_packets(size, chance):
-    payload, receiver = chance.randbytes(size), path_with(TO_1)
+    payload = chance.randbytes(size)
+    receiver = path_with(TO_1)
     packets = packets_of(path_with(TO_2), payload) * 2
     chance.shuffle(packets)
     assert max(map(len, packets)) <= TO_2.size
@@ -53,7 +56,8 @@ def test_a_message_arrives_once_in_any_order_of_its_packets(size, chance):
 
 
 def test_a_damaged_or_reflected_packet_is_dropped():
-    sender, receiver = path_with(TO_2), path_with(TO_1)
+    sender = path_with(TO_2)
+    receiver = path_with(TO_1)
     (data,) = packets_of(sender)
     for at in range(len(data)):
         assert receiver.receive(0, data[:at], 0) is None
@@ -63,7 +67,8 @@ def test_a_damaged_or_reflected_packet_is_dropped():
 
 
 def test_another_link_keeps_the_replay_window_and_an_ended_session_opens_nothing():
-    sender, receiver = path_with(TO_2), path_with(TO_1)
+    sender = path_with(TO_2)
+    receiver = path_with(TO_1)
     first, second = packets_of(sender) + packets_of(sender)
     assert receiver.receive(0, first, 0) is not None
     receiver.use(DirectSessions((replace(TO_1, link=1),)))
@@ -82,7 +87,8 @@ def test_no_nonce_repeats_if_a_session_is_reported_anew():
 
 
 def test_the_heart_gets_large_messages_and_those_for_nodes_that_do_not_read_the_path():
-    sender, large = path_with(TO_2), bytes(DIRECT_MAX + 1)
+    sender = path_with(TO_2)
+    large = bytes(DIRECT_MAX + 1)
     assert sender.send((2,), large) == ([], [Transmit((2,), large)])
     assert sender.send((2, 3), b"x")[1] == [Transmit((3,), b"x")]
     sender.use(DirectSessions((replace(TO_2, is_read=False),)))

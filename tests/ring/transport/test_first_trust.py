@@ -30,14 +30,16 @@ def ends(
     theirs: bytes | None = KEY,
 ) -> tuple[TrustChannel, TrustChannel]:
     chance = random.Random(seed)
-    a, b = chance.randbytes(32), chance.randbytes(32)
+    a = chance.randbytes(32)
+    b = chance.randbytes(32)
     opener = TrustChannel(opener=True, identity=a, shared=ours, entropy=chance.randbytes, way=way)
     other = TrustChannel(opener=False, identity=b, shared=theirs, entropy=chance.randbytes)
     return opener, other
 
 
 def talk(opener: TrustChannel, other: TrustChannel) -> None:
-    to_other, to_opener = [opener.start()], []
+    to_other = [opener.start()]
+    to_opener = []
     while to_other or to_opener:
         if to_other:
             to_opener += other.take(to_other.pop(0))[0]

@@ -44,7 +44,8 @@ from tests.ring.network import PSK, Network, now_at, ring_of, secret_of, with_op
 
 def settled(count: int, **options: Any) -> Network:
     """Return a network of *count* nodes that have all found one another."""
-    links, profile = options.pop("links", 1), options.pop("profile", "standard")
+    links = options.pop("links", 1)
+    profile = options.pop("profile", "standard")
     network = Network(ring_of(count, links=links, profile=profile), **options)
     network.run(3000)
     for node in network.sites:
@@ -208,7 +209,8 @@ def test_a_death_notice_ends_only_its_own_boot_at_once() -> None:
     ]
     network.boot(2, 2)
     network.run(500)
-    network.sites[2].notices, now = dead.notices, network.sites[2]
+    network.sites[2].notices = dead.notices
+    now = network.sites[2]
     now.alive = False
     network.send_will(2)
     now.alive = True
@@ -276,7 +278,8 @@ def test_foreign_panic_notice_is_ignored() -> None:
     for will in notices.notices:
         to = network.where[will.addresses[0]][0]
         other = Boot(boot.counter + 1, boot.nonce)
-        key, session = panic_key(will.key), will.session
+        key = panic_key(will.key)
+        session = will.session
         for forged in (
             seal_panic_notice(key=key, session=session, boot=other),
             seal_panic_notice(key=key, session=session ^ 1, boot=boot),
@@ -687,7 +690,8 @@ def test_without_the_key_there_is_no_session() -> None:
 
 def test_new_cluster_key_loses_no_heartbeat() -> None:
     network = settled(3)
-    old, new = bytes(range(32)), bytes(range(32, 64))
+    old = bytes(range(32))
+    new = bytes(range(32, 64))
     forget(network)
     for psks in ((old, new), (new, old), (new,)):
         for node in network.sites:

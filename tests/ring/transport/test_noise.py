@@ -27,10 +27,8 @@ def end_of(vector, side):
     def given(name):
         return bytes.fromhex(vector.get(f"{side}_{name}", ""))
 
-    static, curve = (
-        given("static"),
-        P256KeyPair if "P256" in vector["protocol_name"] else X25519KeyPair,
-    )
+    static = given("static")
+    curve = P256KeyPair if "P256" in vector["protocol_name"] else X25519KeyPair
     return Handshake(
         vector["protocol_name"],
         initiator=side == "init",
@@ -52,7 +50,8 @@ def test_every_vector_is_reproduced_byte_for_byte():
 def xchacha(key):
     """Return XChaCha20-Poly1305 for nonces that begin with 16 zeros, as in snow's vectors."""
     block = Cipher(algorithms.ChaCha20(key, bytes(16)), None).encryptor().update(bytes(64))
-    words, constants = struct.unpack("<4I", block[:16]), struct.unpack("<4I", b"expand 32-byte k")
+    words = struct.unpack("<4I", block[:16])
+    constants = struct.unpack("<4I", b"expand 32-byte k")
     head = [(word - constant) % 2**32 for word, constant in zip(words, constants, strict=True)]
     return ChaCha20Poly1305(struct.pack("<4I", *head) + block[48:])
 
@@ -69,10 +68,12 @@ def test_snows_p256_vectors_are_reproduced(monkeypatch):
 
 def check_vectors(vectors):
     for vector in vectors:
-        ends, ciphers = [end_of(vector, "init"), end_of(vector, "resp")], []
+        ends = [end_of(vector, "init"), end_of(vector, "resp")]
+        ciphers = []
         for turn, message in enumerate(vector["messages"]):
             payload, sealed = (bytes.fromhex(message[part]) for part in ("payload", "ciphertext"))
-            writer, reader = turn % 2, 1 - turn % 2
+            writer = turn % 2
+            reader = 1 - turn % 2
             if ciphers:
                 got = ciphers[writer][0].encrypt(payload), ciphers[reader][1].decrypt(sealed)
             else:
@@ -124,7 +125,9 @@ def test_fips_suite_sends_the_same_bytes_as_dissononce(pattern):
 def test_both_ends_replace_a_gcm_key_after_its_limit(monkeypatch):
     monkeypatch.setattr(noise, "GCM_REKEY_MESSAGES", 3)
     initiator, responder = complete_fips_handshake("XX")
-    sending, receiving, keys = initiator.split()[0], responder.split()[1], []
+    sending = initiator.split()[0]
+    receiving = responder.split()[1]
+    keys = []
     for _ in range(7):
         keys.append(sending.key)
         with pytest.raises(BadMessage):

@@ -14,7 +14,8 @@ from pcsx.ring.transport.seal import PACKET_CIPHERS, WINDOW, SealedChannel
 
 
 def pair(cipher: int = 1) -> tuple[SealedChannel, SealedChannel]:
-    there, back = PACKET_CIPHERS[cipher](bytes(32)), PACKET_CIPHERS[cipher](bytes([1]) * 32)
+    there = PACKET_CIPHERS[cipher](bytes(32))
+    back = PACKET_CIPHERS[cipher](bytes([1]) * 32)
     common = {
         "boot": Boot(1, 2),
         "seq": 1,

@@ -118,8 +118,10 @@ def test_a_pair_agrees_on_a_suite_that_both_have(
 
 
 def test_peer_with_the_previous_key_is_called_with_that_key() -> None:
-    old, new = b"o" * 32, b"n" * 32
-    one, two = association(1, psk=new), association(2, psk=old)
+    old = b"o" * 32
+    new = b"n" * 32
+    one = association(1, psk=new)
+    two = association(2, psk=old)
     one.local = replace(one.local, psks=(new, old))
     with pytest.raises(Dropped, match="mac"):
         two.answer(call := one.start_attempt(0)[0], header(call), 0)
@@ -137,7 +139,8 @@ def test_peer_with_the_previous_key_is_called_with_that_key() -> None:
 
 
 def test_caller_renews_its_session_after_its_key_changed() -> None:
-    one, two = association(1), association(2)
+    one = association(1)
+    two = association(2)
     former = one.local.identity
     coming = secret_of(9)
     one.local = replace(one.local, identity=coming, others=(former,))
@@ -152,8 +155,10 @@ def test_caller_renews_its_session_after_its_key_changed() -> None:
 
 
 def test_a_peer_is_called_at_once_with_the_key_by_which_it_asks() -> None:
-    one, two = association(1), association(2)
-    former, new = one.local.identity, public_of(secret_of(9))
+    one = association(1)
+    two = association(2)
+    former = one.local.identity
+    new = public_of(secret_of(9))
     one.local = replace(one.local, identity=secret_of(9), others=(former,))
     assert one.on_request(two.start_attempt(0)[0], 0, silent=True)
     joined(one, two)
@@ -167,7 +172,8 @@ def test_a_peer_is_called_at_once_with_the_key_by_which_it_asks() -> None:
 
 
 def test_a_call_from_before_the_session_holds_up_no_new_one() -> None:
-    one, two = association(1), association(2)
+    one = association(1)
+    two = association(2)
     one.start_attempt(0)
     joined(one, two)
     assert one.on_request(two.start_attempt(10)[0], 10, silent=True)
@@ -200,7 +206,8 @@ def met(one: Association, two: Association) -> tuple[str, str]:
 
 
 def test_old_and_new_programs_share_a_session_at_a_common_level() -> None:
-    one, two = association(1, level=1, features=(1, 1)), association(2, level=1, features=(1, 2))
+    one = association(1, level=1, features=(1, 1))
+    two = association(2, level=1, features=(1, 2))
     assert met(one, two) == ("", "")
     assert one.offer is not None and one.offer.features == (1, 2)
     assert two.offer is not None and two.offer.features == (1, 1)
@@ -246,7 +253,8 @@ def test_outdated_node_refuses_no_peer() -> None:
 
 
 def test_the_called_side_uses_a_session_only_once_the_caller_has() -> None:
-    one, two = association(1), association(2)
+    one = association(1)
+    two = association(2)
     _, there = joined(one, two)
     assert two.current is None
     assert two.confirm(there, 5)
@@ -254,7 +262,8 @@ def test_the_called_side_uses_a_session_only_once_the_caller_has() -> None:
 
 
 def test_a_call_is_answered_once() -> None:
-    one, two = association(1), association(2)
+    one = association(1)
+    two = association(2)
     call = one.start_attempt(0)[0]
     two.answer(call, header(call), 0)
     with pytest.raises(Dropped, match="replay"):
@@ -262,7 +271,8 @@ def test_a_call_is_answered_once() -> None:
 
 
 def test_every_flipped_byte_of_a_call_and_of_an_answer_is_noticed() -> None:
-    one, two = association(1), association(2)
+    one = association(1)
+    two = association(2)
     call = one.start_attempt(0)[0]
     for at in range(16, len(call) - 16):
         bad = bytearray(call)
@@ -281,7 +291,8 @@ def test_every_flipped_byte_of_a_call_and_of_an_answer_is_noticed() -> None:
 
 
 def test_the_key_of_the_cluster_alone_makes_no_session() -> None:
-    one, two = association(1), association(2)
+    one = association(1)
+    two = association(2)
     thief = association(1)
     object.__setattr__(thief.local, "identity", secret_of(9))
     call = thief.start_attempt(0)[0]
@@ -291,7 +302,8 @@ def test_the_key_of_the_cluster_alone_makes_no_session() -> None:
 
 
 def test_a_caller_in_a_flood_gets_in_with_a_cookie_and_only_from_its_address() -> None:
-    one, two = association(1), association(2)
+    one = association(1)
+    two = association(2)
     gate = Gate(Random(5).randbytes)
     call = one.start_attempt(0)[0]
     for _ in range(Gate.BUSY):
@@ -339,8 +351,10 @@ def _no_chance(_size: int) -> bytes:
 
 
 def test_no_product_is_computed_before_the_clusters_key_is_proved(monkeypatch) -> None:
-    one, two = association(1), association(2)
-    call, ask = one.start_attempt(0)[0], two.start_attempt(0)[0]
+    one = association(1)
+    two = association(2)
+    call = one.start_attempt(0)[0]
+    ask = two.start_attempt(0)[0]
     answer = two.answer(call, header(call), 0).packet
     attempt = one._directory[header(answer).session]
     assert isinstance(attempt, Attempt)
@@ -375,7 +389,8 @@ def established(one: Association, two: Association) -> tuple[SealedChannel, Seal
 
 
 def test_only_the_caller_renews_old_or_worn_sessions() -> None:
-    one, two = association(1), association(2)
+    one = association(1)
+    two = association(2)
     here, there = established(one, two)
     assert not one.needs_handshake(REKEY_MS, silent=False)
     assert one.needs_handshake(REKEY_MS + OVERLAP_MS + 1, silent=False)
@@ -391,7 +406,8 @@ def test_only_the_caller_renews_old_or_worn_sessions() -> None:
 
 
 def test_a_session_that_was_replaced_opens_for_ten_seconds_more() -> None:
-    one, two = association(1), association(2)
+    one = association(1)
+    two = association(2)
     old, _ = established(one, two)
     call = one.start_attempt(5000)[0]
     answer = two.answer(call, header(call), 5000)
@@ -406,7 +422,8 @@ def test_a_session_that_was_replaced_opens_for_ten_seconds_more() -> None:
 
 
 def test_replaced_sessions_do_not_pile_up() -> None:
-    one, two = association(1), association(2)
+    one = association(1)
+    two = association(2)
     sessions = [established(one, two) for _ in range(30)]
     for end, made in zip((one, two), zip(*sessions, strict=True), strict=True):
         assert end.channels == (made[-1], *made[-1 - OLDER_MAX : -1])
@@ -422,7 +439,8 @@ def test_no_counter_is_used_beyond_its_last() -> None:
 
 
 def test_a_session_that_is_not_renewed_expires_on_both_ends() -> None:
-    one, two = association(1), association(2)
+    one = association(1)
+    two = association(2)
     here, there = established(one, two)
     packet = here.seal(BEAT, b"late")
     for end, channel in ((one, here), (two, there)):

@@ -6,7 +6,8 @@ from pcsx.ring.view.damping import HOLD_MS, HOLD_MS_MAX, WINDOW_MS, Damping
 
 
 def lost(times: int, *, every_ms: int = 10_000) -> tuple[Damping, int]:
-    damping, now_ms = Damping(), 0
+    damping = Damping()
+    now_ms = 0
     for _ in range(times):
         now_ms += every_ms
         damping.lost(2, now_ms)

@@ -23,7 +23,8 @@ def test_a_report_from_outside_displaces_a_member_only_when_no_view_can_be_forme
     peers = Peers(1, Boot(1, 1), ring_of(3), lambda _text: None)
     for node in (2, 3):
         peers.take(PeerState(node, Reach.UP, ReachReason.HEARD, Boot(1, node), 0))
-    peers.inside, down_ms = (1, 3), peers.config.timers.down_ms
+    down_ms = peers.config.timers.down_ms
+    peers.inside = (1, 3)
     peers.joins[2] = Join(1, NO_VIEW, 1, (2,), (3,), (), LogState(1, 1, 1, 1, False, False, False))
     assert peers.group(now_at(0), down_ms - 1) == (1, 2, 3)
     assert peers.group(now_at(0), down_ms) == (1, 2)

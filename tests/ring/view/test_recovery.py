@@ -9,7 +9,8 @@ from pcsx.ring.messages import NO_VIEW, Copy, Cut, Flush
 from pcsx.ring.port import ViewId
 from pcsx.ring.view.recovery import copies_of, cuts_of
 
-NEW, OLD = ViewId(9, 1), ViewId(4, 1)
+NEW = ViewId(9, 1)
+OLD = ViewId(4, 1)
 
 
 def flush(upto: int, *have: tuple[int, int], stable: int = 0, old: ViewId = OLD) -> Flush:

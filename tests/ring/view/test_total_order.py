@@ -214,7 +214,8 @@ def test_many_large_messages_are_sent_in_pieces_that_a_packet_can_hold() -> None
 def test_messages_are_batched_while_more_events_are_queued():
     for me, kind in ((1, Ordered), (2, Data)):
         party = Party()
-        order, out = party.orders[me], party.outs[me]
+        order = party.orders[me]
+        out = party.outs[me]
         out.batching = True
         for number in range(5):
             order.multicast(b"%d" % number, safe=False, now_ms=7)
@@ -231,7 +232,8 @@ def test_messages_are_batched_while_more_events_are_queued():
 
 def test_single_messages_are_sent_at_once_and_many_are_batched():
     party = Party()
-    order, placed = party.orders[1], 0
+    order = party.orders[1]
+    placed = 0
 
     def fanned_out(count: int) -> int:
         nonlocal placed
@@ -276,7 +278,8 @@ def test_the_coordinator_delivers_its_own_message_at_once():
 
 def test_many_messages_are_acknowledged_at_once_and_few_later():
     party = Party()
-    member, place = party.orders[2], 1
+    member = party.orders[2]
+    place = 1
 
     def acknowledged(count: int) -> list[int]:
         nonlocal place
@@ -296,7 +299,8 @@ def test_many_messages_are_acknowledged_at_once_and_few_later():
 
 def test_missing_ranges_are_requested_together():
     party = Party()
-    member, last = party.orders[2], 2 * (NACK_RANGES + 3)
+    member = party.orders[2]
+    last = 2 * (NACK_RANGES + 3)
 
     def hear(place: int, now_ms: int) -> None:
         member.on_ordered(place, 0, ((1, place, False, b"x"),), now_ms)
@@ -404,7 +408,9 @@ def test_a_safe_message_waits_for_no_busy_sender():
 
 
 def test_members_that_answer_each_other_are_seldom_kept_waiting():
-    party, waits, now_ms = Party(readers=_some), [], 10
+    party = Party(readers=_some)
+    waits = []
+    now_ms = 10
     order = party.orders[1]
     for turn in range(4000):
         sender, reader = (2, 3) if turn % 2 else (3, 2)
@@ -458,7 +464,8 @@ def test_all_deliver_the_same_order_whoever_reads(seed: int) -> None:
 @pytest.mark.parametrize("seed", range(6))
 def test_messages_without_a_gap_are_handled_as_all_others(seed: int, monkeypatch) -> None:
     def story():
-        party, chance = Party(loss=0.05 * (seed % 3), seed=seed, readers=_some), Random(seed)
+        party = Party(loss=0.05 * (seed % 3), seed=seed, readers=_some)
+        chance = Random(seed)
         for number in range(600):
             text = b"%d:%d" % (chance.randint(1, 3), number)
             party.multicast(chance.randint(1, 3), text, safe=chance.random() < 0.03)

@@ -62,7 +62,8 @@ def test_a_bad_setup_is_refused_and_writes_nothing(
 def test_the_difference_of_two_files_is_pushed_onto_what_others_changed(
     shell: Shell, tmp_path: Path
 ) -> None:
-    original, work = tmp_path / "original.xml", tmp_path / "work.xml"
+    original = tmp_path / "original.xml"
+    work = tmp_path / "work.xml"
     shell.must(f"cluster cib {original}", f"cluster cib {work}")
     assert shell.bare("-f", str(work), "property", "set", "batch-limit=3").status == 0
     shell.must("node standby n1", f"cluster cib-push {work} diff-against={original}")
@@ -83,7 +84,8 @@ def test_a_section_is_cut_out(shell: Shell) -> None:
 
 
 def test_a_section_that_was_cut_out_is_pushed_alone(shell: Shell, tmp_path: Path) -> None:
-    work, whole = tmp_path / "resources.xml", tmp_path / "whole.xml"
+    work = tmp_path / "resources.xml"
+    whole = tmp_path / "whole.xml"
     primitive = b'<primitive id="%s" class="ocf" provider="test" type="Stateful"/>'
     held = EMPTY.replace(b"<resources/>", b"<resources><!--mine-->" + primitive % b"a")
     shell.path.write_bytes(held.replace(b"<constraints", b"</resources><constraints"))

@@ -14,7 +14,8 @@ class Scripted(coming_up.ComingUp):
 
     def __init__(self, *states: tuple[int, list[str]], wait_s: float = 60) -> None:
         super().__init__(Run([]), ["web"])
-        self.states, self._wait_s = [states[0], states[0], *states], wait_s
+        self.states = [states[0], states[0], *states]
+        self._wait_s = wait_s
 
     def _poll(self) -> bool:
         self._fail_count, self.missing = self.states.pop(0) if self.states[1:] else self.states[0]

@@ -15,7 +15,8 @@ from tests.shell.commands.test_recipes import ADDRESSES, DEBIAN, surveyed
 
 NFS = "nfs ip=192.0.2.82 device=/dev/sdb directory=/srv/files"
 DRBD = "drbd-db resource=r0 device=/dev/drbd0 directory=/srv/crm ip=192.0.2.83 unit="
-POSTGRESQL, CONF = f"{DRBD}postgresql@17-main", "/etc/postgresql/17/main/postgresql.conf"
+POSTGRESQL = f"{DRBD}postgresql@17-main"
+CONF = "/etc/postgresql/17/main/postgresql.conf"
 HANDLERS = """<section name="handlers">
 <option name="fence-peer" value="/usr/lib/drbd/crm-fence-peer.sh -t 600 2>&1 </dev/null"/>
 <option name="after-resync-target" value="/usr/lib/drbd/crm-unfence-peer.sh"/></section>"""
@@ -89,7 +90,8 @@ def test_the_mirror_keeps_to_its_two_nodes_and_the_third_needs_nothing():
     assert text.count("rule -inf: #uname ne n1 and #uname ne n2\n") == 2
 
 
-ENABLED, UMBRELLA = "UnitFileState=enabled", "ExecStart={ path=/bin/true ; argv[]=/bin/true }"
+ENABLED = "UnitFileState=enabled"
+UMBRELLA = "ExecStart={ path=/bin/true ; argv[]=/bin/true }"
 LOCAL = "data_directory = '/srv/crm2'\nlisten_addresses = '*'"
 FAULTS = [
     (NFS, {"exportfs": None}, "apt install nfs-kernel-server"),

@@ -101,9 +101,12 @@ class Desk:
     wait_s = None
 
     def __init__(self, shell: Shell, **given: Any) -> None:
-        self.cib, self.given, self.source = (lambda: shell.cib), given, self
+        self.cib = lambda: shell.cib
+        self.given = given
+        self.source = self
         self.asked: list[Any] = []
-        self.printed, self.is_live = "", True
+        self.printed = ""
+        self.is_live = True
 
     def call(self, request: Any) -> dict[str, Any]:
         self.asked.append(request)

@@ -51,7 +51,8 @@ def test_stray_word_after_a_meta_attribute_gets_a_warning(shell: Shell):
 
 def test_show_omits_the_health_checker_and_its_output_loads_unchanged(shell: Shell, tmp_path):
     shell.must(RESOURCES[0], "resource check add a link:eth0")
-    before, file = shell.cib, tmp_path / "shown.crm"
+    before = shell.cib
+    file = tmp_path / "shown.crm"
     file.write_text(shell("configure show").out)
     assert "checker" not in file.read_text() and "link:eth0" in file.read_text()
     shell.must(f"configure load replace {file}")

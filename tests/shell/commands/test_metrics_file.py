@@ -6,7 +6,8 @@ from pcsx.shell.commands.metrics import _write
 
 
 def test_no_link_in_the_directory_is_followed(tmp_path):
-    private, place = tmp_path / "private", tmp_path / "collector"
+    private = tmp_path / "private"
+    place = tmp_path / "collector"
     private.touch(0o600)
     place.mkdir()
     for name in ("pcsx.prom", ".pcsx.prom.new"):

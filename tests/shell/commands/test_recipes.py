@@ -20,7 +20,8 @@ from tests.shell.support import Shell
 
 DEBIAN = {"/etc/os-release": "ID=debian"}
 ADDRESSES = [{"ifname": "eth0", "addr_info": [{"local": "192.0.2.1", "prefixlen": 24}]}]
-DATA, ETC = "/var/lib/postgresql/17/main", "/etc/postgresql/17/main"
+DATA = "/var/lib/postgresql/17/main"
+ETC = "/etc/postgresql/17/main"
 POSTGRESQL = DEBIAN | {
     ETC: "",
     f"{ETC}/postgresql.conf": (
@@ -120,7 +121,8 @@ def test_unit_is_unknown_if_systemd_does_not_answer():
 
 
 def test_long_answer_arrives_whole_or_not_at_all(tmp_path):
-    path, node = tmp_path / "long.conf", local_facts()
+    path = tmp_path / "long.conf"
+    node = local_facts()
     path.write_text("".join(f"setting-{number} = a value\n" for number in range(5000)))
     assert len(node.lines(str(path))) == 5000
     path.write_text("a\n" * 600_000)

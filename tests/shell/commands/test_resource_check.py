@@ -123,7 +123,8 @@ def test_the_clone_is_kept_while_checks_need_it(web: Shell):
 def test_an_export_has_the_checks(web: Shell, format: str, tmp_path: Path):
     web.must(f"resource check add web {URL}", "resource check add vip ping:fe80::1%eth0")
     assert web("resource check add web --", "sh", "-c", "test \"$A\" = 'b\\c' # d").status == 0
-    before, file = texts(web), tmp_path / f"export.{format}"
+    before = texts(web)
+    file = tmp_path / f"export.{format}"
     web.must(f"config save {file}")
     assert "check" not in web(f"apply {file} --prune --dry-run").out
     web.must("resource delete service", f"apply {file}")

@@ -76,7 +76,8 @@ def test_active_active_runs_everywhere_and_keeps_the_addresses_apart(shell: Shel
     paper = Paper(shell, 3, "www")
     run = "active-active service=www addresses=192.0.2.81,192.0.2.82"
     before = paper.begin(run)
-    first, second = before["www-ip1"], before["www-ip2"]
+    first = before["www-ip1"]
+    second = before["www-ip2"]
     assert before["www-everywhere"] == "n1 n2 n3" and first != second
     after = paper.lose(first)
     assert after["www-ip2"] == second and after["www-ip1"] not in (first, second, "")
@@ -88,7 +89,8 @@ def test_active_active_runs_everywhere_and_keeps_the_addresses_apart(shell: Shel
 def test_free_nodes_take_over_and_repaired_ones_become_free(shell: Shell, shape: str, nodes: int):
     paper = Paper(shell, nodes, "shop", "wiki", "mail")
     chance = Random(nodes)
-    now, away = paper.begin(f"{shape} services=shop,wiki,mail"), []
+    now = paper.begin(f"{shape} services=shop,wiki,mail")
+    away = []
     for _ in range(12):
         before = now
         here = [name for name in paper.names if name not in away]

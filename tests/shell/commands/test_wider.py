@@ -67,7 +67,8 @@ def test_a_planned_recipe_changes_nothing(shell: Shell) -> None:
 def test_booth_s_files_hold_what_was_said_and_refuse_what_cannot_be(
     shell: Shell, tmp_path: Path
 ) -> None:
-    conf, key = tmp_path / "b.conf", tmp_path / "b.key"
+    conf = tmp_path / "b.conf"
+    key = tmp_path / "b.key"
     files = f"--booth-conf={conf} --booth-key={key}"
 
     def booth(words: str) -> int:

@@ -30,7 +30,8 @@ METADATA = """Some agents talk first.
 @pytest.fixture
 def daemon(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[str]]:
     """Give the names of requests that a daemon with one agent was asked."""
-    path, asked = tmp_path / "pcsx.sock", list[str]()
+    path = tmp_path / "pcsx.sock"
+    asked = list[str]()
     monkeypatch.setenv("PCSX_SOCKET", str(path))
     monkeypatch.setenv("PCSX_STATE", str(tmp_path / "state"))
     monkeypatch.delenv("PCSX_AGENT_METADATA", raising=False)

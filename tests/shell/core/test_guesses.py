@@ -66,7 +66,8 @@ def find_command(words: list[str]) -> tuple[click.Command, list[str]]:
         below = command.get_command(click.Context(command), words[0])
         if below is None:
             break
-        command, words = below, words[1:]
+        command = below
+        words = words[1:]
     return command, words
 
 

@@ -59,7 +59,9 @@ def named_in(code: CodeType, known: dict[str, object]) -> Iterator[object]:
 
 def options_read(body: object) -> set[str]:
     """Return the options that *body* and the functions that it calls ask for by name."""
-    todo, seen, read = [body], set(), set()
+    todo = [body]
+    seen = set()
+    read = set()
     while todo:
         each = todo.pop()
         if isinstance(each, functools.partial):

@@ -23,7 +23,8 @@ from tests.shell.support import Shell, shell
 __all__ = ["shell"]
 CALLER = AgentCaller("ocf:pcsx:postgresql", "db-server", {})
 PRIMARY = no_server() | {"role": "primary", "is_running": True, "identity": "7"}
-REPLICA, STOPPED = PRIMARY | {"role": "replica"}, PRIMARY | {"is_running": False}
+REPLICA = PRIMARY | {"role": "replica"}
+STOPPED = PRIMARY | {"is_running": False}
 EMPTY = PRIMARY | {"role": ""}
 FILES = no_server() | {"has_unloaded_data": True}
 
@@ -111,7 +112,8 @@ def test_virtual_ip_on_another_node_prevents_the_adoption(shell: Shell):
 
 @pytest.mark.parametrize("holders", [[], ["n1"]])
 def test_virtual_ip_in_use_stays_out_of_the_change_that_can_be_undone(shell, monkeypatch, holders):
-    cibs, edits = [read_cib(shell)], MagicMock()
+    cibs = [read_cib(shell)]
+    edits = MagicMock()
     shell.must("recipe run postgresql id=db ip=192.0.2.9 --force")
     edits.review().change.configure_mock(base=cibs[0], new=read_cib(shell))
     monkeypatch.setattr(
@@ -135,11 +137,13 @@ def test_undo_says_as_before_only_if_each_server_works(broken: str):
 
 
 def test_recipe_finds_the_nodes_that_have_the_virtual_ip(monkeypatch):
-    vip, other = [ip_interface("192.0.2.9/24")], [ip_interface("192.0.2.1/24")]
+    vip = [ip_interface("192.0.2.9/24")]
+    other = [ip_interface("192.0.2.1/24")]
     links = {"n1": {"lo": vip, "eth0": other}, "n2": {"eth0": vip}}
     monkeypatch.setattr(NodeSurvey, "_query_all", lambda *_: links)
     monkeypatch.setattr(adoption, "find_servers", MagicMock())
-    survey, values = NodeSurvey(MagicMock(), []), {"id": "db", "ip": "192.0.2.9"}
+    survey = NodeSurvey(MagicMock(), [])
+    values = {"id": "db", "ip": "192.0.2.9"}
     servers = recipe_command._find_servers(MagicMock(), MagicMock(), survey, values, {})
     assert servers.vip_holders == ["n2"]
 
@@ -177,7 +181,8 @@ def test_two_stopped_servers_with_data_are_refused(shell: Shell):
 )
 def test_update_refuses_an_added_node_that_has_its_own_data(monkeypatch, added, forces):
     monkeypatch.setattr(adoption, "inspect_node", lambda _, node: {"n2": added}[node])
-    survey, values = MagicMock(node_names=["n1", "n2"]), {"id": "db", "nodes": "N1,n2"}
+    survey = MagicMock(node_names=["n1", "n2"])
+    values = {"id": "db", "nodes": "N1,n2"}
     errors = recipe_command._check_added_nodes(MagicMock(), survey, values, {}, {"N1"})
     assert [error.force for error in errors] == forces
 

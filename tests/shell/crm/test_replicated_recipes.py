@@ -20,7 +20,8 @@ GALERA = {
     "mysql-options": f"--bind-address=127.0.0.1\n--wsrep-on\n--wsrep_provider={PROVIDER}\n"
     "--wsrep_cluster_address=gcomm://n1\n--binlog_format=ROW\n--bind_address=0.0.0.0",
 }
-CONFIG, DUMP = "/etc/redis/redis.conf", "/var/lib/redis/dump.rdb"
+CONFIG = "/etc/redis/redis.conf"
+DUMP = "/var/lib/redis/dump.rdb"
 SETTINGS = "bind 127.0.0.1\nbind * -::*\nappendonly yes\nrequirepass s3cret\nmasterauth s3cret\n"
 REDIS = {CONFIG: SETTINGS}
 SHOP = {"/var/lib/mysql/shop/db.opt": ""}

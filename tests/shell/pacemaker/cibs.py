@@ -34,7 +34,8 @@ def device(params="pcmk_host_list=n1,n2,n3", id="power", agent="fence_test", met
 
 
 def location(id: str, score: object, *nodes: str, role: str = "") -> str:
-    prefix, role = "cli-ban" if score == "-INFINITY" else "place", role and f' role="{role}"'
+    prefix = "cli-ban" if score == "-INFINITY" else "place"
+    role = role and f' role="{role}"'
     return "".join(
         f'<rsc_location id="{prefix}-{id}-on-{n}" rsc="{id}" node="{n}" score="{score}"{role}/>'
         for n in nodes
@@ -45,7 +46,8 @@ DATABASE = (
     f'<clone id="db-clone">{pairs("meta_attributes", "db-clone", "promotable=true")}'
     f"{service('db', agent='Stateful')}</clone>"
 )
-WEB, HOME = service("web"), location("web", 100, "n3")
+WEB = service("web")
+HOME = location("web", 100, "n3")
 FENCED_WEB = device() + WEB
 
 
@@ -98,7 +100,10 @@ class Recorder:
     """Stores a scheduler input in *directory* for each event, an hour apart, as a DC would."""
 
     def __init__(self, directory: Path, cib: Cib, first: int = 0) -> None:
-        self.directory, self.cib, self.number, self.time_s = directory, cib, first, NOON_S
+        self.directory = directory
+        self.cib = cib
+        self.number = first
+        self.time_s = NOON_S
         directory.mkdir(parents=True)
 
     def happen(self, *, is_stored: bool = True, **events) -> Path:

@@ -107,7 +107,8 @@ def test_services_return_once_each():
     cib = running(primitive("a"))
     plan = plan_drill(cib, NOON, named=(), fenced=())
     moved = settled(procedures.with_drill_scores(cib, "a", *scores_for(cib, NOON, "a", "n2")), NOON)
-    step, away = plan.steps[0], places_of(moved, NOON)
+    step = plan.steps[0]
+    away = places_of(moved, NOON)
     assert next_return(plan, step, away, ()).text == "return a to n1"
     assert next_return(plan, step, away, ["a"]) is None
     assert next_return(plan, step, places_of(cib, NOON), ()) is None
@@ -128,7 +129,8 @@ def status(cib: Cib, state: str = "whole") -> dict:
 
 
 def test_a_node_waits_for_the_turn_and_the_reserve_and_gives_up_after_a_failure():
-    cib, turn = running(primitive("a")), Turn("n2", procedures.RUNNING, "noon")
+    cib = running(primitive("a"))
+    turn = Turn("n2", procedures.RUNNING, "noon")
     assert rolling_plan.wait_reason(status(cib), "n1") is None
     assert "not planned" in rolling_plan.wait_reason(status(cib, "unknown"), "n1").why
     standby = nodes.set_attributes(cib, "n1", {"standby": "on"})
@@ -169,7 +171,8 @@ def failed_start(cib: Cib, node: str, exit_code: int) -> tuple[Cib, list]:
 
 
 def test_only_a_failure_that_strands_the_service_is_cleared():
-    cib, homes = running(primitive("a")), {"a": "n1"}
+    cib = running(primitive("a"))
+    homes = {"a": "n1"}
     ordinary, failures = failed_start(cib, "n2", 1)
     assert failures and next_repair(ordinary, NOON, failures, homes, ()) is None
     fatal, failures = failed_start(cib, "n2", 6)

@@ -38,7 +38,8 @@ def prompt(live: LiveShell) -> Interpreter:
     ],
 )
 def test_command_changes_nothing_before_the_commit(live: LiveShell, prompt: Interpreter, line: str):
-    before, staged = live.cib, prompt.level.session.document()
+    before = live.cib
+    staged = prompt.level.session.document()
     assert prompt.do(line) == 0
     wanted = prompt.level.session.document()
     assert live.cib == before and wanted != staged

@@ -18,7 +18,8 @@ class Person:
     """A person at the prompt. An answer may be a function: it acts, then returns the answer."""
 
     def __init__(self, options, capture, monkeypatch):
-        self.capture, self.monkeypatch = capture, monkeypatch
+        self.capture = capture
+        self.monkeypatch = monkeypatch
         self.interpreter = Interpreter(
             Tree(cli.root), options, leave=lambda: ask_leave(self.interpreter)
         )
@@ -200,7 +201,8 @@ def test_each_text_of_a_failed_edit_stays(person, tmp_path, monkeypatch, line, e
 
 def test_a_draft_is_offered_only_when_its_shell_has_ended(shell, person, capfd, monkeypatch):
     person("primitive b ocf:test:Newer")
-    session, draft = person.interpreter.level.session, ShellDraft.new("here")
+    session = person.interpreter.level.session
+    draft = ShellDraft.new("here")
     draft.store(session.base, session.document())
     assert not list(abandoned_drafts("here"))
     draft.release()

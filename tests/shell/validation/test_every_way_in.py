@@ -11,7 +11,9 @@ from tests.shell.validation.support import LiveShell, live
 
 __all__ = ["live", "shell"]
 
-SERVICE, STATEFUL, IP = "ocf:test:Service", "ocf:test:Stateful", "ocf:heartbeat:IPaddr2"
+SERVICE = "ocf:test:Service"
+STATEFUL = "ocf:test:Stateful"
+IP = "ocf:heartbeat:IPaddr2"
 START = f"""
 primitive a {SERVICE} params path=/a
 primitive b {STATEFUL}
@@ -22,7 +24,8 @@ group pair b c
 clone copies d
 order first a copies
 """
-NEW, DEFINE = f"resource create x {SERVICE} path=/x", f"primitive x {SERVICE} params path=/x"
+NEW = f"resource create x {SERVICE} path=/x"
+DEFINE = f"primitive x {SERVICE} params path=/x"
 FAULTS = {
     "agent": ("resource create x ocf:test:Servic", "primitive x ocf:test:Servic"),
     "parameter": (f"{NEW} levl=1", f"{DEFINE} levl=1"),
@@ -113,7 +116,8 @@ def test_command_refuses_fault(live: LiveShell, fault: str):
 )
 def test_text_with_fault_is_refused_unless_forced(live: LiveShell, way: str, fault: str):
     store(live, START)
-    before, line = live.cib, WAYS[way](live, FAULTS[fault][1])
+    before = live.cib
+    line = WAYS[way](live, FAULTS[fault][1])
     assert (live(line).status, live.cib) == (1, before)
     live.must(f"--force {line}")
     assert live.cib.sections != before.sections

@@ -21,7 +21,9 @@ class Site:
     """Commands run on the machine `desk`. The service `db` prefers the last node, its `home`."""
 
     def __init__(self, typed, monkeypatch, kind: ProblemKind) -> None:
-        self._typed, self.monkeypatch, self.kind = typed, monkeypatch, kind
+        self._typed = typed
+        self.monkeypatch = monkeypatch
+        self.kind = kind
         self.desk = 1
         self.advice: list[str] = []
         """The commands to run. A case may fill in placeholders, or choose among alternatives."""

@@ -49,7 +49,8 @@ def test_failure_is_shown_with_its_cause_once(cluster: Planning, typed):
 
 
 def test_move_of_a_group_is_explained_and_its_constraint_is_shown(cluster: Planning, typed):
-    source, target = cluster.active("web")[0], standby_of(cluster)
+    source = cluster.active("web")[0]
+    target = standby_of(cluster)
     assert typed(cluster, 1, f"resource move-with-constraint site {target} --wait").status == 0
     cluster.run(5000)
     out = typed(cluster, 1, "why --moved site").out

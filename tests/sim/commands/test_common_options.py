@@ -219,7 +219,8 @@ def is_among(path: tuple[str, ...], commands: tuple[str, ...]) -> bool:
 
 
 def intent_of(name: str) -> Intent:
-    command, intent = root, Intent.NONE
+    command = root
+    intent = Intent.NONE
     for word in name.split():
         command = command.get_command(click.Context(command), word)
         intent |= getattr(command, "intent", Intent.NONE)
@@ -229,9 +230,11 @@ def intent_of(name: str) -> Intent:
 def _changing() -> dict[str, str]:
     """Return the line of each changing command; of several names for one function, only one."""
     others = (*READING, *(name for names in NOT_RUN.values() for name in names))
-    found, bodies = {}, set()
+    found = {}
+    bodies = set()
     for name, command in sorted(_walk(root, ()), key=lambda each: each[0] not in LINES):
-        path, body = tuple(name.split()), getattr(command, "body", command)
+        path = tuple(name.split())
+        body = getattr(command, "body", command)
         examples = re.findall(rf"pcsx ({name}\b.*)", (command.help or "").partition("Example")[2])
         if name in LINES or not (path[-1] in READING_VERBS or is_among(path, others)):
             if name in LINES or examples:

@@ -44,7 +44,8 @@ def save(site: Site, place: Path) -> None:
 
 def restore_in_every_way(site: Site, place: Path) -> list[bool]:
     """Return whether the fence exists after each way to restore what was saved at *place*."""
-    xml, results = place.with_suffix(".xml"), []
+    xml = place.with_suffix(".xml")
+    results = []
     for line in (
         f"config restore {place}.tar.bz2",
         f"cluster cib-push {xml} --config",

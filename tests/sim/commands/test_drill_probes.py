@@ -20,7 +20,8 @@ from tests.sim.reporting.test_event_history import started
 class Meter:
     """A probe from the drill's node. It succeeds all the time, or never."""
 
-    last_error, last_success_s = "timed out", inf
+    last_error = "timed out"
+    last_success_s = inf
 
     def __init__(self, check: Check) -> None:
         self.check = check
@@ -48,10 +49,12 @@ def move(typed, monkeypatch, *, is_on_target: bool, is_blocked: bool, wait: str 
         ),
     )
     with typed.connected(cluster, target if is_on_target else home):
-        run, began_s = Run(["drill"]), time.monotonic()
+        run = Run(["drill"])
+        began_s = time.monotonic()
         run.take({"wait": wait} if wait else {})
         try:
-            work, step = drill.Drill(ProcedureSession(run)), DrillStep(MOVE, f"n{target}", ("web",))
+            work = drill.Drill(ProcedureSession(run))
+            step = DrillStep(MOVE, f"n{target}", ("web",))
             work._run_step(step, work._watch(step))
         except Failed as error:
             return str(error), time.monotonic() - began_s

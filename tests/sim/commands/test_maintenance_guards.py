@@ -33,7 +33,8 @@ def test_takeover_by_hand_is_not_undone_by_a_virtual_ip_in_maintenance(typed):
     cluster, must = started(typed)
     must("resource meta db maintenance=true")
     must("resource meta vip maintenance=true")
-    cluster.machines[2].services["sql"], cluster.machines[3].services["sql"] = "started", "promoted"
+    cluster.machines[2].services["sql"] = "started"
+    cluster.machines[3].services["sql"] = "promoted"
     must("node attribute n3 master-sql=150")
     must("resource refresh db")
 

@@ -11,7 +11,8 @@ from pcsx.protocol import Cleanup
 from tests.sim.commands.test_removals import Site
 from tests.sim.remotes.test_bundles import bundled
 
-APP, PODMAN = "ocf:pcsx:app command=/bin/true", "ocf:heartbeat:podman image=job"
+APP = "ocf:pcsx:app command=/bin/true"
+PODMAN = "ocf:heartbeat:podman image=job"
 RENAME = "configure rename job worker"
 RECREATE = f"resource delete job; resource create worker {APP}"
 MODES = [

@@ -48,7 +48,8 @@ def test_nodes_that_do_not_answer_cause_one_warning(typed, monkeypatch):
 
 
 def test_recent_results_are_reused_only_for_many_resources(typed, monkeypatch):
-    cluster, orders = started(), []
+    cluster = started()
+    orders = []
     check = cluster.check_starts
 
     def record(machine, order):
@@ -69,14 +70,16 @@ def test_a_user_with_limited_rights_runs_no_check(typed, monkeypatch):
         options = tree.find("configuration/crm_config/cluster_property_set")
         etree.SubElement(options, "nvpair", id="acl", name="enable-acl", value="true")
 
-    cluster, orders = started(), []
+    cluster = started()
+    orders = []
     cluster.reserve()
     commit = cluster.commit(1, enable_acls)
     cluster.reserve()
     assert commit.ok is not None, commit.replies
     with typed.connected(cluster, 1):
         cib = LiveSource(5).cib()
-    check, caller = cluster.check_starts, events.Caller
+    check = cluster.check_starts
+    caller = events.Caller
     monkeypatch.setattr(cluster, "check_starts", lambda *job: orders.append(job) or check(*job))
     monkeypatch.setattr(events, "Caller", lambda *_: caller(1000, 1000, 1, "guest"))
     call = cluster.ask(1, CheckReadiness("n2", cib.to_bytes().decode(), ("web",)))

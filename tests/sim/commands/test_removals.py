@@ -47,7 +47,8 @@ class Site(Cluster):
             constraints=constraints,
             properties=(("stonith-enabled", str(fencing).lower()),),
         )
-        self._typed, self._slowed = typed, set()
+        self._typed = typed
+        self._slowed = set()
         self.events: list[str] = []
         self.timeouts: dict[str, int] = {}
         self.failing: set[str] = set()
@@ -128,7 +129,8 @@ def test_deleted_group_stops_in_reverse_order_with_its_own_timeouts(site, line, 
 
 
 def test_undo_and_prune_stop_in_order(typed, tmp_path):
-    site, file = Site(typed, ""), tmp_path / "site.crm"
+    site = Site(typed, "")
+    file = tmp_path / "site.crm"
     text = "primitive fs ocf:pcsx:dummy\nprimitive app ocf:pcsx:dummy\norder o Mandatory: fs app\n"
     for removal in ("undo", f"apply {file} --prune --yes"):
         file.write_text(text)

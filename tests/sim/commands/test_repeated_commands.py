@@ -147,7 +147,9 @@ def test_a_wait_after_a_restart_ends_with_a_leader(count, killed, typed):
 def test_a_commit_after_the_last_read_is_in_the_plan(
     rival, answers, word, made, typed, monkeypatch, capsys
 ):
-    commit, rivals, printed = LiveSource.commit, [rival], []
+    commit = LiveSource.commit
+    rivals = [rival]
+    printed = []
 
     def overtaken(*given, **options):
         for name in rivals:

@@ -31,7 +31,8 @@ DATABASE = """
 <nvpair id="db-t" name="migration-threshold" value="1"/>
 </meta_attributes><primitive id="sql" class="ocf" provider="pcsx" type="dummy"/></clone>
 """
-ERROR, NOT_CONFIGURED = 1, 6
+ERROR = 1
+NOT_CONFIGURED = 6
 
 
 class Killed(BaseException):
@@ -42,13 +43,15 @@ class Site:
     """Three nodes. web is running on `home`, and commands run on the second of the `others`."""
 
     def __init__(self, typed, monkeypatch, resources: str = RESOURCES) -> None:
-        self._typed, self._monkeypatch = typed, monkeypatch
+        self._typed = typed
+        self._monkeypatch = monkeypatch
         self.exit_codes: dict[tuple[str, str], int] = {}
         """How an action of the service fails, by node and action."""
         real = Machine.run_agent
 
         def run_agent(machine, invocation):
-            env, action = dict(invocation.env), invocation.argv[-1]
+            env = dict(invocation.env)
+            action = invocation.argv[-1]
             if action == "start" and "typo" in (
                 env.get("OCF_RESKEY_fake"),
                 env.get("OCF_RESKEY_CRM_meta_mode"),
@@ -92,7 +95,8 @@ class Site:
 
     def wait_for_a_slow_retry(self) -> None:
         """Return during the next start, which takes 15 s."""
-        cluster, faults = self.cluster, self.cluster.faults
+        cluster = self.cluster
+        faults = self.cluster.faults
 
         def is_starting():
             calls = (call for machine in cluster.members() for call in machine.children.values())
@@ -224,7 +228,8 @@ def test_service_that_was_down_does_not_undo_a_drain(site):
 def test_service_whose_failure_a_retry_has_just_cleared_does_not_undo_a_drain(site):
     site.must("resource update web fake=typo --force")
     site.cluster.run(1000)
-    story, since = site.cluster.story, len(site.cluster.story)
+    story = site.cluster.story
+    since = len(site.cluster.story)
     site.cluster.faults.agent_ms = (300, 300)
     site.cluster.until(lambda: any("probing the" in line for line in story[since:]), 10_000, 5)
     site.must("node drain {home}")
@@ -409,7 +414,8 @@ def test_second_sigterm_ends_the_wait_of_a_rollback(site, monkeypatch):
 
 @slow
 def test_interrupted_switchover_soon_gives_up_on_the_former_primary(typed, monkeypatch):
-    site, attempts_s = Site(typed, monkeypatch, RESOURCES + DATABASE), []
+    site = Site(typed, monkeypatch, RESOURCES + DATABASE)
+    attempts_s = []
     for node in (site.home, site.others[0]):
         site.set_attribute(node, "master-sql", "100")
 
@@ -489,7 +495,8 @@ def test_rollback_option_clears_the_failures_of_the_change(site, is_killed):
 
 @slow
 def test_commit_takes_the_rollback_option(site, tmp_path):
-    before, script = site.configuration, tmp_path / "script"
+    before = site.configuration
+    script = tmp_path / "script"
     script.write_text(
         "configure\nlocation l web -inf: n1\nlocation m web -inf: n2\n"
         "location n web -inf: n3\ncommit --rollback=30\n"

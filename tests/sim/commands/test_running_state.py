@@ -32,7 +32,9 @@ class Site:
     """A cluster, its administrator, and the agent of a replicated service."""
 
     def __init__(self, typed, place: Path, resources: str = DATABASE, size: int = 2) -> None:
-        self.cluster, self._typed, self.place = Cluster(3, size, resources=resources), typed, place
+        self.cluster = Cluster(3, size, resources=resources)
+        self._typed = typed
+        self.place = place
         self.cluster.boot()
         self.cluster.until(self.cluster.at_rest, 40_000)
 
@@ -50,10 +52,12 @@ class Site:
                 words = [Path(word).read_text() if word[0] == "/" else word for word in words]
                 call = self.cluster.ask(1, Tool(tool, tuple(words), tuple(env.items())))
                 self.cluster.until(lambda call=call: call.done, 10_000)
-                status, message = call.ok["status"], call.ok["stderr"]
+                status = call.ok["status"]
+                message = call.ok["stderr"]
             else:
                 ran = self._typed(self.cluster, 1, line)
-                status, message = ran.status, ran.err
+                status = ran.status
+                message = ran.err
             assert status == 0, (line, message)
             messages += message
         return messages

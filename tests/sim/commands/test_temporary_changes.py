@@ -36,7 +36,8 @@ class Site:
     """Three simulated nodes. Commands run on `node`, which is not the DC at first."""
 
     def __init__(self, typed, monkeypatch) -> None:
-        self._typed, self._monkeypatch = typed, monkeypatch
+        self._typed = typed
+        self._monkeypatch = monkeypatch
         self.cluster = cluster = Cluster(1, 3, resources=RESOURCES)
         cluster.boot()
         cluster.until(lambda: bool(cluster.active("web")) and cluster.at_rest(), 40_000)
@@ -282,7 +283,8 @@ def test_stored_timed_ban_keeps_its_role_but_a_users_rule_does_not(id, replica):
 
 @pytest.mark.parametrize("is_killed", [False, True])
 def test_postgresql_restart_removes_its_request_and_timeout(site, monkeypatch, is_killed):
-    before, requests = site.configuration, []
+    before = site.configuration
+    requests = []
     monkeypatch.setattr(restart, "find_database", lambda *_: Database("db", "sql"))
     monkeypatch.setattr(restart, "_require_ready", lambda *_: None)
     servers = [SimpleNamespace(node=node, is_primary=node == "n1") for node in ("n1", "n2")]

@@ -122,7 +122,8 @@ def test_upgrade_that_would_cost_quorum_needs_maintenance_mode(
         assert typed(cluster, 1, f"quorum update {change} --force").status == 0
     if down:
         stop_node(cluster, count)
-    since, boots = len(cluster.story), cluster.machines[1].boots
+    since = len(cluster.story)
+    boots = cluster.machines[1].boots
     with pytest.raises(Failed, match=f"old version, because {why}$") as refused:
         upgrade(cluster, 1)
     assert cluster.machines[1].boots == boots and node_attributes(cluster, "n1") == {}
@@ -185,7 +186,8 @@ def test_second_upgrade_waits_while_another_node_restarts(upgrade, monkeypatch):
 
 
 def test_two_upgrades_that_begin_together_do_not_both_go_ahead(upgrade, monkeypatch):
-    cluster, read_outlook = started(), restarting.read_outlook
+    cluster = started()
+    read_outlook = restarting.read_outlook
     monkeypatch.setattr(restarting, "TURN_TIMEOUT_S", 3)
 
     def overtaken(source, me):
@@ -316,7 +318,8 @@ def test_host_without_fencing_waits_until_its_dependents_are_drained(typed, upgr
 def test_remote_node_upgrades_itself_under_access_lists(upgrade):
     cluster = served()
     cluster.edit(lambda tree: set_property(tree, "enable-acl", "true"))
-    since, seen = len(cluster.story), {}
+    since = len(cluster.story)
+    seen = {}
     upgrade(cluster, 4, lambda: seen.update(node_attributes(cluster, "n4")))
     assert seen["maintenance"] == "on" and restarts.MARK in seen
     cluster.run(3000)

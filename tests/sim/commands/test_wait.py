@@ -148,7 +148,8 @@ def test_promote_wants_a_promoted_instance(desk):
 
 
 def test_an_idempotent_command_that_loses_a_race_starts_again(desk, monkeypatch):
-    commit, rivals = LiveSource.commit, []
+    commit = LiveSource.commit
+    rivals = []
 
     def after_a_rival(source, *arguments, **options):
         if rivals:

@@ -38,7 +38,8 @@ def site(typed, monkeypatch) -> Site:
 def exit_after_the_next_start(site: Site, monkeypatch, after_ms: int = 4000) -> None:
     """Only a monitor notices it, and the next one is not due for an hour."""
     site.must("resource update web op monitor interval=1h --wait")
-    run_agent, delays_ms = Machine.run_agent, [after_ms]
+    run_agent = Machine.run_agent
+    delays_ms = [after_ms]
 
     def run_and_exit(host, invocation):
         is_web = dict(invocation.env).get("OCF_RESOURCE_INSTANCE") == "web"
@@ -149,7 +150,8 @@ def test_plain_wait_has_no_pause(site):
 
 def change_meanwhile(monkeypatch, edit) -> None:
     """Have another administrator commit *edit* when the command begins to wait."""
-    settle, edits = LiveSource.settle, [edit]
+    settle = LiveSource.settle
+    edits = [edit]
 
     def change_and_settle(source, wait_s):
         if edits:

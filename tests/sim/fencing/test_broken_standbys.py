@@ -49,7 +49,8 @@ class Site:
     """A running service, and a last node that is switched off until `boot_broken`."""
 
     def __init__(self, typed, monkeypatch, layout="primitive", count=3, **options):
-        self._typed, self.standby = typed, count
+        self._typed = typed
+        self.standby = count
         self.exits: dict[str, Exit] = {}
         """How `db` answers on the standby, by action."""
         self.changes: list[tuple[str, str, str]] = []
@@ -77,7 +78,8 @@ class Site:
 
     def _agent(self, obey):
         def run_agent(machine, invocation):
-            id, action = dict(invocation.env).get("OCF_RESOURCE_INSTANCE"), invocation.argv[-1]
+            id = dict(invocation.env).get("OCF_RESOURCE_INSTANCE")
+            action = invocation.argv[-1]
             if machine.id == self.standby and id == "db" and action in self.exits:
                 return self.exits[action]
             if machine.id != self.standby and action in ("start", "stop", "promote", "demote"):
@@ -93,7 +95,8 @@ class Site:
 
     def slow_down_standby(self) -> None:
         """Have each operation on the standby take another second."""
-        cluster, finish = self.cluster, self.cluster._child
+        cluster = self.cluster
+        finish = self.cluster._child
 
         def finish_later(machine, child):
             if machine.id != self.standby:
@@ -306,7 +309,8 @@ def test_broken_remote_node_is_kept_out(monkeypatch):
     cluster = RemoteCluster(1, 3, profile="fast", resources=POWER + DB)
     cluster.boot()
     cluster.until(cluster.at_rest, 20_000)
-    obey, stops = Machine.run_agent, []
+    obey = Machine.run_agent
+    stops = []
 
     def run_agent(machine, invocation):
         if ("OCF_RESOURCE_INSTANCE", "db") in invocation.env:

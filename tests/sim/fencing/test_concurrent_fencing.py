@@ -28,7 +28,8 @@ def slow(**more: str) -> Cluster:
 
 def test_who_asks_for_what_is_under_way_is_answered_with_it_and_it_is_done_once():
     made = slow()
-    first, second = made.ask(1, Fence("n3")), made.ask(2, Fence("n3"))
+    first = made.ask(1, Fence("n3"))
+    second = made.ask(2, Fence("n3"))
     made.until(lambda: first.done and second.done, 60_000)
     assert first.ok is not None and first.ok == second.ok
     assert [name for _, name, _ in made.judge.fencings] == ["n3"]

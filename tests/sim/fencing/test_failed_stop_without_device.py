@@ -11,7 +11,8 @@ from tests.sim.trouble import set_standby
 
 def test_other_services_move_and_the_blocked_one_waits_for_its_node(monkeypatch):
     cluster = watched(stonith_watchdog_timeout="-1")
-    home, run_agent = cluster.machines[place_of(cluster, "db")], Machine.run_agent
+    home = cluster.machines[place_of(cluster, "db")]
+    run_agent = Machine.run_agent
 
     def fail_db(machine, invocation):
         is_broken = machine is home and ("OCF_RESOURCE_INSTANCE", "db") in invocation.env

@@ -22,7 +22,8 @@ def two_nodes(cut_ms: int = 10_000, **params: str) -> Cluster:
     device = with_foreign_agent(device)
     faults = Faults(fence_late_ms=(cut_ms, cut_ms))
     cluster = Cluster(1, 2, faults=faults, resources=RESOURCES.replace(POWER, device))
-    cluster.judge.exclusive, cluster.judge.one_survives = set(EXCLUSIVE), True
+    cluster.judge.exclusive = set(EXCLUSIVE)
+    cluster.judge.one_survives = True
     cluster.switch.report({})
     cluster.boot()
     cluster.until(cluster.at_rest, 15_000)

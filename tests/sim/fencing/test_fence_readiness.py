@@ -151,7 +151,8 @@ def test_replayed_change_does_not_cancel_a_failed_fencing():
     restart_all(made)
     assert answers(made)[1:] == ["tested", "will-fail"]
     for machine in made.machines.values():
-        machine.disk.decided, machine.disk.fence_evidence = ((0, 0), (0, 0)), "damaged"
+        machine.disk.decided = ((0, 0), (0, 0))
+        machine.disk.fence_evidence = "damaged"
     restart_all(made)
     assert answers(made)[1:] == ["unverified", "will-fail"]
 

@@ -96,7 +96,8 @@ def test_a_success_whose_word_was_lost_is_told_again_to_who_orders_the_case_agai
     made.until(made.at_rest, 40_000)
     node = made.machines[2].node
     assert node is not None and node.member is not None
-    executor, now = node.member, made.machines[2].clock.now(made.now_ms)
+    executor = node.member
+    now = made.machines[2].clock.now(made.now_ms)
     done = messages.FenceResult(999, True, "", "fence", 3)
     executor.fences._results[999] = done  # told before the other was in charge
     order = messages.FenceOrder(executor.cluster_state.term, 999, 2, "n3", "reboot", 60_000)

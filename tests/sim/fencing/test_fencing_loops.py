@@ -233,7 +233,8 @@ def test_a_fenced_boot_that_runs_on_enters_no_view_and_has_no_quorum_again():
     made.switch.habits = {"": "off"}
     made.partition((1, 2), (3,))
     made.until(lambda: member(made, 1).cluster_state.config.node(3).over > 0, 20_000)
-    fenced, seen = member(made, 3), len(made.story)
+    fenced = member(made, 3)
+    seen = len(made.story)
     made.faults = replace(made.faults, agent_ms=(2000, 2000))
     made.partition()
     made.until(lambda: not made.machines[3].is_up, 20_000)

@@ -81,7 +81,8 @@ def test_a_node_that_was_cut_off_is_fenced():
 @pytest.mark.parametrize("count", [2, 3])
 def test_services_start_when_a_slow_device_reports_off_not_when_its_agent_ends(count: int):
     made = cluster(count)
-    made.faults.fence_ms, made.faults.fence_lingers_ms = (2000, 2000), 10_000
+    made.faults.fence_ms = (2000, 2000)
+    made.faults.fence_lingers_ms = 10_000
     made.run(WELL_MS + 20_000)
     (where,) = made.active("db")
     lost = made.machines[int(where[1:])]

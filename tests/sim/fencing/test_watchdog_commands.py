@@ -11,7 +11,8 @@ from tests.sim.faults import Faults
 from tests.sim.fencing.test_watchdog import BITE_MS, bites, cut_off, notes_of, place_of
 from tests.sim.planning import Planning
 
-ENABLE, DISABLE = "stonith watchdog enable", "stonith watchdog disable"
+ENABLE = "stonith watchdog enable"
+DISABLE = "stonith watchdog disable"
 
 
 def unarmed(count: int = 3, kind: type[Cluster] = Cluster) -> Cluster:
@@ -124,7 +125,8 @@ def test_softdog_resets_a_cut_off_node_before_its_service_fails_over(typed):
 def test_new_node_arms_its_watchdog_as_soon_as_it_has_one(typed):
     cluster = unarmed()
     typed(cluster, 1, ENABLE)
-    token, newcomer = cluster.ask(1, ClusterToken()), cluster.add()
+    token = cluster.ask(1, ClusterToken())
+    newcomer = cluster.add()
     cluster.hardware[newcomer.id] = {}
     cluster.boot(newcomer.id)
     cluster.until(lambda: token.done, 5000)
@@ -160,7 +162,8 @@ def test_stopping_all_nodes_resets_none(typed, line):
 def test_join_warns_if_a_needed_watchdog_is_unusable(typed, line, hardware, warning):
     cluster = unarmed()
     typed(cluster, 1, line)
-    token, newcomer = typed(cluster, 1, "cluster token").out.strip(), cluster.add()
+    token = typed(cluster, 1, "cluster token").out.strip()
+    newcomer = cluster.add()
     cluster.hardware[newcomer.id] = hardware
     cluster.boot(newcomer.id)
     cluster.run(500)

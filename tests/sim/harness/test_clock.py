@@ -16,7 +16,9 @@ from tests.sim.clock import Clock
 def test_a_clock_never_runs_backwards_and_tells_when_it_will_show_a_moment(
     offset_ms: int, rate: float, stands: list[tuple[int, int]]
 ):
-    clock, world_ms, last_ms = Clock(offset_ms, rate), 0, 0
+    clock = Clock(offset_ms, rate)
+    world_ms = 0
+    last_ms = 0
     for wait_ms, stand_ms in stands:
         world_ms += wait_ms
         clock.stand(world_ms, stand_ms)

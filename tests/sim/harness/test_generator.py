@@ -62,7 +62,9 @@ def test_shrinking_keeps_what_the_failure_needs():
 
 
 def test_batches_are_resumed_and_added_up(monkeypatch, tmp_path, capsys):
-    ran, broken, file = [], {"2"}, tmp_path / "results"
+    ran = []
+    broken = {"2"}
+    file = tmp_path / "results"
     occurred = {"1": ["guest", "refresh"], "2": ["guest", "split"], "3": ["refresh", "wall"]}
 
     def run_jobs(jobs, _processes):

@@ -48,7 +48,9 @@ def test_what_no_order_explains_is_refused(history: list[Operation]):
 @settings(max_examples=40, deadline=None)
 def test_histories_of_one_register_are_accepted_and_a_lost_change_is_not(seed: int, count: int):
     chance = Random(seed)
-    state, at, history = None, 0.0, []
+    state = None
+    at = 0.0
+    history = []
     for number in range(count):
         at += 1
         wide = chance.random() * 1.5

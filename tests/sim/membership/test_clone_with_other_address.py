@@ -44,7 +44,8 @@ def is_whole(made: Cluster) -> bool:
 def test_a_copy_stays_out_and_its_original_reports_it(count: int, id: int, options: tuple[str]):
     made = started(count, options=tuple((name, "1") for name in options))
     original = made.machines[id].node.member
-    view, before = original.cluster_state.view, hosts(made, id)
+    view = original.cluster_state.view
+    before = hosts(made, id)
     copy = booted_copy(made, id)
     made.until(lambda: copy.out == "ever", 8000)
     assert (

@@ -70,7 +70,8 @@ def test_a_node_whose_later_boots_have_ended_begins_beyond_them():
     cluster.boot()
     cluster.until(cluster.at_rest, 30_000)
     machine = cluster.machines[3]
-    member, ended = machine.node.member, 70_000
+    member = machine.node.member
+    ended = 70_000
     nodes = tuple(
         replace(node, over=ended) if node.id == 3 else node
         for node in member.cluster_state.config.nodes

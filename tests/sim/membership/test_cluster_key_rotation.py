@@ -84,6 +84,7 @@ def test_two_that_were_both_away_or_not_have_quorum_by_what_one_of_them_knows():
 def test_a_member_that_is_left_with_another_key_gets_the_active_one():
     cluster = rotated(7, 3, retired=True)
     cluster.run(2000)
-    (active,), member = keys_of(cluster), members_of(cluster)[0]
+    (active,) = keys_of(cluster)
+    member = members_of(cluster)[0]
     member.keys.rotation.keys = (bytes(32),)  # its sessions go on
     cluster.until(lambda: keys_of(cluster) == {active}, ISOLATION_DELAY_MS + 20_000)

@@ -81,7 +81,8 @@ def restart(cluster: Cluster, id: int, absent_ms: int = 500) -> None:
 @pytest.mark.sample(2)
 def test_restart_in_maintenance_keeps_attributes_and_moves_nothing(properties):
     cluster = started(properties=properties)
-    before, since = [attributes(cluster, id) for id in (2, 3)], len(cluster.story)
+    before = [attributes(cluster, id) for id in (2, 3)]
+    since = len(cluster.story)
     for id in (2, 3, 2):
         restart(cluster, id)
     assert [attributes(cluster, id) for id in (2, 3)] == before
@@ -90,7 +91,8 @@ def test_restart_in_maintenance_keeps_attributes_and_moves_nothing(properties):
 
 def test_crash_keeps_attributes_and_moves_nothing():
     cluster = started()
-    before, since = attributes(cluster, 2), len(cluster.story)
+    before = attributes(cluster, 2)
+    since = len(cluster.story)
     for _ in range(2):
         cluster.kill(2)
         cluster.boot(2)
@@ -103,7 +105,8 @@ def test_crash_keeps_attributes_and_moves_nothing():
 @pytest.mark.slow
 def test_restart_of_all_daemons_at_once_keeps_attributes():
     cluster = started()
-    before, since = attributes(cluster, 2), len(cluster.story)
+    before = attributes(cluster, 2)
+    since = len(cluster.story)
     maintain(cluster, "cluster", 0, on=True)
     for id in (1, 2, 3):
         stop_daemon(cluster, id)
@@ -231,7 +234,8 @@ def test_cluster_stop_discards_attributes(typed, restarts):
 @pytest.mark.sample(2)
 def test_cluster_stop_that_leaves_services_running_keeps_the_primary(typed, restarts):
     cluster = started()
-    before, since = attributes(cluster, 2), len(cluster.story)
+    before = attributes(cluster, 2)
+    since = len(cluster.story)
     assert typed(cluster, 1, "maintenance on").status == 0
     assert typed(cluster, 1, "cluster stop --all").status == 0
     if restarts:

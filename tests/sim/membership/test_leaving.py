@@ -42,7 +42,8 @@ def test_a_change_that_the_node_never_applied_is_answered_when_it_leaves():
     made.network.narrow |= {frozenset((3, 1)), frozenset((3, 2))}
     made.commit(1, lambda tree: set_property(tree, "noise", noise))
     made.run(5)
-    call, stop = made.ask(3, ClusterToken(60)), made.ask(3, NodeStop())
+    call = made.ask(3, ClusterToken(60))
+    stop = made.ask(3, NodeStop())
     made.until(lambda: stop.done, 30_000)
     assert call.done
 
@@ -90,7 +91,8 @@ def test_clients_that_wait_for_the_cluster_are_answered_by_a_node_that_leaves():
     target = next(id for id in made.machines if id != leader)
     fence = made.ask(leader, Fence(f"n{target}"))
     made.run(500)
-    rest, token = made.ask(leader, WaitIdle(600_000)), made.ask(leader, ClusterToken())
+    rest = made.ask(leader, WaitIdle(600_000))
+    token = made.ask(leader, ClusterToken())
     stop = made.ask(leader, NodeStop())
     made.until(lambda: stop.done, 60_000)
     assert stop.ok == {"stopped": f"n{leader}"}

@@ -12,7 +12,8 @@ from tests.sim.resources.test_left_running import made_of
 
 
 def reachable(start: NodePhase) -> set[NodePhase]:
-    found, new = set(), {start}
+    found = set()
+    new = {start}
     while new:
         found |= new
         new = {after for phase in new for after in TRANSITIONS[phase].values()} - found
@@ -52,7 +53,8 @@ def test_a_node_that_is_starting_is_not_destroyed():
     made = made_of()
     stop = made.ask(2, NodeStop())
     made.until(lambda: stop.ok, 30_000)
-    life_cycle, answers = made.machines[2].node.life_cycle, []
+    life_cycle = made.machines[2].node.life_cycle
+    answers = []
     life_cycle.reopen(life_cycle.cluster)
     life_cycle.destroy(lambda reply, _last: answers.append(reply) or [], life_cycle.now)
     assert "is starting" in str(*answers) and life_cycle.life.phase is NodePhase.STARTING
@@ -90,7 +92,8 @@ def test_node_removed_while_it_exits_archives_its_state_at_the_next_start(monkey
     made.until(lambda: remove.ok, 30_000)
     made.boot(2)
     made.until(lambda: machine.is_up, 10_000, step_ms=1)
-    life_cycle, member = machine.node.life_cycle, machine.node.member
+    life_cycle = machine.node.life_cycle
+    member = machine.node.member
     on_rejected = member.shutdown.on_rejected
 
     def reject_after_sigterm(*arguments):

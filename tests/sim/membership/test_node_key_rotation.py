@@ -34,7 +34,8 @@ def views_of(cluster: Cluster) -> int:
 @pytest.mark.parametrize("id", [1, 2, 3])
 def test_a_nodes_key_changes_under_load_and_without_a_change_of_view(id: int):
     cluster = standing(id)
-    views, before = views_of(cluster), keys_in_use(cluster, id)
+    views = views_of(cluster)
+    before = keys_in_use(cluster, id)
     call = cluster.ask(3, NodeKeyRotate(f"n{id}"))
     for number in range(10):
         cluster.commit(1, lambda tree, n=number: set_property(tree, f"load-{n}", "1"))

@@ -104,7 +104,8 @@ def test_later_leader_does_not_record_an_unblock_again():
     made.until(lambda: any("root cancelled the wait" in line for line in made.story), 10_000)
     made.boot(3)
     made.until(made.at_rest, 40_000)
-    since, leader = len(made.story), made.machines[1].node.member.cluster_state.leader
+    since = len(made.story)
+    leader = made.machines[1].node.member.cluster_state.leader
     made.machines[3].disk.slow_ms = 2000  # the other node that saw the order must be elected
     made.power_off(leader)
     made.until(lambda: made.machines[3 - leader].node.member.cluster_state.leading, 30_000)

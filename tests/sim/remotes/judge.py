@@ -27,7 +27,8 @@ class RemoteJudge:
         node = machine.node
         if not isinstance(node, RemoteNode):
             return
-        fail, boot = self._cluster.judge.fail, (machine.id, node.boot.counter)
+        fail = self._cluster.judge.fail
+        boot = (machine.id, node.boot.counter)
         before = self._claims.get(boot, (0, 0, 0))
         if node.claim < before:
             fail("M1 claims only rise", f"{machine.name}: {node.claim} after {before}")

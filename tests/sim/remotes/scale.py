@@ -36,7 +36,8 @@ class Measured(RemoteCluster):
         return "remote node" if machine.id in self.credentials else "cluster node"
 
     def _node(self, machine: Machine, event: Any) -> None:
-        began, kind = time.process_time(), self.kind(machine)
+        began = time.process_time()
+        kind = self.kind(machine)
         super()._node(machine, event)
         self.cpu_s[kind] += time.process_time() - began
 

@@ -62,7 +62,8 @@ def test_another_replica_is_promoted_when_the_host_is_lost(properties: Any, with
 
 def test_a_restart_of_the_host_s_daemon_touches_no_container():
     made = bundled()
-    before, (inside,) = made.inside(), promoted(made)
+    before = made.inside()
+    (inside,) = promoted(made)
     host = host_of(made, inside)
     since = len(made.story)
     made.kill(host)
@@ -118,7 +119,8 @@ def test_a_removed_replica_is_demoted_and_stopped_before_its_container(replicas:
     made.end_container("box-podman-0")
     made.until(lambda: len(made.inside()) == 2 and made.at_rest(), 20_000)
     assert promoted(made) == ["box-podman-1/sql"]
-    made.faults.agent_ms, since = (5, 2000), len(made.story)
+    made.faults.agent_ms = (5, 2000)
+    since = len(made.story)
 
     def remove(tree: Any) -> None:
         tree.find("configuration/resources").remove(tree.find(".//bundle"))
@@ -141,7 +143,8 @@ def test_a_removed_replica_is_demoted_and_stopped_before_its_container(replicas:
 
 def test_a_scaled_bundle_keeps_its_replicas():
     made = bundled(replicas=1)
-    before, since = made.inside(), len(made.story)
+    before = made.inside()
+    since = len(made.story)
     made.add_bundle(3)
     made.until(lambda: len(made.inside()) == 3, 20_000)
     made.until(made.at_rest, 20_000)
@@ -189,10 +192,12 @@ def test_removed_bundle_stops_after_its_dependents_and_before_its_successor(is_r
     order = '<rsc_order id="box-first" first="box" then="db"/>'
     made.edit(lambda tree: append_to(tree, "configuration/constraints", order))
     made.until(made.at_rest, 20_000)
-    made.faults.agent_ms, since = (5, 2000), len(made.story)
+    made.faults.agent_ms = (5, 2000)
+    since = len(made.story)
 
     def remove(tree: Any) -> None:
-        bundle, constraint = tree.find(".//bundle"), tree.find(".//rsc_order")
+        bundle = tree.find(".//bundle")
+        constraint = tree.find(".//rsc_order")
         if is_renamed:
             bundle.set("id", "crate")
             constraint.set("first", "crate")
@@ -216,7 +221,8 @@ def test_bundle_keeps_its_primary_and_fails_over_after_a_restart_in_maintenance(
 ):
     made = bundled(count=2, replicas=2)
     made.containers.scores_on_monitor = False
-    (primary,), since = promoted(made), len(made.story)
+    (primary,) = promoted(made)
+    since = len(made.story)
     host = host_of(made, primary)
     lines = [
         "maintenance on",

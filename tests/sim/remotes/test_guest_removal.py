@@ -54,7 +54,8 @@ def test_a_deleted_machine_stops_after_the_services_in_it():
 def test_a_guest_that_is_lost_during_its_removal_needs_no_fence_device(fault, deleted, properties):
     made = hosted(properties=properties)
     made.faults.agent_ms = (500, 500)
-    host, since = host_of(made), len(made.story)
+    host = host_of(made)
+    since = len(made.story)
     if fault == "hang":
         made.pause(4, 300_000)
     else:

@@ -38,7 +38,8 @@ def test_a_guest_node_runs_resources_beside_its_host():
 @pytest.mark.parametrize("properties", [(), UNFENCED])
 def test_a_guest_node_is_recovered_with_its_lost_host(properties: Any):
     made = hosted(properties=properties)
-    old, boot = host_of(made), boot_of(made, "n4")
+    old = host_of(made)
+    boot = boot_of(made, "n4")
     made.power_off(old)
     made.until(lambda: made.active("vm") != [], 60_000)
     made.until(lambda: made.active("db") == ["n4"], 30_000)
@@ -127,7 +128,9 @@ def test_a_guest_node_that_is_removed_leaves_its_machine():
 
 def test_a_restart_of_the_host_s_daemon_leaves_the_guest_alone():
     made = hosted()
-    host, boot, since = host_of(made), boot_of(made, "n4"), len(made.story)
+    host = host_of(made)
+    boot = boot_of(made, "n4")
+    since = len(made.story)
     made.kill(host)
     made.run(500)
     made.boot(host)
@@ -164,7 +167,8 @@ def test_service_of_a_lost_guest_that_cannot_start_again_is_not_restarted():
 
 def test_disconnected_guest_whose_machine_is_running_does_not_count_as_ended():
     cluster = hosted()
-    host, boot = host_of(cluster), boot_of(cluster, "n4")
+    host = host_of(cluster)
+    boot = boot_of(cluster, "n4")
     cluster.switch.dead.add(host)
     cluster.kill(host)
     cluster.run(6000)

@@ -73,7 +73,8 @@ def test_a_service_is_recovered_after_one_fencing_of_its_lost_target() -> None:
 def test_a_service_runs_once_although_its_target_is_lost_as_the_migration_is_ordered(
     earlier_ms: int,
 ) -> None:
-    rehearsal, made = with_remote(), with_remote()
+    rehearsal = with_remote()
+    made = with_remote()
     for cluster in (rehearsal, made):
         cluster.faults = Faults(agent_ms=(3000, 3000), fence_fails=1)
         cluster.pause(4, 40_000)

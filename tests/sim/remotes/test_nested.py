@@ -46,7 +46,8 @@ def test_another_replica_is_promoted_when_the_remote_node_is_cut_off(properties)
 @pytest.mark.sample(3)
 def test_trouble_of_the_connection_touches_no_service_in_a_container(what: str):
     made, id = nested()
-    member, since = made.host_of(f"n{id}").id, len(made.story)
+    member = made.host_of(f"n{id}").id
+    since = len(made.story)
     before = made.inside(), dict(made.containers.processes)
     if what == "path":
         made.partition((member,), (id,))

@@ -68,7 +68,8 @@ def test_another_member_relays_when_the_relay_is_lost():
     made = served()
     cut_from_host(made)
     made.run(8000)
-    lost, since = ways(made)[-1].removeprefix("through "), len(made.story)
+    lost = ways(made)[-1].removeprefix("through ")
+    since = len(made.story)
     made.switch_off(made.machines[int(lost[1:])])
     made.run(20_000)
     assert made.online("n4") and {name for _, name, _ in made.judge.fencings} == {lost}

@@ -23,7 +23,8 @@ CONSTRAINTS = (
 @pytest.mark.parametrize("loses_host", (True, False))
 def test_a_dependent_waits_for_a_promotion_on_a_remote_node(loses_host: bool, monkeypatch):
     made = served()
-    remote, spawn = made.machines[4], made._spawn
+    remote = made.machines[4]
+    spawn = made._spawn
 
     def slow(machine, child, invocation):
         if invocation.argv[-1] == "promote":

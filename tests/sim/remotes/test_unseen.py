@@ -141,9 +141,11 @@ def test_a_drained_node_is_used_again_without_a_failure() -> None:
 )
 def test_a_boot_ends_only_if_the_node_is_known_to_be_empty(doubt: str | None) -> None:
     made = served()
-    cluster, id = made.machines[1].node.member.cluster_state, made.remote_id("n4")
+    cluster = made.machines[1].node.member.cluster_state
+    id = made.remote_id("n4")
     node = cluster.node_table.nodes[id]
-    node.present, node.why = False, ReachReason.SILENCE if doubt == "lost" else ReachReason.HEARD
+    node.present = False
+    node.why = ReachReason.SILENCE if doubt == "lost" else ReachReason.HEARD
     node.history.forget("")
     if doubt != "connection active":
         for host in cluster.node_table.nodes.values():

@@ -55,7 +55,8 @@ def test_an_idle_cluster_is_compared_about_once_a_second(monkeypatch):
     made = made_of()
     made.run(1500)
     asked(made, revision_of(asked(made)))
-    looks, look = [], ChangeWaiters._current_state
+    looks = []
+    look = ChangeWaiters._current_state
     monkeypatch.setattr(ChangeWaiters, "_current_state", lambda self: looks.append(1) or look(self))
     made.run(20_000)
     assert 19 <= len(looks) <= 30

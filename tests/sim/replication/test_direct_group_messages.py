@@ -89,8 +89,10 @@ def test_a_message_that_passes_an_earlier_one_is_not_sent_again():
 @pytest.mark.parametrize("seed", range(8))
 @pytest.mark.sample(3)
 def test_the_order_holds_on_a_bad_network_while_a_node_is_lost(seed: int):
-    talkers, chance = Talkers(seed, 4), Random(seed)
-    made, living = talkers.made, [1, 2, 3, 4]
+    talkers = Talkers(seed, 4)
+    chance = Random(seed)
+    made = talkers.made
+    living = [1, 2, 3, 4]
     made.faults = Faults(loss=0.03, duplicate=0.05, corrupt=0.01, long_ms=40)
     for number in range(200):
         if number == 100:

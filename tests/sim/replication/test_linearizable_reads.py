@@ -31,7 +31,8 @@ def value_in(call: Call, name: str) -> str | None:
 def test_what_one_node_has_acknowledged_another_reads():
     made = standing()
     for number in range(12):
-        by, at = 1 + number % 3, 1 + (number + 1) % 3
+        by = 1 + number % 3
+        at = 1 + (number + 1) % 3
         wrote = made.commit(by, lambda tree, n=number: set_property(tree, "n", f"{n}"))
         made.until(lambda wrote=wrote: wrote.done, 10_000, 1)
         read = made.ask(at, FRESH)
@@ -44,7 +45,8 @@ def test_without_quorum_a_fresh_read_is_refused_and_any_other_answered():
     made = standing()
     leader = made.machines[1].node.member.cluster_state.leader  # type: ignore[union-attr]
     made.partition((leader,), tuple(id for id in made.machines if id != leader))
-    early, made_ms = made.ask(leader, FRESH), made.now_ms
+    early = made.ask(leader, FRESH)
+    made_ms = made.now_ms
     made.until(lambda: early.done, 30_000)
     assert made.now_ms - made_ms < 15_000
     made.run(10_000)

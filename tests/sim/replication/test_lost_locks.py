@@ -38,7 +38,8 @@ def test_the_next_holder_waits_until_the_former_one_has_ended_its_work(how: str)
 def test_a_lock_is_free_after_quorum_was_lost_and_found_in_one_view():
     made, holder = held_on_n2()
     state = made.machines[1].node.member.cluster_state
-    view, leader = state.view, made.machines[state.leader].node.member
+    view = state.view
+    leader = made.machines[state.leader].node.member
     for id in made.machines:
         made.hang_disk(id, 6000)
     leader.ring.log.resign("a test", made.machines[leader.me].clock.now(made.now_ms))

@@ -16,7 +16,8 @@ class Counting(Cluster):
     """Counts what is written and read, and how much of it there is."""
 
     def __init__(self, seed: int, count: int = 3) -> None:
-        self.written, self.read = 0, 0
+        self.written = 0
+        self.read = 0
         super().__init__(seed, count, profile="fast", resources=POWER)
 
     def _perform_one(self, machine: Machine, effect: out.Effect) -> None:
@@ -74,13 +75,16 @@ def test_an_answer_for_a_member_that_has_left_the_ring_is_dropped() -> None:
     made = settled(5)
     node = made.machines[1].node
     assert node is not None and node.member is not None
-    member, now, written = node.member, made.machines[1].clock.now(made.now_ms), []
+    member = node.member
+    now = made.machines[1].clock.now(made.now_ms)
+    written = []
 
     def then(state: bytes, _: object) -> list[out.Effect]:
         written.append(state)
         return []
 
-    (first,), (second,) = member.states.encode(then), member.states.encode(then)
+    (first,) = member.states.encode(then)
+    (second,) = member.states.encode(then)
     assert isinstance(first, out.WriteState) and isinstance(second, out.WriteState)
     node.step(StateWritten(first.job, b"1"), now)
     node.life_cycle.drop()

@@ -123,7 +123,8 @@ def test_a_fenced_dc_leaves_its_failure_and_the_reason_to_all_nodes_for_good(out
     made.power_on(dc)
     made.until(lambda: len(made.members()) == 3 and made.at_rest(), 60_000)
     made.run(8000)
-    before, there = texts(made, 1), made.active("web")[0]
+    before = texts(made, 1)
+    there = made.active("web")[0]
     failed = f"stop of web failed on n{dc}: the volume is busy, password=********"
     assert {f"web was found stopped on n{dc}", failed, f"move web: n{dc} -> {there}"} <= {*before}
     assert any(text.startswith(f"n{dc} was fenced") and text.endswith(failed) for text in before)
@@ -163,7 +164,8 @@ def test_an_outage_counts_from_the_silence_and_gives_one_message(outside: Outsid
 
 def test_the_next_leader_delivers_what_a_lost_one_could_not(outside: Outside):
     made, home = started(on_dc=False, action="off")  # a reboot would race with the alert
-    leader, outside.is_mail_down = state(made, 1).leader, True
+    leader = state(made, 1).leader
+    outside.is_mail_down = True
     del made.machines[home].services["web"]
     made.until(lambda: bool(state(made, home).ledger.incidents.outbox), 20_000)
     made.run(4500)
@@ -231,7 +233,8 @@ def test_a_node_that_is_left_out_does_not_push_out_a_member_when_the_leader_chan
     made.until(lambda: state(made, 2).leader in (2, 3), 30_000)
     made.partition()
     made.until(lambda: len(made.members()) == 3 and made.at_rest(), 60_000)
-    leader, term = state(made, 2).leader, state(made, 2).term
+    leader = state(made, 2).leader
+    term = state(made, 2).term
     made.network.deaf.add((1, leader))
     made.run(15_000)
     fencings = len(made.judge.fencings)

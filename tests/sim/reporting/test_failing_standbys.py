@@ -78,7 +78,8 @@ def test_a_report_with_the_same_faults_causes_no_transition(typed):
     dc = cluster.machine_of(cluster.state().dc).node.member
     assert typed(cluster, 2, "resource meta web priority=1").status == 0
     cluster.run(300)
-    number, situation = dc.controller.number, dc.cluster_state.situation()
+    number = dc.controller.number
+    situation = dc.cluster_state.situation()
     cluster.reserve()
     assert (dc.controller.number, dc.cluster_state.situation()) == (number, situation)
 

@@ -23,7 +23,8 @@ class Machine:
     """The checks of one resource on a machine where everything is in order."""
 
     def __init__(self, listeners, dead_interface: str) -> None:
-        self._listeners, self._dead_interface = listeners, dead_interface
+        self._listeners = listeners
+        self._dead_interface = dead_interface
 
     def examine(self) -> Examination:
         return Examination((), (), "", (), self._listeners, True)

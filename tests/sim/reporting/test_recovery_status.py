@@ -128,7 +128,8 @@ def test_services_that_run_without_their_daemon_are_named():
 
 
 def test_nodes_that_no_fence_device_covers_are_named():
-    covered, bare = made_of(), made_of(RESOURCES.replace(DEVICE, COVERS_NOBODY))
+    covered = made_of()
+    bare = made_of(RESOURCES.replace(DEVICE, COVERS_NOBODY))
     assert "No fence device covers" not in texts(state(covered, 1))
     assert "No fence device covers nodes n1, n2, n3" in texts(state(bare, 1))
 
@@ -162,7 +163,8 @@ def test_sound_nodes_and_their_services_are_shown_through_every_change_of_the_vi
     made = made_of()
     (where,) = made.active("db")
     lost = next(id for id in (1, 2, 3) if f"n{id}" != where)
-    sound, views = [id for id in (1, 2, 3) if id != lost], 0
+    sound = [id for id in (1, 2, 3) if id != lost]
+    views = 0
     made.power_off(lost)
     for _ in range(30_000):
         made.run(1)

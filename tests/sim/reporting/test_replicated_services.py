@@ -56,7 +56,8 @@ class Replicated(Planning):
         self.reserve()
 
     def _child(self, machine, child):
-        call, name = machine.children.get(child), machine.name
+        call = machine.children.get(child)
+        name = machine.name
         if call and call.argv[-3:-2] == ("stateful",):
             self.peers[name] = call.argv[-1]
             return self._ended(machine, child, self._observe(machine))
@@ -190,7 +191,8 @@ def test_failing_monitors_stop_no_instance_that_serves(typed):
     assert (cluster.stopped, cluster.primaries()) == ([], ["n1"])
     assert "db on n2: up; its monitor is failing" in typed(cluster, 2, "status").out
     # An instance that no longer serves is recovered, and so is one that may be a second primary.
-    cluster.states, cluster.monitor_codes = {"n2": {"serves": False}}, {"n2": 1, "n3": 8}
+    cluster.states = {"n2": {"serves": False}}
+    cluster.monitor_codes = {"n2": 1, "n3": 8}
     cluster.until(lambda: "n2" in cluster.stopped, 5000)
     cluster.until(lambda: "n3" in cluster.stopped, 5000)
     cluster.report()
@@ -200,7 +202,8 @@ def test_failing_monitors_stop_no_instance_that_serves(typed):
 @pytest.mark.slow
 def test_failing_monitor_counts_once_the_observation_is_old():
     cluster = Replicated()
-    cluster.states, cluster.monitor_codes = {"n2": None}, {"n2": 1}
+    cluster.states = {"n2": None}
+    cluster.monitor_codes = {"n2": 1}
     cluster.run(10_000)
     assert cluster.stopped == []
     cluster.until(lambda: cluster.stopped == ["n2"], 15_000)

@@ -21,7 +21,8 @@ class Disks(Planning):
 
     def __init__(self, **uuids: str) -> None:
         super().__init__(1, 3, resources=WEB + POWER)
-        self.uuids, self.rounds = uuids, 0
+        self.uuids = uuids
+        self.rounds = 0
         self.switch.report({})
         self.boot()
         self.reserve()

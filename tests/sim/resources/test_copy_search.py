@@ -106,7 +106,8 @@ def test_unmanaged_service_is_not_probed(monkeypatch):
 def test_remote_node_is_searched_and_probed_after_maintenance():
     cluster = served()
     cluster.judge.exclusive = set()
-    remote, member = cluster.machines[4], cluster.machines[1]
+    remote = cluster.machines[4]
+    member = cluster.machines[1]
     cluster.edit(lambda tree: set_meta(tree, "primitive", "db", "is-managed", "false"))
     cluster.run(1000)
     member.services["db"] = remote.services.pop("db")
@@ -122,7 +123,8 @@ def test_remote_node_is_searched_and_probed_after_maintenance():
 @pytest.mark.slow
 def test_bundle_is_neither_reported_nor_disturbed_by_probes():
     cluster = bundled()
-    before, since = (cluster.inside(), promoted(cluster)), len(cluster.story)
+    before = (cluster.inside(), promoted(cluster))
+    since = len(cluster.story)
     for value in ("false", "true"):
         cluster.edit(lambda tree, value=value: set_meta(tree, "bundle", "box", "is-managed", value))
         cluster.run(2000)
@@ -160,7 +162,8 @@ def test_copy_on_a_standby_is_reported_within_seconds(monkeypatch, agent, limit_
 def test_slow_stop_of_another_service_hides_no_copy(monkeypatch):
     site = site_with_bill(monkeypatch, UNIT)
     faults = site.cluster.faults
-    usual_ms, faults.agent_ms = faults.agent_ms, (70_000, 70_000)
+    usual_ms = faults.agent_ms
+    faults.agent_ms = (70_000, 70_000)
     site.edit(
         lambda tree: set_meta(tree, "primitive", "db", "target-role", "Stopped"), settle=False
     )

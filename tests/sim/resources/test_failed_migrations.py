@@ -173,7 +173,8 @@ def test_nothing_is_stopped_or_started_while_a_probe_fails(broken):
 @pytest.mark.slow
 def test_healthy_guests_survive_random_trouble_during_failing_migrations(seed):
     """A guest is started again only after the host that ran it has lost its power."""
-    chance, ids = Random(seed), ("vm1", "vm2", "vm3")
+    chance = Random(seed)
+    ids = ("vm1", "vm2", "vm3")
     constraints = ON_STORAGE.format("vm1") if seed % 3 == 0 else ""
     resources = "".join(map(guest, ids)) + STORAGE
     hosts = Hosts(seed, 4, resources, constraints=constraints).start(*ids)

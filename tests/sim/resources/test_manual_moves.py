@@ -13,7 +13,8 @@ from tests.sim.resources.test_reprobes import Site, leave_alone, slow
 
 def move_to_second_choice(site: Site, *resources: str) -> str:
     """Move *resources* by hand, and have the scheduler prefer the third node for a new start."""
-    source, target = site.host(resources[0]), site.move_by_hand(*resources)
+    source = site.host(resources[0])
+    target = site.move_by_hand(*resources)
     (third,) = {"n1", "n2", "n3"} - {source.name, target}
     wish = {"id": "third", "rsc": resources[0], "node": third, "score": "5"}
     site.edit(lambda tree: etree.SubElement(tree.find(".//constraints"), "rsc_location", wish))
@@ -80,7 +81,8 @@ def test_blocked_resource_is_probed_on_all_nodes_after_its_cleanup(monkeypatch):
 @pytest.mark.parametrize("scope", ["cluster", *map(slow, ("members", "node"))])
 def test_node_that_leaves_reports_a_service_started_there_by_hand(monkeypatch, scope):
     site = Site(monkeypatch)
-    cluster, source = site.cluster, site.host("vip").id
+    cluster = site.cluster
+    source = site.host("vip").id
     site.edit(leave_alone(scope, source, on=True))
     target = site.move_by_hand("vip", "web")
     stop_daemon(cluster, int(target[1:]))

@@ -29,7 +29,8 @@ def is_unproven(made: Planning) -> bool:
 
 def report(made: Planning, *, result: str) -> None:
     """Publish the *result* of the check of web, as its node's checker would."""
-    (entry,), (node,) = configured(ledgers(made)[0].replica.cib), made.active("web")
+    (entry,) = configured(ledgers(made)[0].replica.cib)
+    (node,) = made.active("web")
     passed = {PASSED_PREFIX + entry.key: "true"} if result == "holds" else {}
     for name, value in {entry.attribute: result, **passed}.items():
         words = (f"--name={name}", f"--node={node}", f"--update={value}")

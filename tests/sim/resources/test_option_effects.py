@@ -43,7 +43,8 @@ def test_a_plan_waits_for_transition_delay_until_that_is_removed():
 def test_an_idle_cluster_is_planned_at_the_recheck_interval(interval, plans):
     made = running(1, properties=(("cluster-recheck-interval", interval),))
     made.run(2000)
-    perform, seen = made._perform_one, []
+    perform = made._perform_one
+    seen = []
     made._perform_one = lambda machine, effect: (seen.append(effect), perform(machine, effect))
     made.run(8000)
     assert sum(isinstance(effect, PlanTransition) for effect in seen) == plans

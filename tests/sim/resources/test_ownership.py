@@ -142,7 +142,8 @@ def test_probe_releases_an_outdated_promotion_claim_of_a_standby(monkeypatch):
 def test_move_of_a_group_commits_once_and_before_its_stops_end():
     made = started()
     home, other = home_and_other(made, "vip")
-    made.faults.agent_ms, known = (200, 200), len(entries(made))
+    known = len(entries(made))
+    made.faults.agent_ms = (200, 200)
     move(made, "service", other.name)
     made.until(lambda: not made.active("web"), 1000, 5)
     assert holders(made, "vip") == holders(made, "web") == sorted((home.name, other.name))
@@ -167,7 +168,8 @@ def test_restart_on_the_same_node_commits_nothing():
     home, _ = home_and_other(made, "vip")
     move(made, "service", home.name)
     made.run(500)
-    made.faults.agent_ms, known = (700, 700), entries(made)
+    known = entries(made)
+    made.faults.agent_ms = (700, 700)
     del home.services["vip"]
     made.until(lambda: made.active("vip") == [home.name] and made.at_rest(), 12_000)
     made.run(1200)

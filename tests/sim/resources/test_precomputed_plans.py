@@ -41,7 +41,8 @@ def test_first_plan_after_a_loss_is_ready(
     made.power_off(leader_of(made) if is_leader else leader_of(made) % 5 + 1)
     made.until(lambda: bool(planned), 20_000)
     machine, plan = planned[0]
-    plans, written = LossPlans(), UpdateWriter()
+    plans = LossPlans()
+    written = UpdateWriter()
     for part in written.parts(machine.prepared.situation):
         plans.record_change(part)
     plans.mark_idle(only=machine.prepared.node)

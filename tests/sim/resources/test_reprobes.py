@@ -92,7 +92,8 @@ class Site:
 
 def leave_alone(scope: str, node: int, *, on: bool):
     """Return the edit that begins or ends the maintenance of the group `service` at *scope*."""
-    yes, no = str(on).lower(), str(not on).lower()
+    yes = str(on).lower()
+    no = str(not on).lower()
 
     def change(tree) -> None:
         if scope == "cluster":
@@ -212,7 +213,8 @@ def test_role_changed_by_hand_never_gives_two_primaries(monkeypatch):
     (old,) = site.cluster.promoted()
     site.edit(leave_alone("cluster", 0, on=True))
     new = site.cluster.machines[int(site.move_by_hand("app")[1:])]
-    old.services["store"], new.services["store"] = "started", "promoted"
+    old.services["store"] = "started"
+    new.services["store"] = "promoted"
     site.edit(leave_alone("cluster", 0, on=False))
     site.cluster.run(8000)
     assert site.cluster.promoted() == [new]

@@ -13,7 +13,8 @@ pytestmark = pytest.mark.gate
 
 
 def test_no_slow_operation_breaks_an_invariant(monkeypatch):
-    busy, reserve = [], Runs.reserve
+    busy = []
+    reserve = Runs.reserve
 
     def recorded(runs: Runs, inherited):
         pairs = reserve(runs, inherited)

@@ -16,7 +16,9 @@ from pcsx.pe.schedule import schedule
 from pcsx.protocol import Cleanup, RunAgent
 from tests.sim.planning import POWER, WEB, Planning
 
-GENERIC, NOT_INSTALLED, NOT_CONFIGURED = 1, 5, 6
+GENERIC = 1
+NOT_INSTALLED = 5
+NOT_CONFIGURED = 6
 DB = WEB.replace("web", "db")
 
 
@@ -25,11 +27,14 @@ class Outage(Planning):
 
     def __init__(self, resources: str = WEB, constraints: str = "", code: int = GENERIC) -> None:
         super().__init__(1, 3, resources=resources + POWER, constraints=constraints)
-        self.code, self.is_checked, self.broken = code, False, "n1 n2 n3"
+        self.code = code
+        self.is_checked = False
+        self.broken = "n1 n2 n3"
         self.calls_made: list[tuple[int, str, str]] = []
         """The time, the node and `TASK RESOURCE` of each start and stop."""
         self.stop_fails_on = ""
-        self.start_ms, self.delayed = 0, set()
+        self.start_ms = 0
+        self.delayed = set()
 
     def begin(self, for_ms: int = 3000) -> Outage:
         self.boot()
@@ -119,7 +124,8 @@ def test_pause_grows_and_passing_checks_end_it(typed):
         assert re.search(r"The cluster will try again at \d\d:\d\d:\d\d\.", said), said
     cluster.broken = "n1 n2"
     cluster.until(lambda: cluster.active("web") == ["n3"], 3000)
-    cluster.broken, count = "", len(cluster.calls_made)
+    cluster.broken = ""
+    count = len(cluster.calls_made)
     cluster.run(20_000)
     assert len(cluster.calls_made) == count
 
@@ -146,7 +152,8 @@ def test_explicit_setting_keeps_its_meaning(resources: str):
 def test_retry_moves_nothing_that_is_running():
     together = '<rsc_colocation id="c" rsc="web" with-rsc="db" score="INFINITY"/>'
     cluster = Outage(DB + WEB, together).begin(1500)
-    (home,), stops = cluster.active("db"), cluster.times("stop db")
+    (home,) = cluster.active("db")
+    stops = cluster.times("stop db")
     cluster.broken = home
     cluster.run(8000)
     assert len(cluster.times("start web", home)) > 2
@@ -221,7 +228,8 @@ def debug_start(cluster: Outage) -> None:
 
 def test_nothing_starts_beside_a_slow_debug_start():
     cluster = Outage().begin(1000)
-    cluster.broken, cluster.start_ms = "", 5000
+    cluster.broken = ""
+    cluster.start_ms = 5000
     debug_start(cluster)
     cluster.start_ms = 0
     cluster.ask(1, Cleanup(resource="web"))
@@ -245,7 +253,8 @@ def test_new_parameter_aborts_a_hanging_retry_but_no_first_start(typed, has_fail
         cluster.begin(1000)
     else:
         cluster.boot()
-    cluster.broken, cluster.start_ms = "", 15_000
+    cluster.broken = ""
+    cluster.start_ms = 15_000
     cluster.until(lambda: cluster.delayed, 10_000)
     cluster.start_ms = 0
     assert typed(cluster, 2, "resource update web state=/run/good --force").status == 0

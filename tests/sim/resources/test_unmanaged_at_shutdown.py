@@ -42,7 +42,8 @@ def meta(name: str, value: str, rule: str = "") -> str:
     return f'<meta_attributes>{rule}<nvpair name="{name}" value="{value}"/></meta_attributes>'
 
 
-OFF, ON = meta("is-managed", "no"), meta("is-managed", "true")
+OFF = meta("is-managed", "no")
+ON = meta("is-managed", "true")
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,8 @@ def test_leaving_node_keeps_the_dependencies_of_an_unmanaged_resource(monkeypatc
 
 def test_cluster_stop_is_refused_until_the_dependency_is_unmanaged_too(monkeypatch, typed):
     site = Site(monkeypatch)
-    cluster, name = site.cluster, site.host("web").name
+    cluster = site.cluster
+    name = site.host("web").name
     other = next(machine.id for machine in cluster.members() if machine.name != name)
     site.edit(lambda tree: set_meta(tree, "primitive", "web", "is-managed", "false"))
     ran = typed(cluster, other, f"cluster stop {name}")

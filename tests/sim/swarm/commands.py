@@ -32,7 +32,9 @@ class _Session:
     """The cluster as one command sees it: until its time is up, or its daemon is gone."""
 
     def __init__(self, cluster: Cluster, machine: Machine) -> None:
-        self._cluster, self._machine, self._boots = cluster, machine, machine.boots
+        self._cluster = cluster
+        self._machine = machine
+        self._boots = machine.boots
         self._deadline_ms = cluster.now_ms + PATIENCE_MS
         self.failure: Exception | None = None
         """What the simulator raised. The shell would report it as an error of its own."""
@@ -82,7 +84,9 @@ def run_command(cluster: Cluster, line: str) -> bool:
     words = shlex.split(line)
     machine = min(candidates, key=lambda candidate: candidate.name in words)
     cluster.tell(machine, "sim", f"$ pcsx {line}")
-    session, output, result = _Session(cluster, machine), io.StringIO(), {}
+    session = _Session(cluster, machine)
+    output = io.StringIO()
+    result = {}
     commits = len(cluster.judge.acknowledged)
     with (
         shell_environment(),

@@ -64,7 +64,8 @@ def events_among(names: set[str]) -> list[Event]:
 
 def draw(seed: int, wanted: Iterable[str] = ()) -> Scenario:
     """Return the scenario of *seed*, which has at least the traits *wanted*."""
-    chance, names = Random(f"scenario {seed}"), set(wanted)
+    chance = Random(f"scenario {seed}")
+    names = set(wanted)
     if complete(names) is None:
         raise ValueError(f"no scenario can have all of {', '.join(sorted(names))}")
 

@@ -46,7 +46,9 @@ class Recovery:
     """The end of one run."""
 
     def __init__(self, scene: Scene, traits: list[Trait]) -> None:
-        self._scene, self._cluster, self._traits = scene, scene.cluster, traits
+        self._scene = scene
+        self._cluster = scene.cluster
+        self._traits = traits
         self._names = {trait.name for trait in traits}
         self._is_release_due = False
 
@@ -70,7 +72,8 @@ class Recovery:
             liveness.placed(well=not shortfall, why=shortfall)
 
     def _end_faults(self) -> None:
-        scene, cluster = self._scene, self._cluster
+        scene = self._scene
+        cluster = self._cluster
         scene.note("all faults end")
         scene.over = True
         cluster.upgrading = None
@@ -92,7 +95,9 @@ class Recovery:
                 machine.clock.set_right(cluster.now_ms)
         for machine in cluster.machines.values():
             cluster.go_on(machine)
-            machine.disk.failing, machine.disk.slow_ms, machine.barren_until_ms = "", 0, 0
+            machine.disk.failing = ""
+            machine.disk.slow_ms = 0
+            machine.barren_until_ms = 0
             if machine.is_up and (machine.features != NEW or machine.disk.failed):
                 cluster.kill(machine.id)
             machine.features = NEW
@@ -100,7 +105,8 @@ class Recovery:
 
     def _tidy(self) -> None:
         """Have an operator put everything in order, again and again until all is well."""
-        scene, cluster = self._scene, self._cluster
+        scene = self._scene
+        cluster = self._cluster
         if scene.administrators is not None:
             scene.administrators.tidy()
         self._is_release_due = True
@@ -175,7 +181,8 @@ class Recovery:
 
     def _misplaced(self) -> str:
         """Return a service that is running where it should not, or ""."""
-        cluster, remotes = self._cluster, self._scene.remotes
+        cluster = self._cluster
+        remotes = self._scene.remotes
         tree = cluster.members()[0].member.ledger.replica.cib.tree
         # A resource that is deleted during maintenance is left running on purpose.
         may_be_released = any("maintenance" in name for name in self._names - {"maintenance"})

@@ -21,7 +21,8 @@ def mix_releases(scene: Scene) -> None:
 
 def restart_for_upgrade(scene: Scene, _step: int) -> None:
     """Usually kill a daemon, so that another release may start in its place."""
-    chance, cluster = scene.cluster.upgrading, scene.cluster
+    chance = scene.cluster.upgrading
+    cluster = scene.cluster
     up = [machine for machine in cluster.members() if machine.id in scene.ids]
     if up and chance.random() < 0.7:
         scene.crash(chance.choice(up), chance.choice((50, 500, 3000)))
@@ -65,7 +66,8 @@ def write_note(scene: Scene, number: int) -> Call | None:
     """Add a cluster property that nobody changes again."""
 
     def change(tree: etree._Element) -> None:
-        block, name = tree.find("configuration/crm_config/cluster_property_set"), f"note-{number}"
+        block = tree.find("configuration/crm_config/cluster_property_set")
+        name = f"note-{number}"
         etree.SubElement(block, "nvpair", id=f"p-{name}", name=name, value=str(number))
 
     return scene.edit(change)

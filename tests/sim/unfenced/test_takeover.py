@@ -80,7 +80,8 @@ def test_a_daemon_that_restarts_among_the_others_stops_nothing():
 
 
 def test_the_wait_is_as_long_as_slow_stops_make_it():
-    quick, slow = unfenced(), unfenced()
+    quick = unfenced()
+    slow = unfenced()
     for made in (quick, slow):
         made.faults = Faults(agent_ms=(3000, 3000)) if made is slow else Faults()
         made.run(1)

@@ -127,7 +127,8 @@ def _parse_events(text: str) -> _Mirror | None:
         objects.setdefault(kind, []).append(dict(re.findall(r"([^\s:]+):(\S*)", pairs)))
     if "resource" not in objects or "device" not in objects:
         return None
-    connections, peer_devices = objects.get("connection", []), objects.get("peer-device", [])
+    connections = objects.get("connection", [])
+    peer_devices = objects.get("peer-device", [])
     return _Mirror(objects["resource"][0], objects["device"], connections, peer_devices)
 
 

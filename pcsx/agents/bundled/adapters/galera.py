@@ -34,7 +34,8 @@ def observe(instance: ObservedInstance) -> AgentHealth:
     server, can_go_on_alone = adjust_pair(client, server, instance)
     if server["wsrep_cluster_status"] != "Primary":
         return warning("is not in the primary component").with_replica(_DOWN)
-    size, state = int(server["wsrep_cluster_size"]), server["wsrep_local_state"]
+    size = int(server["wsrep_cluster_size"])
+    state = server["wsrep_local_state"]
     summary = f"{server['wsrep_local_state_comment'].lower()}, cluster size {size}"
     replica = ReplicaState(
         # A donor has received every commit, although it may not have applied all of them.

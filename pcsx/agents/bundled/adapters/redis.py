@@ -109,7 +109,8 @@ def _compare_storage(info: Info, running: Settings, file: Settings) -> AgentHeal
         return warning("runs with another dbfilename than its file has")
     if "1" in (info["loading"], info.get("master_sync_in_progress")):
         return AgentHealth()  # the AOF is off meanwhile
-    has_aof, wants_aof = info["aof_enabled"] == "1", value_of(file, "appendonly").lower() == "yes"
+    has_aof = info["aof_enabled"] == "1"
+    wants_aof = value_of(file, "appendonly").lower() == "yes"
     if wants_aof and not has_aof:
         return warning(
             "is running without its AOF despite `appendonly yes`, so a power failure would lose "
@@ -125,7 +126,8 @@ def _can_log_in_as_replica(client: LocalClient, running: Settings) -> bool | Non
 
     An open link survives a wrong `masterauth`, so it would show only after the next promotion.
     """
-    user, password = value_of(running, "masteruser"), value_of(running, "masterauth")
+    user = value_of(running, "masteruser")
+    password = value_of(running, "masterauth")
     if user:
         return client.accepts(user, password)
     return value_of(running, "requirepass") == password or client.accepts(password)
@@ -144,7 +146,8 @@ def _memory_share(info: Info) -> float:
 
 def _predict_refusals(info: Info, settings: Settings) -> list[str]:
     """Return why a server on which no write can be tried would refuse one as the primary."""
-    needs, policy = _count_needed_copies(settings), info["maxmemory_policy"]
+    needs = _count_needed_copies(settings)
+    policy = info["maxmemory_policy"]
     has_expiring_keys = re.search(",expires=[1-9]", " ".join(info.values()))
     can_evict = policy.startswith("allkeys") or (policy != "noeviction" and has_expiring_keys)
     stops_writes = value_of(settings, "stop-writes-on-bgsave-error", "yes") == "yes"
@@ -163,8 +166,10 @@ def _predict_refusals(info: Info, settings: Settings) -> list[str]:
 
 def _describe_present(info: Info, settings: Settings, faults: list[str]) -> AgentHealth:
     """Return the health that *info* shows. The texts have no figures that change all the time."""
-    is_primary, is_linked = info["role"] == "master", info.get("master_link_status") == "up"
-    is_loading, is_syncing = info["loading"] == "1", info.get("master_sync_in_progress") == "1"
+    is_primary = info["role"] == "master"
+    is_linked = info.get("master_link_status") == "up"
+    is_loading = info["loading"] == "1"
+    is_syncing = info.get("master_sync_in_progress") == "1"
     is_too_small = not is_primary and _memory_share(info) > _MEMORY_MARGIN
     role = AgentHealth("primary" if is_primary else "replica")
     if not (is_primary or is_linked or is_loading):

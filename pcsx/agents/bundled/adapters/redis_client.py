@@ -47,7 +47,9 @@ class LocalClient:
     """A connection that is opened on demand, to the TCP *port* or the Unix socket *path*."""
 
     def __init__(self, settings: Settings, port: str, path: str = "") -> None:
-        self.settings, self._port, self._path = settings, port, path
+        self.settings = settings
+        self._port = port
+        self._path = path
         self._socket: socket.socket | None = None
 
     def info(self) -> Info:

@@ -14,7 +14,12 @@ from pathlib import Path
 
 from pcsx.common.applications import PARAMETERS, Application, unit_name
 
-OK, GENERIC, UNIMPLEMENTED, PERMISSION, INSTALLED, CONFIGURED = 0, 1, 3, 4, 5, 6
+OK = 0
+GENERIC = 1
+UNIMPLEMENTED = 3
+PERMISSION = 4
+INSTALLED = 5
+CONFIGURED = 6
 
 _HERE = Path(__file__).parent
 
@@ -44,7 +49,8 @@ def _stop(file: Path) -> int:
 
 def _check_permissions(application: Application) -> int:
     """Become the application's user, and check the paths that exist. Readiness reports the rest."""
-    user, candidates = application.user, (application.argv[0], application.directory)
+    user = application.user
+    candidates = (application.argv[0], application.directory)
     if not user or os.geteuid() != 0:
         return OK
     try:

@@ -85,7 +85,8 @@ def judge_access(row: Sequence[str], settings: Mapping[str, str]) -> ClientLocko
         database_rows, role_rows, rule_rows, overrides = json.loads(row[0])
     except ValueError:
         raise ActionFailed("the server's databases and roles cannot be read") from None
-    rules, roles = [*map(_Rule._make, rule_rows)], [*map(_Role._make, role_rows)]
+    rules = [*map(_Rule._make, rule_rows)]
+    roles = [*map(_Role._make, role_rows)]
     if not all(rule.kind for rule in rules):  # the server keeps its former rules, which are unknown
         rules = [_Rule("host", ["all"], ["all"], "all", "md5")]
     rules = [rule for rule in rules if _is_remote(rule)]
@@ -94,7 +95,8 @@ def judge_access(row: Sequence[str], settings: Mapping[str, str]) -> ClientLocko
     databases = [*map(_Database._make, database_rows)]
     databases = [database for database in databases if database.name != "postgres"] or databases
     ignored = re.split(r"\s*,\s*", get_parameter("ignore_databases").strip())
-    reasons, is_total = {}, True
+    reasons = {}
+    is_total = True
     for database in (database for database in databases if database.name not in ignored):
         if not (reason := _explain_database(database, roles, rules, read_only)):
             is_total = False

@@ -60,7 +60,8 @@ class Agent:
     """One call of the agent. Each action returns its exit code, or raises `ActionFailed`."""
 
     def __init__(self, parameters: Parameters) -> None:
-        self.parameters, self.server = parameters, LocalServer(parameters)
+        self.parameters = parameters
+        self.server = LocalServer(parameters)
         self.cluster = Cluster(parameters)
         peers = PeerServers(self.server, self.cluster)
         self.rebuild = Rebuild(self.server, peers)
@@ -92,7 +93,8 @@ class Agent:
 
     def start(self) -> int:
         """Start as a replica. An empty directory is initialized, or waits for a base backup."""
-        server, parameters = self.server, self.parameters
+        server = self.server
+        parameters = self.parameters
         parameters.check()
         if awaits_adoption(server, self.cluster):
             stop_for_adoption(server, self.cluster)
@@ -142,7 +144,8 @@ class Agent:
 
     def monitor(self) -> int:
         """Return the role, and report score and health. A probe does none of the role's work."""
-        is_probe, is_primary = get_parameter("CRM_meta_interval", "0") == "0", self._is_primary()
+        is_probe = get_parameter("CRM_meta_interval", "0") == "0"
+        is_primary = self._is_primary()
         is_watched = not is_probe and self.server.postmaster() and not self.rebuild.is_running()
         hanging_s = self.commits.test_disks() if is_watched else 0
         # The rest of the monitor writes files. It would time out, and so get the server restarted
@@ -185,7 +188,8 @@ class Agent:
                 lambda: self.replica.check(may_act=not is_probe), FAILED
             )
             if score and not is_probe and (fault := self.commits.check_replica()).severity:
-                score, health = min(score, SCORE_PAUSED), health.plus(fault)
+                score = min(score, SCORE_PAUSED)
+                health = health.plus(fault)
             self._report(score, health, is_probe=is_probe)
             return OK
         score, health = self._check_with_retry(
@@ -452,7 +456,8 @@ def main(action: str) -> int:
             raise ActionFailed(f"no such action: '{action}'", UNKNOWN_ACTION)
         parameters = Parameters()
         parameters.drop_privileges()
-        agent, marker = Agent(parameters), HandoverMarker(f"{parameters.state_dir}/handover")
+        agent = Agent(parameters)
+        marker = HandoverMarker(f"{parameters.state_dir}/handover")
         phase = "" if action in ("validate-all", *HANDOVER_ACTIONS) else marker.read_phase()
         if phase or action in HANDOVER_ACTIONS:
             return _hand_over(agent, marker, action, phase)

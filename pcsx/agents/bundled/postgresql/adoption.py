@@ -37,7 +37,8 @@ _MANAGERS: Final = {
 
 def adoption_error(server: LocalServer) -> str:
     """Return what the administrator must change before the adoption, or an empty string."""
-    data, configuration = server.data, server.configuration
+    data = server.data
+    configuration = server.configuration
     if error := _unit_error(server):
         return error
     if server.is_replica():

@@ -72,7 +72,8 @@ class WalArchive:
     """This node's part in WAL archiving."""
 
     def __init__(self, server: LocalServer, peers: PeerServers) -> None:
-        self._server, self._peers = server, peers
+        self._server = server
+        self._peers = peers
         self._wal = f"{server.data}/pg_wal"
         self._status = f"{self._wal}/archive_status"
         self._queue = f"{server.state_dir}/archive-queue"
@@ -206,7 +207,8 @@ class WalArchive:
     def _enqueue_inherited(self, mode: str, timeline: int, gaps: ArchiveGaps) -> None:
         forks = forks_of(read(f"{self._wal}/{timeline:08X}.history"))
         archived_to = parse_point(f"{timeline}:{read(self._archived_to)}").lsn  # 0 if damaged
-        files, size = os.listdir(self._wal), self._segment_bytes()
+        files = os.listdir(self._wal)
+        size = self._segment_bytes()
         names = select_inherited_files(files, archived_to, timeline, forks, size)
         oldest = min(parse_segment(name, size).lsn for name in files if is_segment(name))
         if 0 < archived_to < oldest:  # the base backup is newer, or `log_max` was exceeded
@@ -259,7 +261,8 @@ class WalArchive:
 
     def _list_own_archived(self) -> None:
         """List what PostgreSQL archived while this server was the primary, for its successor."""
-        server, evidence = self._server, DataEvidence(self._server)
+        server = self._server
+        evidence = DataEvidence(self._server)
         if not evidence.was_primary() or not server.has_data():
             return
         # A standby marks what it receives as done, so only this server's own timeline counts. And
@@ -340,7 +343,8 @@ class WalArchive:
         Tools that archive asynchronously, such as pgBackRest, find their work in `archive_status`
         next to the file. A marker in the real directory would be for PostgreSQL's archiver too.
         """
-        queued, outbox = f"{self._queue}/{name}", f"{self._server.data}/{_OUTBOX}"
+        queued = f"{self._queue}/{name}"
+        outbox = f"{self._server.data}/{_OUTBOX}"
         shutil.rmtree(outbox, ignore_errors=True)
         try:
             os.makedirs(f"{outbox}/archive_status", 0o700)
@@ -367,7 +371,8 @@ class WalArchive:
 
     def _is_restorable(self, restore: str, name: str) -> bool:
         """Return whether `restore_command` finds the queued file *name* in the archive."""
-        queued, restored = f"{self._queue}/{name}", f"{self._queue}/restored.new"
+        queued = f"{self._queue}/{name}"
+        restored = f"{self._queue}/restored.new"
         try:
             if run_command(self._server, restore, name, restored) or not os.path.exists(restored):
                 return False

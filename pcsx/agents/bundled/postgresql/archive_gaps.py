@@ -50,8 +50,10 @@ class ArchiveGaps:
     """The gaps that this node knows of, for the database *system* that is now on *timeline*."""
 
     def __init__(self, server: LocalServer, peers: PeerServers, system: str, timeline: int) -> None:
-        self._server, self._peers = server, peers
-        self._system, self._timeline = system, timeline
+        self._server = server
+        self._peers = peers
+        self._system = system
+        self._timeline = timeline
         self._wal = f"{server.data}/pg_wal"
 
     def note_progress(self, done: Iterable[str], *, is_archiving: bool) -> None:
@@ -85,7 +87,8 @@ class ArchiveGaps:
 
     def _read_gaps(self) -> tuple[list[_Gap], list[str]]:
         """Return the recorded gaps, and the files that are too damaged to tell their gap."""
-        gaps, damaged = [], []
+        gaps = []
+        damaged = []
         for file in sorted(glob.glob(f"{glob.escape(self._server.state_dir)}/archive-gap*")):
             if file.endswith(".new"):
                 continue

@@ -42,7 +42,9 @@ class BaseBackup:
     """One base backup, which writes its progress to the file *progress*."""
 
     def __init__(self, server: LocalServer, peers: PeerServers, progress: str) -> None:
-        self._server, self._peers, self._progress = server, peers, progress
+        self._server = server
+        self._peers = peers
+        self._progress = progress
         self._copy = f"{server.data}.copy"
         self._tablespaces: dict[str, str] = {}
         """The location of each tablespace that is outside of the data directory, by OID."""
@@ -71,7 +73,8 @@ class BaseBackup:
 
     def take(self, primary: str, connection: str) -> None:
         """Replace the data directory of the stopped server. It stays marked as `rewinding`."""
-        tablespaces, waldir = self._tablespaces, self._waldir
+        tablespaces = self._tablespaces
+        waldir = self._waldir
         options = [f"--waldir={waldir}/{_STAGE}"] if waldir else []
         for path in tablespaces.values():
             escaped = path.replace("=", "\\=")
@@ -97,7 +100,8 @@ class BaseBackup:
 
     def _choose_waldir(self, primary: str) -> str:
         """Return this node's previous WAL directory, or else the primary's; empty for `pg_wal`."""
-        server, link = self._server, f"{self._server.data}/pg_wal"
+        server = self._server
+        link = f"{self._server.data}/pg_wal"
         if os.path.islink(link):
             server.mark("waldir", os.path.realpath(link))
         state = self._peers.read_file(primary, STATE_FILE).decode(errors="replace")
@@ -115,7 +119,8 @@ class BaseBackup:
         for path, size in parts:
             needed[os.stat(path).st_dev] += size
         for path, _ in parts:
-            size, free = needed[os.stat(path).st_dev], shutil.disk_usage(path).free
+            size = needed[os.stat(path).st_dev]
+            free = shutil.disk_usage(path).free
             if free < size * 1.1:
                 raise ActionFailed(
                     f"the base backup needs {size >> 20:,} MB, but {path} has only {free >> 20:,} "

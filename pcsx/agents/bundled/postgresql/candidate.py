@@ -55,7 +55,9 @@ class PromotionCandidate:
     """The steps that this node takes before it becomes the primary."""
 
     def __init__(self, server: LocalServer, cluster: Cluster, peers: PeerServers) -> None:
-        self._server, self._cluster, self._peers = server, cluster, peers
+        self._server = server
+        self._cluster = cluster
+        self._peers = peers
         self._me = server.parameters.node
 
     def evaluate(self, record: DatabaseRecord | None) -> Candidacy:
@@ -161,7 +163,9 @@ class PromotionCandidate:
         unordered = [node for node, wal in survey.seen.items() if wal.is_unordered]
         if not unordered and len({wal.timeline for wal in survey.seen.values()}) < 2:
             return survey
-        seen, replaying, conflicting = {}, dict(survey.replaying), NO_NODES
+        seen = {}
+        replaying = dict(survey.replaying)
+        conflicting = NO_NODES
         for node, wal in survey.seen.items():
             try:
                 seen[node] = self._peers.with_forks(node, wal)

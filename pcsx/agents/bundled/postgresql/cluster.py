@@ -46,7 +46,8 @@ class Cluster:
     """The cluster, as one call of the agent sees it."""
 
     def __init__(self, parameters: Parameters) -> None:
-        self._resource, self._node = parameters.resource, parameters.node
+        self._resource = parameters.resource
+        self._node = parameters.node
         self._property = ("--type=crm_config", "--set-name=pcsx-postgresql")
         self.force = f"{self._resource}-force"
         """The node attribute by which an administrator accepts the loss of commits."""
@@ -54,7 +55,8 @@ class Cluster:
         """The command with which an administrator abandons the recorded database."""
         directory = os.environ.get("PCSX_RUN_DIR") or os.environ.get("HA_RSCTMP", "/run")
         self._started = f"{directory}/agents/postgresql-{self._resource}"
-        self._monitoring, self._hung = self.run_file("monitoring"), self.run_file("hung")
+        self._monitoring = self.run_file("monitoring")
+        self._hung = self.run_file("hung")
 
     def run_file(self, name: str) -> str:
         """Return the path of a file that only the caller can access, and that is not on a disk."""
@@ -219,7 +221,8 @@ class Cluster:
 
     def publish_preview(self, text: str) -> None:
         """Show what a forced promotion of this node would do; an empty *text* withdraws that."""
-        marker, name = f"{self._started}.preview", f"--name={self.force}-preview"
+        marker = f"{self._started}.preview"
+        name = f"--name={self.force}-preview"
         with as_caller():
             if not text and not os.path.exists(marker):
                 return
@@ -292,7 +295,8 @@ class Cluster:
         # The score says whether the election would accept this server, so it stands for the
         # contract, unless *health* knows better.
         is_usable = score is not None or Condition.FOLLOWING in health.conditions
-        policy, is_strict = read_policy(), get_parameter("mode") == "strict"
+        policy = read_policy()
+        is_strict = get_parameter("mode") == "strict"
         state = ReplicaState(
             serves=is_usable,
             is_current=is_usable,

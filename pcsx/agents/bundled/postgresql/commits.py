@@ -74,13 +74,15 @@ class CommitWatch:
     """The checks of this node's running server that stand in for a client."""
 
     def __init__(self, server: LocalServer, cluster: Cluster) -> None:
-        self._server, self._cluster = server, cluster
+        self._server = server
+        self._cluster = cluster
         self._job = BackgroundJob(cluster.run_file("disk-test"))
         self._disk_error = cluster.run_file("disk-error")
 
     def _age_of(self, name: str, value: str | None = None) -> float:
         """Return for how long *name* has had *value*, by default its last one; 0 if it is empty."""
-        file, now_s = self._cluster.run_file(f"since-{name}"), time.monotonic()
+        file = self._cluster.run_file(f"since-{name}")
+        now_s = time.monotonic()
         with as_caller():
             since_s, _, known = read(file).partition(" ")
             if value is None or value == known:
@@ -107,7 +109,8 @@ class CommitWatch:
     def _write_to_disks(self) -> str:
         self._server.parameters.drop_privileges()
         os.setresuid(*[os.geteuid()] * 3)
-        data, tablespaces = self._server.data, list_tablespaces(self._server.data)
+        data = self._server.data
+        tablespaces = list_tablespaces(self._server.data)
         for directory in (f"{data}/pg_wal", data, *tablespaces):
             try:
                 # Like a commit, this overwrites a block, so it does not wait for other files' data.
@@ -222,7 +225,8 @@ class CommitWatch:
         """Return why giving up this primary would not bring the database back, or ""."""
         cluster = self._cluster
         try:
-            record, scores = cluster.record(), cluster.scores()
+            record = cluster.record()
+            scores = cluster.scores()
             # A replica whose own disk hangs, as on shared storage, has withdrawn its score.
             if record is None or max(scores.values(), default=0) <= 0:
                 return "no replica can take over"

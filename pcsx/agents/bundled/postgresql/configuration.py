@@ -31,7 +31,9 @@ from .settings import (
     with_timeline_filter,
 )
 
-FILES, ALTER_SYSTEM, CLUSTER = "postgresql.conf", "postgresql.auto.conf", "cluster.conf"
+FILES = "postgresql.conf"
+ALTER_SYSTEM = "postgresql.auto.conf"
+CLUSTER = "cluster.conf"
 HBA: Final = "pg_hba.conf"
 _PROCESSED_CHECKSUM: Final = "given"
 """The file with the checksum of the cluster's settings and rules that were last processed."""
@@ -47,7 +49,8 @@ class ServerConfiguration:
     """The configuration of this node's server. All methods need a data directory."""
 
     def __init__(self, parameters: Parameters, environment: Mapping[str, str]) -> None:
-        self._parameters, self.preflight = parameters, Preflight(parameters, environment)
+        self._parameters = parameters
+        self.preflight = Preflight(parameters, environment)
         self._accepted_dir = f"{parameters.state_dir}/accepted"
         self._auto_file = f"{parameters.data}/{ALTER_SYSTEM}"
         self.file = f"{parameters.state_dir}/settings.conf"
@@ -219,7 +222,8 @@ class ServerConfiguration:
         )
 
     def _apply_hba(self) -> bool:
-        path, fallback = self.hba_path(self.values()), f"{self._accepted_dir}/{HBA}"
+        path = self.hba_path(self.values())
+        fallback = f"{self._accepted_dir}/{HBA}"
         current = read_exactly(path)
         wanted, error = self._checked_hba(path, current)
         is_changed = False
@@ -268,7 +272,8 @@ class ServerConfiguration:
         except ValueError as error:
             return str(error)
         sources = self._accepted_sources() if self.has_accepted(FILES) else self._current_sources()
-        before, after = _join_sources(sources), _join_sources(sources | {CLUSTER: cluster})
+        before = _join_sources(sources)
+        after = _join_sources(sources | {CLUSTER: cluster})
         # An error that exists without this change is reported by status, and must not block it.
         if (reason := self.startup_error(after)) and reason != self.startup_error(before):
             return reason

@@ -71,7 +71,8 @@ class Divergence(NamedTuple):
 
 def judge_divergence(divergence: Divergence, promotions: Iterable[Promotion]) -> str:
     """Return what may happen to the diverged WAL: `SAVE` or `KEEP`."""
-    common, end = divergence.common, divergence.end
+    common = divergence.common
+    end = divergence.end
     if common is None or divergence.is_unordered:
         return KEEP  # such a primary acknowledges commits without any standby
     # A promotion explains the WAL only if it came later, and started from a point that the current

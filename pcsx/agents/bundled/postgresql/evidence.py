@@ -129,7 +129,8 @@ class DataEvidence:
 
     def publish(self, system: str) -> None:
         """Write the facts that other nodes need into the data directory."""
-        server, wal = self._server, f"{self._server.data}/pg_wal"
+        server = self._server
+        wal = f"{self._server.data}/pg_wal"
         values = {
             "node": server.parameters.node,
             "reached": self.point(REACHED, system).text(),

@@ -28,7 +28,8 @@ _CLIENT_RULE: Final = "host all all samenet scram-sha-256"
 
 def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | None) -> None:
     """Raise `ActionFailed` with the fix if the server cannot start on this node."""
-    parameters, data = server.parameters, server.data
+    parameters = server.parameters
+    data = server.data
     version = re.search(r"\d+", server.run("postgres", "--version"))
     if version is None or int(version[0]) < VERSION_MIN:
         raise ActionFailed(f"PostgreSQL {VERSION_MIN} or later is required", NOT_INSTALLED)
@@ -60,7 +61,8 @@ def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | N
 
 def _check_first_start(server: LocalServer) -> None:
     """Report problems during setup that the agent would later work around silently."""
-    parameters, configuration = server.parameters, server.configuration
+    parameters = server.parameters
+    configuration = server.configuration
     if get_parameter("config") or server.has_data():
         lines = configuration.planned_lines()
         values = parse_file("\n".join(line.text for line in lines))
@@ -104,7 +106,8 @@ def stop_for_adoption(server: LocalServer, cluster: Cluster) -> None:
 
 
 def _check_data(server: LocalServer, cluster: Cluster, record: DatabaseRecord | None) -> None:
-    parameters, data = server.parameters, server.data
+    parameters = server.parameters
+    data = server.data
     if not parameters.version:
         fault = "is not empty, but contains no database"
     elif record is not None:

@@ -120,7 +120,8 @@ def _is_recovery_progressing(server: LocalServer) -> bool:
                 ticks = sum(map(int, read(f"/proc/{pid}/stat").rpartition(")")[2].split()[11:13]))
                 transferred = re.findall(r"[rw]char: (\d+)", read(f"/proc/{pid}/io"))
                 counters += [*files, str(ticks // 100), *transferred]
-    file, text = f"{server.state_dir}/recovery-work", " ".join(counters)
+    file = f"{server.state_dir}/recovery-work"
+    text = " ".join(counters)
     # a file that old is from an earlier recovery
     if text != read(file) or age_of(file) > 2 * STALL_S:
         write(file, text)

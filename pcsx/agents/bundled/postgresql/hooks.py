@@ -36,12 +36,15 @@ class RestoreWatch:
     """Restarts a standby without its `restore_command` if that holds up its promotion."""
 
     def __init__(self, server: LocalServer) -> None:
-        self._server, self._replayed, self._since_s = server, "", time.monotonic()
+        self._server = server
+        self._replayed = ""
+        self._since_s = time.monotonic()
         self._is_disabled = False
 
     def restart_if_stuck(self) -> bool:
         """Return whether the server was restarted. That cancels a requested promotion."""
-        server, now_s = self._server, time.monotonic()
+        server = self._server
+        now_s = time.monotonic()
         if self._is_disabled or (server.postmaster() and now_s < self._since_s + 1):
             return False
         if server.postmaster():
@@ -61,7 +64,8 @@ class RestoreWatch:
         # The archive may have commits that no server has, so any progress is worth the wait.
         replayed = self._server.sql("SELECT pg_last_wal_replay_lsn()")[0][0]
         if replayed != self._replayed:
-            self._replayed, self._since_s = replayed, now_s
+            self._replayed = replayed
+            self._since_s = now_s
         return now_s >= self._since_s + RESTORE_S
 
 

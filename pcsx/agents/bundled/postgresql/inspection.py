@@ -73,14 +73,19 @@ class Inspection:
     """Inspects this node's running server, and publishes its `ServerReport`."""
 
     def __init__(self, server: LocalServer, cluster: Cluster) -> None:
-        self._server, self._cluster, self._configuration = server, cluster, server.configuration
-        self._slots, self._restart = UserSlots(server, cluster), InPlaceRestart(server)
+        self._server = server
+        self._cluster = cluster
+        self._configuration = server.configuration
+        self._slots = UserSlots(server, cluster)
+        self._restart = InPlaceRestart(server)
         self._attribute = attribute_of(server.parameters.resource)
         self._result_file = f"{server.state_dir}/inspection.json"
 
     def health(self, *, now: bool = False) -> AgentHealth:
         """Return the last inspection's result. Inspect again if that is due, or with *now*."""
-        last_checksum, published, health = "", "", AgentHealth()
+        last_checksum = ""
+        published = ""
+        health = AgentHealth()
         with contextlib.suppress(ValueError):  # also for the shorter lists of earlier releases
             last_checksum, published, text, severity, replica = json.loads(read(self._result_file))
             health = AgentHealth(text, severity, replica=replica)
@@ -117,7 +122,8 @@ class Inspection:
 
     def _input_checksum(self) -> str:
         """Return a checksum of everything that makes the last inspection stale when it changes."""
-        server, configuration = self._server, self._configuration
+        server = self._server
+        configuration = self._configuration
         return checksum(
             f"{server.postmaster()} {server.is_replica()}",
             configuration.given_checksum,
@@ -134,7 +140,8 @@ class Inspection:
     def _build_report(
         self, values: dict[str, str], running: dict[str, str], pending: list[str]
     ) -> ServerReport:
-        server, configuration = self._server, self._configuration
+        server = self._server
+        configuration = self._configuration
         errors = [
             f"is ignoring an invalid configuration ({error})" for error in configuration.errors
         ]
@@ -154,17 +161,20 @@ class Inspection:
             {name: value for name, value in values.items() if name not in overridden},
             hba.rules_in(own_rules),
         )
-        applied, restarted = configuration.given_checksum, self._restart.last_request()
+        applied = configuration.given_checksum
+        restarted = self._restart.last_request()
         return ServerReport(applied, restarted, pending, errors, files, fallback_error)
 
     def _startup_parameters(self, values: dict[str, str]) -> tuple[dict[str, str], list[str]]:
         """Return the running values, and the names of those that a restart would change."""
         server = self._server
         primary_limits = recorded_limits(server.control()) if server.is_replica() else {}
-        running, pending = {}, []
+        running = {}
+        pending = []
         rows = (row for row in server.sql(_STARTUP_PARAMETERS) if len(row) == 4)
         for name, setting, default, flag in rows:
-            running[name], is_pending = setting, flag == "t"
+            running[name] = setting
+            is_pending = flag == "t"
             if name in STANDBY_LIMITS:  # the command line may have raised them
                 wanted = limit_in({name: default} | values, name)
                 is_pending = int(setting) != max(wanted, primary_limits.get(name, 0))
@@ -189,7 +199,8 @@ class Inspection:
     def _check_clients(self, values: dict[str, str]) -> AgentHealth:
         """Report what the primary's clients and subscriptions cannot rely on, from one session."""
         access, *subscriptions = self._server.sql(f"{ACCESS_QUERY};{_ENABLED_SUBSCRIPTIONS}")
-        health, lockout = self._check_subscriptions(subscriptions), judge_access(access, values)
+        health = self._check_subscriptions(subscriptions)
+        lockout = judge_access(access, values)
         if not lockout.text:
             return health
         text = f"{lockout.text}; if that is intended, set the parameter ignore_databases"
@@ -213,7 +224,9 @@ class Inspection:
         return ""
 
     def _health_of(self, report: ServerReport, values: dict[str, str]) -> AgentHealth:
-        server, health, warnings = self._server, warning(*report.errors), []
+        server = self._server
+        health = warning(*report.errors)
+        warnings = []
         if report.pending and not report.errors:  # this alone is not a problem
             names = _format_names(report.pending)
             health = AgentHealth(f"pending restart for {names} (run `pcsx postgresql restart`)")

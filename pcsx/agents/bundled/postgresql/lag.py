@@ -49,7 +49,8 @@ def track_lag(
     """Store the primary's position, unless the stored one leads to the same decisions."""
     if (lag_max := read_policy().lag_max) is None:
         return
-    stored, current = cluster.primary_position(record), WalPoint(record.timeline, senders.flushed)
+    stored = cluster.primary_position(record)
+    current = WalPoint(record.timeline, senders.flushed)
     is_lagging = [
         current.lsn - senders.ends.get(node, 0) > lag_max
         for node in cluster.addresses

@@ -74,7 +74,8 @@ def copy_own_files(data: str, backup: str) -> None:
         sync(target, os.path.dirname(target))
 
     for name in _own_names(data):
-        source, target = f"{data}/{name}", f"{backup}/{name}"
+        source = f"{data}/{name}"
+        target = f"{backup}/{name}"
         if name == ARCHIVED_LIST and read_system(data) != read_system(backup):
             continue  # another database has WAL files of the same names
         if os.path.islink(source):

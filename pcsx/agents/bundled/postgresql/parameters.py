@@ -10,8 +10,14 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-OK, FAILED, UNKNOWN_ACTION, NOT_INSTALLED, NOT_CONFIGURED = 0, 1, 3, 5, 6
-NOT_RUNNING, PROMOTED, FAILED_PROMOTED = 7, 8, 9
+OK = 0
+FAILED = 1
+UNKNOWN_ACTION = 3
+NOT_INSTALLED = 5
+NOT_CONFIGURED = 6
+NOT_RUNNING = 7
+PROMOTED = 8
+FAILED_PROMOTED = 9
 
 MODES: Final = ("sync", "strict", "async")
 ROLE: Final = "pcsx_replication"
@@ -75,12 +81,11 @@ class Parameters:
     def __init__(self) -> None:
         self.resource = os.environ.get("OCF_RESOURCE_INSTANCE", "postgresql").partition(":")[0]
         self.node = os.environ.get("PCSX_NODE") or get_parameter("CRM_meta_on_node")
-        self.mode, self.first, self.password = (
-            get_parameter("mode", "sync"),
-            get_parameter("first"),
-            get_parameter("password"),
-        )
-        self.port, self.log_max = get_parameter("port", "5432"), get_parameter("log_max", "10GB")
+        self.mode = get_parameter("mode", "sync")
+        self.first = get_parameter("first")
+        self.password = get_parameter("password")
+        self.port = get_parameter("port", "5432")
+        self.log_max = get_parameter("log_max", "10GB")
         timeout_ms = get_parameter("CRM_meta_timeout", "20000")
         self.timeout_s = int(timeout_ms) / 1000 if timeout_ms.isdigit() else 20.0
         user = get_parameter("user", "postgres")

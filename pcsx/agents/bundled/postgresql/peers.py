@@ -42,7 +42,9 @@ class PeerServers:
     """The servers of all nodes, this one included."""
 
     def __init__(self, server: LocalServer, cluster: Cluster) -> None:
-        self._server, self._cluster, self._me = server, cluster, server.parameters.node
+        self._server = server
+        self._cluster = cluster
+        self._me = server.parameters.node
         self.faults: dict[str, str] = {}
         """The error of each server that rejected the last survey, by node."""
         self.silent = NO_NODES
@@ -50,7 +52,8 @@ class PeerServers:
 
     def source(self, node: str) -> str:
         """Return the connection string of another node's server, without a database."""
-        host, port = self._cluster.addresses.get(node, node), self._server.parameters.port
+        host = self._cluster.addresses.get(node, node)
+        port = self._server.parameters.port
         return f"host={quoted(host)} port={port} user={ROLE} {_TIMEOUT_OPTIONS}"
 
     def _start_query(self, node: str, *commands: str) -> subprocess.Popen[str]:
@@ -157,7 +160,8 @@ def _parse_position(node: str, rows: list[list[str]]) -> WalPosition:
     (in_recovery, received, replayed, state_hex, segment_bytes, oldest), identity = rows
     system, timeline, position, *_ = identity
     state = parse_state(node, bytes.fromhex(state_hex).decode(errors="replace"))
-    end, is_primary = lsn_of(position), in_recovery == "f"
+    end = lsn_of(position)
+    is_primary = in_recovery == "f"
     return WalPosition(
         system,
         is_primary,

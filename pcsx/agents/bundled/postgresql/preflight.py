@@ -21,7 +21,8 @@ class Preflight:
     """Each check returns PostgreSQL's error, or an empty string. None touches the database."""
 
     def __init__(self, parameters: Parameters, environment: Mapping[str, str]) -> None:
-        self._parameters, self._environment = parameters, environment
+        self._parameters = parameters
+        self._environment = environment
 
     def check_syntax(self, lines: Sequence[ConfigLine]) -> str:
         """Check syntax, names and values. After such an error, a reload applies nothing."""

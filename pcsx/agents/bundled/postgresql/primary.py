@@ -49,9 +49,13 @@ class PrimaryRole:
     """What the agent does to make this node the primary, and to keep it that."""
 
     def __init__(self, server: LocalServer, cluster: Cluster, peers: PeerServers) -> None:
-        self._server, self._cluster, self._peers = server, cluster, peers
-        self._parameters, self._me = server.parameters, server.parameters.node
-        self._evidence, self._policy = DataEvidence(server), read_policy()
+        self._server = server
+        self._cluster = cluster
+        self._peers = peers
+        self._parameters = server.parameters
+        self._me = server.parameters.node
+        self._evidence = DataEvidence(server)
+        self._policy = read_policy()
         self._archive = WalArchive(server, peers)
 
     # --- promotion --------------------------------------------------------------------------------
@@ -66,7 +70,8 @@ class PrimaryRole:
         candidacy = candidate.await_clearance(previous)
         candidate.catch_up(candidacy)  # or commits that only another replica confirmed are lost
 
-        survey, source = candidacy.survey, candidacy.survey.seen[candidacy.assessment.source]
+        survey = candidacy.survey
+        source = candidacy.survey.seen[candidacy.assessment.source]
         known = [*survey.seen.values(), *filter(None, survey.replaying.values())]
         stray = self._cluster.stray_timeline(source.system)
         timeline = max(rules.next_timeline(previous, known), stray + 1)
@@ -110,7 +115,8 @@ class PrimaryRole:
         self, previous: DatabaseRecord | None, candidacy: Candidacy, skipped: range
     ) -> str:
         """Ask the server to promote itself; return the request, which a restart would cancel."""
-        server, seen = self._server, candidacy.survey.seen
+        server = self._server
+        seen = candidacy.survey.seen
         source = seen[candidacy.assessment.source]
         followers = frozenset(
             node
@@ -140,7 +146,8 @@ class PrimaryRole:
 
     def _await_promotion(self, request: str, skipped: range) -> int:
         """Wait until the server accepts writes; return its timeline."""
-        server, files = self._server, [""]
+        server = self._server
+        files = [""]
         # A request that arrives just after a reload finds the startup process about to sleep for
         # `wal_retrieve_retry_interval`, a second of downtime. Another reload wakes it.
         for delay_s in (0.03, 0.07, 0.15, 0.3):
@@ -213,7 +220,8 @@ class PrimaryRole:
             return
         last = WalPoint(record.timeline, rules.lsn_of(control["Latest checkpoint location"]))
         # If the planned successor fails, the next plan may promote any other replica.
-        candidates, complete = successors | self._cluster.running_nodes(), set[str]()
+        candidates = successors | self._cluster.running_nodes()
+        complete = set[str]()
 
         def has_arrived() -> bool:
             answers = self._peers.survey(sorted(candidates or self._cluster.addresses))
@@ -256,7 +264,8 @@ class PrimaryRole:
 
     def _confirm_record(self, senders: Senders) -> DatabaseRecord:
         """Return the record, after verifying that it lists this server as the primary."""
-        system, timeline = senders.system, senders.timeline
+        system = senders.system
+        timeline = senders.timeline
         primary = election.RunningPrimary(
             self._me,
             system,
@@ -314,7 +323,8 @@ class PrimaryRole:
         return standbys.adjust(record, setting, wanted)
 
     def _choose_standbys(self, streaming: Nodes, setting: Nodes, *, is_new: bool) -> SyncSetting:
-        mode, count = self._parameters.mode, self._policy.synchronous_count
+        mode = self._parameters.mode
+        count = self._policy.synchronous_count
         if mode == "async":
             return SyncSetting()
         eligible = frozenset(self._cluster.addresses) - self._policy.nosync
@@ -327,7 +337,8 @@ class PrimaryRole:
     def _describe(
         self, summary: str, record: DatabaseRecord, senders: Senders, *, may_act: bool
     ) -> AgentHealth:
-        mode, count = self._parameters.mode, self._policy.synchronous_count
+        mode = self._parameters.mode
+        count = self._policy.synchronous_count
         streaming = frozenset(senders.ends)
         synchronous = NO_NODES if mode == "async" else streaming - self._policy.nosync
         if mode == "strict" and len(synchronous) < count and not senders.impostors:

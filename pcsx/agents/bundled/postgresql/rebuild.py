@@ -61,11 +61,13 @@ class Rebuild:
     """The rebuild of this node's server: one background process, which logs progress to a file."""
 
     def __init__(self, server: LocalServer, peers: PeerServers) -> None:
-        self._server, self._peers = server, peers
+        self._server = server
+        self._peers = peers
         self._job = BackgroundJob(f"{server.state_dir}/rebuild.lock")
         self._progress = f"{server.state_dir}/rebuild"
         self._refusal = f"{server.state_dir}/rebuild-refused"
-        self._evidence, self._archive = DataEvidence(server), WalArchive(server, peers)
+        self._evidence = DataEvidence(server)
+        self._archive = WalArchive(server, peers)
 
     def is_running(self) -> bool:
         """Return whether a rebuild is in progress."""
@@ -269,7 +271,8 @@ class Rebuild:
         return False
 
     def _take_base_backup(self, primary: str, connection: str, source: WalPosition) -> None:
-        server, backup = self._server, BaseBackup(self._server, self._peers, self._progress)
+        server = self._server
+        backup = BaseBackup(self._server, self._peers, self._progress)
         backup.prepare(primary)
         was_open = server.is_open()
         self._stop(connection)
@@ -319,7 +322,8 @@ class Rebuild:
     def _save_wal(self, rewind: Rewind, target: str) -> None:
         """Copy the segments from the fork on, and the timeline histories, to *target*."""
         assert rewind.common is not None
-        own, wal = rewind.own, f"{self._server.data}/pg_wal"
+        own = rewind.own
+        wal = f"{self._server.data}/pg_wal"
         first = rewind.common.lsn - rewind.common.lsn % own.segment_bytes
         starts = {
             name: parse_segment(name[:24], own.segment_bytes)

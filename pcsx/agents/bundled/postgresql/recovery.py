@@ -58,7 +58,8 @@ class StandbyRecovery:
         server = self._server
         if not server.postmaster() or age_of(server.parameters.options_file) < OPEN_S:
             return False
-        settings, directory = read(server.settings), os.open(server.data, os.O_RDONLY)
+        settings = read(server.settings)
+        directory = os.open(server.data, os.O_RDONLY)
         remove(path := f"/proc/self/fd/{directory}/.s.PGSQL.1")
         try:
             with socket.socket(socket.AF_UNIX) as listener:

@@ -54,7 +54,9 @@ class ServerRelease:
     """The ways by which this node's server gets out of the cluster's control."""
 
     def __init__(self, server: LocalServer, marker: HandoverMarker) -> None:
-        self._server, self._marker, self._parameters = server, marker, server.parameters
+        self._server = server
+        self._marker = marker
+        self._parameters = server.parameters
         self._auto_file = f"{server.data}/{ALTER_SYSTEM}"
         self._step_s = server.parameters.timeout_s / 5
 
@@ -149,7 +151,8 @@ class ServerRelease:
 
     def check(self) -> None:
         """Raise `ActionFailed` unless the server would start without the agent's fallbacks."""
-        server, configuration = self._server, self._server.configuration
+        server = self._server
+        configuration = self._server.configuration
         if self._marker.read_phase() == "released":
             return
         if not server.is_open():
@@ -192,7 +195,8 @@ class ServerRelease:
 
     def _missing_settings(self) -> dict[str, str]:
         """Return the values in effect that the server's own files do not have."""
-        server, files = self._server, self._file_values()
+        server = self._server
+        files = self._file_values()
         defaults, enforced = server.split_settings(read(server.settings))
         values = defaults | files | parse_file(server.configuration.accepted(CLUSTER)) | enforced
         # Without the cluster, the loss of a synchronous standby would block every commit.
@@ -252,7 +256,8 @@ class ServerRelease:
         sync(server.data, server.state_dir)
 
     def _start(self, argv: Sequence[str], environment: Mapping[str, str], log: str = "") -> None:
-        server, log = self._server, log or f"{self._server.state_dir}/start.log"
+        server = self._server
+        log = log or f"{self._server.state_dir}/start.log"
         # These override relative paths in the former command line.
         paths = ("-D", server.data, f"--config-file={self._parameters.config}")
         with open(log, "a") as output:

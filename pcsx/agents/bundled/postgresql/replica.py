@@ -105,8 +105,12 @@ class ReplicaRole:
     def __init__(
         self, server: LocalServer, cluster: Cluster, peers: PeerServers, rebuild: Rebuild
     ) -> None:
-        self._server, self._cluster, self._peers, self._rebuild = server, cluster, peers, rebuild
-        self._me, self._evidence = server.parameters.node, DataEvidence(server)
+        self._server = server
+        self._cluster = cluster
+        self._peers = peers
+        self._rebuild = rebuild
+        self._me = server.parameters.node
+        self._evidence = DataEvidence(server)
         self._recovery = StandbyRecovery(server)
         self._preview = ""
 
@@ -203,7 +207,8 @@ class ReplicaRole:
         """Mark the server for a base backup if it exited on corrupt data; return whether it is
         marked.
         """
-        server, record = self._server, self._cluster.record()
+        server = self._server
+        record = self._cluster.record()
         if record is None or record.primary == self._me or server.is_marked("copied"):
             return False
         if self._recovery.has_replay_failed(is_starting=is_starting):
@@ -256,17 +261,22 @@ class ReplicaRole:
             receiver.behind_s,
             is_stuck=receiver.is_paused or position == reached,
         )
-        replay, warnings = AgentHealth(), []
+        replay = AgentHealth()
+        warnings = []
         score: int | None = SCORE_LAGGING if receiver.behind_bytes > LAGGING_BYTES else SCORE
         self._track_replay(receiver)
         if receiver.is_paused:
-            score, replay = SCORE_PAUSED, warning("WAL replay is paused")
+            score = SCORE_PAUSED
+            replay = warning("WAL replay is paused")
         elif self._is_stalled(receiver.replayed):
-            score, replay = SCORE_PAUSED, _DELAYED if self._is_delayed() else _STALLED
+            score = SCORE_PAUSED
+            replay = _DELAYED if self._is_delayed() else _STALLED
         if self._is_barred():
-            score, replay = None, replay.plus(_BARRED)
+            score = None
+            replay = replay.plus(_BARRED)
         if is_beyond_limit(self._server, self._cluster, record, position):
-            score, replay = None, replay.plus(_BEYOND_LIMIT)
+            score = None
+            replay = replay.plus(_BEYOND_LIMIT)
         if position < reached:
             with contextlib.suppress(OSError):
                 self._evidence.publish(record.system)
@@ -334,14 +344,17 @@ class ReplicaRole:
 
     def follow(self, record: DatabaseRecord, request: str = "") -> Report | None:
         """Follow the primary, rebuilding first if necessary. Return None if it is not running."""
-        server, primary, is_open = self._server, record.primary, self._server.is_open()
+        server = self._server
+        primary = record.primary
+        is_open = self._server.is_open()
         grace_ends_s = time.monotonic() + OFFLINE_GRACE_S
 
         def is_primary_lost(*_: object) -> bool:
             return time.monotonic() >= grace_ends_s and self._cluster.is_offline(primary)
 
         seen = self._peers.survey([primary, *([self._me] if is_open else [])], is_primary_lost)
-        source, own = seen.get(primary), seen.get(self._me)
+        source = seen.get(primary)
+        own = seen.get(self._me)
         if source is not None and own is not None and own.replayed > source.end:
             # A standby that has just connected may have replayed more since the primary answered.
             source = self._peers.survey([primary]).get(primary)

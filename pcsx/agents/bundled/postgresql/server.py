@@ -109,7 +109,8 @@ def literal(text: str) -> str:
 
 def wait(condition: Callable[[], object], seconds: float) -> bool:
     """Poll *condition* for up to *seconds*; return whether it became true."""
-    deadline_s, delay_s = time.monotonic() + seconds, 0.005
+    deadline_s = time.monotonic() + seconds
+    delay_s = 0.005
     while not condition():
         if time.monotonic() > deadline_s:
             return False
@@ -122,11 +123,9 @@ class LocalServer:
     """The PostgreSQL server on this node."""
 
     def __init__(self, parameters: Parameters) -> None:
-        self.parameters, self.data, self.state_dir = (
-            parameters,
-            parameters.data,
-            parameters.state_dir,
-        )
+        self.parameters = parameters
+        self.data = parameters.data
+        self.state_dir = parameters.state_dir
         self.settings = f"{self.state_dir}/postgresql.conf"
         self.plain_environment = {
             "PATH": os.environ.get("PATH", os.defpath),
@@ -191,7 +190,8 @@ class LocalServer:
 
     def _is_locked(self, connection: str) -> bool:
         """Ask another database whether sessions wait for a catalog, as during a VACUUM FULL."""
-        process, waiters = self.begin_sql(f"{connection} dbname=template1"), ""
+        process = self.begin_sql(f"{connection} dbname=template1")
+        waiters = ""
         with process, contextlib.suppress(ActionFailed, subprocess.TimeoutExpired):
             try:
                 waiters = output_of(process, _LOCK_WAITERS, LOCK_S)
@@ -336,7 +336,8 @@ class LocalServer:
         self, source: str = NO_SOURCE, standbys: str = "", *, has_slot: bool = False
     ) -> str:
         """Return the server's main configuration file."""
-        parameters, config_dir = self.parameters, os.path.dirname(self.parameters.config)
+        parameters = self.parameters
+        config_dir = os.path.dirname(self.parameters.config)
         if source != NO_SOURCE:
             passfile = quoted(f"{self.state_dir}/password")
             # Slot synchronisation connects to this database; streaming ignores it.
@@ -474,7 +475,8 @@ class LocalServer:
         self._apply_configuration(is_starting=True)
         self.unmark(FALLBACK, NOT_STREAMING)
         error = unmet_requirement(self.configuration.values())
-        previous, pinned = self.previous_values.recall(), dict(pinned or {})
+        previous = self.previous_values.recall()
+        pinned = dict(pinned or {})
         if not error or not previous:
             try:
                 return self._start_with(pinned, seconds)
@@ -491,7 +493,8 @@ class LocalServer:
 
     def _start_with(self, pinned: Mapping[str, str], seconds: float) -> None:
         """Start with the *pinned* parameters, plus the higher limits that a standby may need."""
-        values, options = self.configuration.values() | dict(pinned), dict(pinned)
+        values = self.configuration.values() | dict(pinned)
+        options = dict(pinned)
         if self.configuration.fallback_hba:
             options["hba_file"] = self.configuration.fallback_hba
         if not self.is_replica():

@@ -143,7 +143,8 @@ class UserSlots:
     """
 
     def __init__(self, server: LocalServer, cluster: Cluster) -> None:
-        self._server, self._cluster = server, cluster
+        self._server = server
+        self._cluster = cluster
         self._attribute = f"{server.parameters.resource}-slots"
         self._mirrored_file = f"{server.state_dir}/mirrored-slots"
         self._missing_file = f"{server.state_dir}/missing-slots"
@@ -159,7 +160,8 @@ class UserSlots:
 
     def maintain(self) -> list[str]:
         """Publish the primary's slots, or follow them on a replica; return warnings for status."""
-        server, me = self._server, self._server.parameters.node
+        server = self._server
+        me = self._server.parameters.node
         published = attribute_values(self._cluster.published(self._attribute))
         rows = server.sql(_SLOTS)
         user_rows = sorted(row for row in rows if not _is_own(row[0]))

@@ -44,7 +44,8 @@ class PreviousValues:
     """
 
     def __init__(self, parameters: Parameters, configuration: ServerConfiguration) -> None:
-        self._parameters, self._configuration = parameters, configuration
+        self._parameters = parameters
+        self._configuration = configuration
         self._file = f"{parameters.state_dir}/previous-values.json"
 
     def remember(self, running: Mapping[str, str]) -> None:

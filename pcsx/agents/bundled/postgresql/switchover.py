@@ -29,7 +29,8 @@ def shut_down_for_switchover(
     The next primary archives the rest. Call `LocalServer.stop` afterwards.
     """
     try:
-        postmaster, rows = server.postmaster(), server.sql(_PROCESSES)
+        postmaster = server.postmaster()
+        rows = server.sql(_PROCESSES)
     except ActionFailed:
         return  # or the successor's walsender could be terminated before it has sent all WAL
     senders = {int(pid) for pid, node in rows if node and (node in successors or not successors)}

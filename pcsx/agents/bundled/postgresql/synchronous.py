@@ -50,7 +50,8 @@ class Senders:
         self.text, file, flushed, self.commit, self.archive_mode, self.loaded_at, system = state
         self.system = str(int(system) % (1 << 64))  # SQL shows it as a signed number
         self.setting = rules.setting_of(self.text)
-        self.timeline, self.flushed = int(file[:8], 16), rules.lsn_of(flushed)
+        self.timeline = int(file[:8], 16)
+        self.flushed = rules.lsn_of(flushed)
         senders = [_Sender(*row) for row in rows]
         counted = [sender for sender in senders if sender.sync_state != "async"]
         self.counted = frozenset(sender.name for sender in counted)
@@ -93,7 +94,8 @@ class SynchronousStandbys:
     """Changes the setting and the record, in an order that keeps the record valid."""
 
     def __init__(self, server: LocalServer, cluster: Cluster) -> None:
-        self._server, self._cluster = server, cluster
+        self._server = server
+        self._cluster = cluster
         self._checkpoint = f"{server.state_dir}/checkpoint"
 
     def adjust(

@@ -72,7 +72,8 @@ def is_with_primary(colocation: Mapping[str, str], clone: str) -> bool:
 
 def _call(directory: str, name: str, arguments: tuple[str, ...]) -> tuple[int, str, str]:
     if launcher := _load_launcher(directory):
-        output, errors = io.StringIO(), io.StringIO()
+        output = io.StringIO()
+        errors = io.StringIO()
         with contextlib.redirect_stdout(output), contextlib.redirect_stderr(errors):
             status = launcher(name, list(arguments))
         if status is not None:  # otherwise the launcher did nothing, and the full tool is needed

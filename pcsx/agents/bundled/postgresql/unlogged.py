@@ -49,7 +49,8 @@ class UnloggedTables:
     """The unlogged tables in this node's data directory."""
 
     def __init__(self, parameters: Parameters) -> None:
-        self._data, self._script = parameters.data, f"{parameters.state_dir}/restore-unlogged.sh"
+        self._data = parameters.data
+        self._script = f"{parameters.state_dir}/restore-unlogged.sh"
 
     def save(self, control: Mapping[str, str]) -> str:
         """Prepare a start as a standby; return the command that restores the tables, if any."""

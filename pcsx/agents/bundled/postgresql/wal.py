@@ -69,7 +69,8 @@ def find_common_point(
 
 def split_by_timeline(start: WalPoint, end: WalPoint, forks: Forks) -> list[tuple[int, int, int]]:
     """Return timeline, first LSN and end of each part of a history between two of its points."""
-    parts, begin = [], start.lsn
+    parts = []
+    begin = start.lsn
     for timeline, finish in [*sorted(forks.items()), end]:
         if timeline >= start.timeline and finish > begin:
             parts.append((timeline, begin, finish))

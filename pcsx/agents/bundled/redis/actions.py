@@ -55,7 +55,8 @@ class RedisAgent:
     """One call of the agent. Each action returns its exit code, or raises `ActionFailed`."""
 
     def __init__(self) -> None:
-        self.node, self.cluster = os.environ.get("PCSX_NODE", ""), SharedState()
+        self.node = os.environ.get("PCSX_NODE", "")
+        self.cluster = SharedState()
         self.timeout_s = int(get_parameter("CRM_meta_timeout", "20000")) / 1000
         self.history = CopyHistory(self.cluster.recall())
         self.server = ServerProcess(self.history.process)
@@ -189,9 +190,12 @@ class RedisAgent:
 
     def _check_unavailable(self, error: NoAnswer | Rejected) -> None:
         """Keep the role of a server that is busy or rejects the login. Fail if it hangs."""
-        history, ticks, copy = self.history, self.server.cpu_ticks(), self.history.copy
+        history = self.history
+        ticks = self.server.cpu_ticks()
+        copy = self.history.copy
         if isinstance(error, Rejected) or ticks != history.cpu_ticks:
-            history.progress_s, history.cpu_ticks = time.monotonic(), ticks
+            history.progress_s = time.monotonic()
+            history.cpu_ticks = ticks
         is_primary = copy.phase == "primary"
         has_failed = self._is_hung() or not self.server.is_running()
         with contextlib.suppress(ActionFailed):
@@ -205,7 +209,8 @@ class RedisAgent:
             raise ActionFailed(str(error), ocf.FAILED_PROMOTED if is_primary else ocf.FAILED)
 
     def _check_primary(self, is_probe: bool) -> tuple[int | None, AgentHealth]:
-        (record, _), copy = self.cluster.read_record(), self.history.copy
+        record, _ = self.cluster.read_record()
+        copy = self.history.copy
         # Without a record of our own, this is the primary that the stock agent has left running.
         is_recorded = record.primary == self.node and (copy.is_live or not record.term)
         is_record_lost = copy.phase == "primary" and copy.term > record.term
@@ -245,7 +250,9 @@ class RedisAgent:
 
     def _check_replica(self) -> tuple[int | None, AgentHealth]:
         """Follow the primary. If there is none, detach and take part in the election."""
-        history, copies, info = self.history, self._read_other_copies(), self.info
+        history = self.history
+        copies = self._read_other_copies()
+        info = self.info
         score = max(1, 200 - int(info["slave_priority"]))
         primaries = [node for node, copy in copies.items() if copy.phase == "primary"]
         # The primary's daemon may only be restarting. If its node is lost, a notification follows.
@@ -263,7 +270,8 @@ class RedisAgent:
             # Replicas that are about to detach are awaited only before the promotion.
             result = self._elect(waited_min_s=PEER_WAIT_S)
             return score if result.is_allowed else None, self._explain(result)
-        health, copy = describe_server(self.info, self.client), history.copy
+        health = describe_server(self.info, self.client)
+        copy = history.copy
         if not copy.is_current:
             health = health.plus(warning("" if health.severity else "is behind its primary"))
             health = health.with_replica({"is_current": False})
@@ -294,7 +302,8 @@ class RedisAgent:
 
     def _detach(self) -> None:
         """Make the offset final. A primary that was demoted first gets to send the rest."""
-        history, deadline_s = self.history, time.monotonic() + self.timeout_s / 2
+        history = self.history
+        deadline_s = time.monotonic() + self.timeout_s / 2
         former = self._read_other_copies().get(self.info["master_host"], DataCopy())
         is_demoted = former.phase == "detached" and former.is_live
         while is_demoted and history.copy.position < former.position:
@@ -303,7 +312,8 @@ class RedisAgent:
         self.client.call("REPLICAOF", *NOBODY)
         self._observe()
         if history.copy.phase != "detached":
-            history.source, history.detached_s = "", time.monotonic()
+            history.detached_s = time.monotonic()
+            history.source = ""
         # If the former primary stops now, only this shows that a promotion would lose writes.
         is_current = history.copy.has_same_data(former) if is_demoted else history.copy.is_current
         self._publish(history.copy._replace(phase="detached", is_current=is_current))
@@ -313,7 +323,8 @@ class RedisAgent:
         return wait(lambda: self._observe() and self.history.copy.position > before, 1)
 
     def _elect(self, waited_min_s: float = 0) -> ElectionResult:
-        (record, chosen), copies = self.cluster.read_record(), self.cluster.read_copies()
+        record, chosen = self.cluster.read_record()
+        copies = self.cluster.read_copies()
         waited_s = max(waited_min_s, time.monotonic() - self.history.detached_s)
         return elect(record, copies | {self.node: self.history.copy}, self.node, chosen, waited_s)
 
@@ -364,7 +375,8 @@ class RedisAgent:
             self._detach()
             if not (result := self._await_election()).is_allowed:
                 raise ActionFailed(f"cannot be promoted ({self._explain(result).text})")
-            (record, chosen), copies = self.cluster.read_record(), self.cluster.read_copies()
+            record, chosen = self.cluster.read_record()
+            copies = self.cluster.read_copies()
             term = 1 + max(record.term, self.history.copy.term, *(c.term for c in copies.values()))
             # Recorded first, or a crash would leave the cluster trusting the previous primary.
             self._store_record(PrimaryRecord() if chosen else record, term)
@@ -419,7 +431,8 @@ class RedisAgent:
 
 def _hand_over(agent: RedisAgent, action: str) -> int | None:
     """Run an action of a handover; return None for one that is as usual. Nothing is restarted."""
-    server, marker = agent.server, agent.marker
+    server = agent.server
+    marker = agent.marker
     match action, agent.phase:
         case "inspect", _:
             with ocf.as_caller():  # imported late, because it would slow every monitor
@@ -463,7 +476,8 @@ def _hand_over(agent: RedisAgent, action: str) -> int | None:
 
 def _spare_independent_data(agent: RedisAgent, action: str) -> int | None:
     """Answer for a node whose data is not the cluster's; return None if the action may run."""
-    server, history = agent.server, agent.history
+    server = agent.server
+    history = agent.history
     if is_claimed(server) or not (agent.is_running or action == "start"):
         return None
     is_managed = agent.is_running and history.run_id and history.process == server.identity
@@ -496,7 +510,8 @@ def _forget_history(agent: RedisAgent) -> None:
 
 
 def _check_release(agent: RedisAgent) -> None:
-    server, primary = agent.server, get_parameter("primary")
+    server = agent.server
+    primary = get_parameter("primary")
     try:
         info = agent.client.info()
     except Rejected as error:

@@ -81,7 +81,8 @@ def elect(
             node,
         )
 
-    best, own = max(final, key=rank), final[me]
+    best = max(final, key=rank)
+    own = final[me]
     if chosen:
         if chosen in copies:
             return ElectionResult(me == chosen, chosen)

@@ -103,7 +103,8 @@ def _ask_running_server(
         # It may merely have come with the package, so its faults must not stop the recipe.
         _check_adoption(server, client, info, configured, trial := no_server())
         if not trial["errors"]:
-            report["identity"], report["changes"] = info["master_replid"], trial["changes"]
+            report["identity"] = info["master_replid"]
+            report["changes"] = trial["changes"]
         return
     report["role"] = "primary" if is_primary else "replica"
     report["identity"] = info["master_replid"]

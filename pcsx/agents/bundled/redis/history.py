@@ -45,7 +45,8 @@ class CopyHistory:
 
     process = run_id = seen_replid = source = ""
     """*source* is the node that the server was told to follow; empty if it is detached."""
-    source_term, cpu_ticks = 0, -1
+    source_term = 0
+    cpu_ticks = -1
     must_convert = False
     """Whether it was started with another `appendonly` than its file has, to load its data."""
     seen_s = progress_s = detached_s = saved_s = owed_s = float("-inf")
@@ -68,12 +69,14 @@ class CopyHistory:
         self.progress_s = now_s
         if info["loading"] == "1":
             return
-        replid, offset = info["master_replid"], int(info["master_repl_offset"])
+        replid = info["master_replid"]
+        offset = int(info["master_repl_offset"])
         offset = min(offset, int(info.get("slave_repl_offset", offset)))
         keys = sum(map(int, re.findall(r"(?:^| )keys=(\d+)", " ".join(info.values()))))
         copy = self.copy
         if info["run_id"] != self.run_id:
-            copy, self.source = _recall(info, offset, keys, server), ""
+            copy = _recall(info, offset, keys, server)
+            self.source = ""
         elif self.source and replid != self.seen_replid and info.get("master_host") == self.source:
             copy = DataCopy(copy.phase, self.source_term, is_live=True, is_current=copy.is_current)
         elif copy.is_live and replid == self.seen_replid and offset < copy.offset:
@@ -82,7 +85,9 @@ class CopyHistory:
             copy = copy._replace(is_current=False)  # nobody knows what it has missed since
         if copy.is_live:
             copy = copy._replace(offset=offset, replid=replid, is_intact=True)
-        self.run_id, self.seen_replid, self.seen_s = info["run_id"], replid, now_s
+        self.run_id = info["run_id"]
+        self.seen_replid = replid
+        self.seen_s = now_s
         self.copy = copy._replace(
             keys=keys,
             is_durable=info["aof_enabled"] == "1" or server.settings.get("save") != [""],
@@ -92,8 +97,10 @@ class CopyHistory:
     def follow(self, node: str, primary: DataCopy, now_s: float) -> None:
         """Expect the data of the *primary* on *node*, and allow time for connecting to it."""
         if (self.source, self.source_term) != (node, primary.term) and self.copy.is_current:
-            self.owed, self.owed_s = primary.position, now_s
-        self.source, self.source_term = node, primary.term
+            self.owed = primary.position
+            self.owed_s = now_s
+        self.source = node
+        self.source_term = primary.term
 
     def compare(self, primary: DataCopy, info: Info, now_s: float) -> None:
         """Decide whether this replica keeps up with what the *primary* has published."""
@@ -104,12 +111,15 @@ class CopyHistory:
         is_current = self.copy.is_current and is_timely
         if is_fed and self.copy.is_live and self.copy.position >= tuple(self.owed):
             is_current = is_timely or self.copy.position >= primary.position
-            self.owed, self.owed_s = primary.position, now_s
+            self.owed = primary.position
+            self.owed_s = now_s
         self.copy = self.copy._replace(is_current=is_current)
 
     def write_note(self, server: ServerProcess, info: Info, *, has_exited: bool = False) -> None:
         """Note the position if the files are known to contain it."""
-        copy, old, is_aof = self.copy, _read_note(server), info["aof_enabled"] == "1"
+        copy = self.copy
+        old = _read_note(server)
+        is_aof = info["aof_enabled"] == "1"
         generation, size = _measure_files(server, is_aof)
         note = _Note(
             self.run_id, copy.term, copy.offset, copy.replid, is_aof, generation, size, True
@@ -152,7 +162,8 @@ def must_load_aof(server: ServerProcess) -> bool:
 def convert_snapshot(server: ServerProcess, seconds: float) -> bool:
     """Give the stopped server an AOF with its snapshot's data and position; return success."""
     try:
-        old, (replid, offset) = _read_note(server), read_position(server)
+        old = _read_note(server)
+        replid, offset = read_position(server)
         copy = _locate_files(server, replid, offset, is_aof=False, has_keys=True)
         if old.is_aof:  # after a crash, the position of a deleted AOF would pass for the new one's
             forget_note(server)
@@ -189,7 +200,8 @@ def disown_data(server: ServerProcess) -> None:
 
 def _recall(info: Info, offset: int, keys: int, server: ServerProcess) -> DataCopy:
     """Return the position of a server that the agent sees for the first time."""
-    note, is_aof = _read_note(server), info["aof_enabled"] == "1"
+    note = _read_note(server)
+    is_aof = info["aof_enabled"] == "1"
     if note.run_id == info["run_id"]:  # only the agent's memory was lost
         return DataCopy(term=note.term, is_live=True)
     return _locate_files(server, info["master_replid"], offset, is_aof=is_aof, has_keys=keys > 0)
@@ -199,7 +211,8 @@ def _locate_files(
     server: ServerProcess, replid: str, offset: int, *, is_aof: bool, has_keys: bool
 ) -> DataCopy:
     """Return the position of the data on disk. *replid* and *offset* are what it says itself."""
-    note, (generation, size) = _read_note(server), _measure_files(server, is_aof)
+    note = _read_note(server)
+    generation, size = _measure_files(server, is_aof)
     # The AOF and the replication stream consist of the same commands, so they grow alike.
     growth = size - note.size if generation == note.generation else size
     if note.size == _UNMEASURED:

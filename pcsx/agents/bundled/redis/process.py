@@ -62,10 +62,12 @@ class ServerProcess:
     def __init__(self, identity: str) -> None:
         """Switch to the server's account, so that its files cannot mislead root."""
         port = get_parameter("port", "6379")
-        self.identity, self.port = identity, port if port.isdecimal() and int(port) < 65536 else "0"
+        self.identity = identity
+        self.port = port if port.isdecimal() and int(port) < 65536 else "0"
         self.config = get_parameter("config", "/etc/redis/redis.conf")
         self.program = get_parameter("bin", "/usr/bin/redis-server")
-        self.user, self._account = get_parameter("user", "redis"), None
+        self.user = get_parameter("user", "redis")
+        self._account = None
         with contextlib.suppress(KeyError):
             self._account = pwd.getpwnam(self.user)
         if self._account and os.getuid() == 0:
@@ -176,7 +178,8 @@ class ServerProcess:
 
     def remove_guard(self, role_line: str | None = None) -> None:
         """Undo `guard_other_starts`. With *role_line*, put that in place of any `replicaof`."""
-        guard, current = f"{self.config}.pcsx", read_exactly(self.config)
+        guard = f"{self.config}.pcsx"
+        current = read_exactly(self.config)
         text = re.sub(rf'(?m)(^\n)?^include "?{re.escape(guard)}"?$\n?', "", current)
         if role_line is not None:
             text = re.sub(r"(?mi)^[ \t]*(replicaof|slaveof)[ \t].*\n?", "", text)
@@ -231,7 +234,8 @@ class ServerProcess:
         if self._stat() and (unit := unit_of_server(self._pid, _UNITS)):
             systemctl("stop", "--no-block", unit)
         while self._stat() and time.monotonic() < deadline_s + 10:
-            is_late, pid = time.monotonic() >= deadline_s, self._pid
+            is_late = time.monotonic() >= deadline_s
+            pid = self._pid
             with as_caller(), contextlib.suppress(ProcessLookupError):
                 # This is repeated, because it refuses to exit while it writes its first AOF.
                 os.kill(pid, signal.SIGKILL if is_late else signal.SIGTERM)

@@ -49,7 +49,8 @@ def copy_to_aof(server: ServerProcess, seconds: float) -> None:
 
     An AOF may begin with a snapshot. Redis 7 moves such a single file into its AOF directory.
     """
-    partial, deadline_s = f"{server.aof}.partial", time.monotonic() + seconds
+    partial = f"{server.aof}.partial"
+    deadline_s = time.monotonic() + seconds
     try:
         with open(server.snapshot, "rb") as source, open(partial, "wb") as target:
             os.chmod(partial, 0o660)

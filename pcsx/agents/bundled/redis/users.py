@@ -66,7 +66,8 @@ def _ask_primary(info: Info, client: LocalClient) -> tuple[str, str] | None:
     answers: list[tuple[str, str]] = []
 
     def ask() -> None:
-        host, port = info["master_host"].encode(), info["master_port"]
+        host = info["master_host"].encode()
+        port = info["master_port"]
         with contextlib.suppress(OSError, Rejected):
             for *_, address in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM):
                 primary = LocalClient(client.settings | {"bind": [str(address[0])]}, port)

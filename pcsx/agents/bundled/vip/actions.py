@@ -12,7 +12,12 @@ from pcsx.agents.bundled.vip import netlink
 from pcsx.agents.bundled.vip.announcements import announce
 from pcsx.agents.bundled.vip.netlink import AssignedAddress, Interface
 
-OK, GENERIC, UNIMPLEMENTED, PERMISSION, CONFIGURED, NOT_RUNNING = 0, 1, 3, 4, 6, 7
+OK = 0
+GENERIC = 1
+UNIMPLEMENTED = 3
+PERMISSION = 4
+CONFIGURED = 6
+NOT_RUNNING = 7
 
 _REPEAT_DELAYS_S = (0.05, 0.2, 0.25, 0.5, 1.0)
 """The pauses before each further announcement of a start, because one can get lost."""
@@ -53,7 +58,8 @@ class VipResource:
     """The resource that the environment describes. Each public method is an action."""
 
     def __init__(self) -> None:
-        self._text, self._nic = _parameter("ip"), _parameter("nic")
+        self._text = _parameter("ip")
+        self._nic = _parameter("nic")
         self._ip = _parse_ip(self._text)
 
     def validate(self) -> int:
@@ -126,7 +132,8 @@ class VipResource:
             raise VipError(f"ip={self._text} is not a valid IP address", CONFIGURED)
         if self._text.lower().startswith("fe80:") and not self._nic:
             raise VipError(f"the link-local address {self._text} needs nic", CONFIGURED)
-        bits, netmask = 8 * len(self._ip), _parameter("cidr_netmask")
+        bits = 8 * len(self._ip)
+        netmask = _parameter("cidr_netmask")
         prefix = _parse_prefix(netmask, bits) if netmask else None
         in_subnet = [own for own in self._list_addresses() if own.has_in_subnet(self._ip)]
         if any(own.ip == self._ip and not own.is_static for own in in_subnet):
@@ -134,11 +141,13 @@ class VipResource:
         # What only this node lacks is not `CONFIGURED`, which would stop the resource everywhere.
         if in_subnet:
             closest = max(in_subnet, key=lambda own: own.prefix)
-            interface, default_prefix = Interface(closest.index), closest.prefix
+            interface = Interface(closest.index)
+            default_prefix = closest.prefix
         elif not self._nic:
             raise VipError(f"no interface is in the same subnet as {self._text}; specify nic")
         elif index := self._find_nic():
-            interface, default_prefix = Interface(index), bits
+            interface = Interface(index)
+            default_prefix = bits
         else:
             raise VipError(f"the interface {self._nic} does not exist")
         if interface.is_infiniband:
@@ -200,7 +209,8 @@ def main(action: str) -> int:
             raise VipError(f"no such action: '{action}'", UNIMPLEMENTED)
         return actions[action]()
     except VipError as failure:
-        reason, code = str(failure), failure.code
+        reason = str(failure)
+        code = failure.code
     except OSError as error:
         reason = f"cannot {action} {_parameter('ip')}: {error.strerror}"
         code = PERMISSION if isinstance(error, PermissionError) else GENERIC

@@ -7,11 +7,16 @@ import struct
 
 from pcsx.agents.bundled.vip.netlink import Interface, family_of
 
-_ETHERNET, _ETH_P_IP, _ETH_P_ARP = 1, 0x0800, 0x0806
-_ARP_REQUEST, _ARP_REPLY = 1, 2
+_ETHERNET = 1
+_ETH_P_IP = 0x0800
+_ETH_P_ARP = 0x0806
+_ARP_REQUEST = 1
+_ARP_REPLY = 2
 _BROADCAST = b"\xff" * 6
-_NEIGHBOUR_ADVERTISEMENT, _TARGET_MAC_OPTION = 136, 2
-_ROUTER, _OVERRIDE = 0x80, 0x20
+_NEIGHBOUR_ADVERTISEMENT = 136
+_TARGET_MAC_OPTION = 2
+_ROUTER = 0x80
+_OVERRIDE = 0x20
 _ALL_NODES = "ff02::1"
 
 

@@ -9,16 +9,35 @@ import os
 import socket
 import struct
 
-_NETLINK_ROUTE, _NETLINK_SOCK_DIAG = 0, 4
-_NLMSG_ERROR, _NLMSG_DONE = 2, 3
-_NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_DUMP_INTR, _NLM_F_DUMP, _NLM_F_CREATE = 1, 4, 0x10, 0x300, 0x400
-_RTM_GETLINK, _RTM_SETLINK, _RTM_NEWADDR, _RTM_DELADDR, _RTM_GETADDR = 18, 19, 20, 21, 22
-_SOCK_DIAG_BY_FAMILY, _SOCK_DESTROY = 20, 21
-_IFLA_ADDRESS, _IFLA_IFNAME = 1, 3
-_IFA_ADDRESS, _IFA_LOCAL, _IFA_CACHEINFO = 1, 2, 6
-_IFA_F_SECONDARY, _IFA_F_NODAD, _IFA_F_DADFAILED, _IFA_F_PERMANENT = 1, 2, 8, 0x80
-_IFF_UP, _IFF_NOARP = 1, 0x80
-_ARPHRD_ETHER, _ARPHRD_INFINIBAND = 1, 32
+_NETLINK_ROUTE = 0
+_NETLINK_SOCK_DIAG = 4
+_NLMSG_ERROR = 2
+_NLMSG_DONE = 3
+_NLM_F_REQUEST = 1
+_NLM_F_ACK = 4
+_NLM_F_DUMP_INTR = 0x10
+_NLM_F_DUMP = 0x300
+_NLM_F_CREATE = 0x400
+_RTM_GETLINK = 18
+_RTM_SETLINK = 19
+_RTM_NEWADDR = 20
+_RTM_DELADDR = 21
+_RTM_GETADDR = 22
+_SOCK_DIAG_BY_FAMILY = 20
+_SOCK_DESTROY = 21
+_IFLA_ADDRESS = 1
+_IFLA_IFNAME = 3
+_IFA_ADDRESS = 1
+_IFA_LOCAL = 2
+_IFA_CACHEINFO = 6
+_IFA_F_SECONDARY = 1
+_IFA_F_NODAD = 2
+_IFA_F_DADFAILED = 8
+_IFA_F_PERMANENT = 0x80
+_IFF_UP = 1
+_IFF_NOARP = 0x80
+_ARPHRD_ETHER = 1
+_ARPHRD_INFINIBAND = 32
 _FOREVER = 0xFFFFFFFF
 _CONNECTED_STATES = sum(1 << state for state in (1, 4, 8, 9))
 """ESTABLISHED, FIN_WAIT1, CLOSE_WAIT and LAST_ACK, in which the peer may still wait for data."""
@@ -59,7 +78,8 @@ class AssignedAddress:
         attributes = _decode_attributes(message[_IFADDRMSG.size :])
         self._message = message
         self.ip = attributes.get(_IFA_LOCAL) or attributes.get(_IFA_ADDRESS, b"")
-        self.prefix, self.index = int(prefix), int(index)
+        self.prefix = int(prefix)
+        self.index = int(index)
         self.is_static = bool(flags & _IFA_F_PERMANENT)
         self.is_primary = len(self.ip) == 4 and not flags & _IFA_F_SECONDARY
         self.is_duplicate = bool(flags & _IFA_F_DADFAILED)
@@ -88,7 +108,8 @@ def list_addresses(family: int) -> list[AssignedAddress]:
 
 def add_address(ip: bytes, prefix: int, index: int) -> None:
     """Add *ip* to the interface *index*."""
-    flags, attributes = 0, _encode_attribute(_IFA_LOCAL, ip)
+    flags = 0
+    attributes = _encode_attribute(_IFA_LOCAL, ip)
     if family_of(ip) == socket.AF_INET6:
         # Duplicate address detection would keep servers from binding to it for over a second.
         flags = _IFA_F_NODAD
@@ -133,11 +154,13 @@ def _request(
 
 def _receive(kernel: socket.socket) -> list[bytes] | None:
     """Return the replies to a request, or None if it must be repeated."""
-    replies, data = list[bytes](), b""
+    replies = list[bytes]()
+    data = b""
     while True:
         data = data or kernel.recv(1 << 16)
         size, kind, flags, _, _ = _NLMSGHDR.unpack_from(data)
-        body, data = data[_NLMSGHDR.size : size], data[_align(size) :]
+        body = data[_NLMSGHDR.size : size]
+        data = data[_align(size) :]
         # The list has changed while it was read. A stop could miss its address, and succeed.
         if flags & _NLM_F_DUMP_INTR:
             return None

@@ -27,7 +27,8 @@ class NodeAttributes:
     """The attributes of this node that concern one guest."""
 
     def __init__(self, parameters: GuestParameters) -> None:
-        self._parameters, self._resource = parameters, parameters.resource
+        self._parameters = parameters
+        self._resource = parameters.resource
         self.state_prefix = f"{state_directory()}/vm-{self._resource}"
         """The beginning of the paths of the files about this guest."""
         with contextlib.suppress(OSError):  # a full disk must not fail a monitor or a stop
@@ -125,7 +126,8 @@ class NodeAttributes:
 
         The check's own attribute is deleted before the stop, so this reads the operation history.
         """
-        node, since_s = os.environ.get("PCSX_NODE", ""), time.time() - _RECENT_S
+        node = os.environ.get("PCSX_NODE", "")
+        since_s = time.time() - _RECENT_S
         with contextlib.suppress(OSError):
             since_s = max(since_s, os.stat(f"{self.state_prefix}.running").st_mtime)
         path = f"//node_state[@uname='{node}']//lrm_resource[@id='{self._resource}']"

@@ -57,14 +57,16 @@ class ConvergenceWatch:
     """Watches one migration, which began at *now_s*."""
 
     def __init__(self, now_s: float) -> None:
-        self._processed, self._advanced_s = 0, now_s
+        self._processed = 0
+        self._advanced_s = now_s
         self._throttled_since: tuple[float, int] | None = None
         """The time and the pass at which the throttle reached its maximum."""
 
     def step(self, job: JobStatistics, now_s: float) -> str:
         """Return the reason to abort the migration, or an empty string."""
         if job.processed > self._processed:
-            self._processed, self._advanced_s = job.processed, now_s
+            self._processed = job.processed
+            self._advanced_s = now_s
         if now_s - self._advanced_s >= STALL_S:
             return f"no data was transferred for {STALL_S} s"
         if job.throttle_percent < _THROTTLE_MAX:

@@ -43,7 +43,8 @@ class WatchedGuest(NamedTuple):
 
 def watch_guest(guest: LocalGuest) -> None:
     """Register the running *guest*, and start the watcher unless it is running."""
-    parameters, path = guest.parameters, guest.attributes.state_prefix + _SUFFIX
+    parameters = guest.parameters
+    path = guest.attributes.state_prefix + _SUFFIX
     directory = os.environ.get("PCSX_LIBVIRT_RUN_DIR", "/run/libvirt/qemu")
     status_file = f"{directory}/{guest.live_name}.xml"
     if not os.path.exists(status_file):
@@ -115,7 +116,8 @@ def _watch() -> None:
             followed = {guest: followed[guest] for guest in followed.keys() & versions.keys()}
             for guest, version in versions.items():
                 if followed.get(guest) != version and guest not in running:
-                    followed[guest], running[guest] = version, pool.submit(_follow, guest)
+                    running[guest] = pool.submit(_follow, guest)
+                    followed[guest] = version
             time.sleep(_POLL_S)
 
 
@@ -133,7 +135,8 @@ def _status_versions() -> dict[WatchedGuest, tuple[int, int]]:
 
 def _follow(watched: WatchedGuest) -> None:
     parameters = GuestParameters()
-    parameters.resource, parameters.uuid = watched.resource, watched.uuid
+    parameters.resource = watched.resource
+    parameters.uuid = watched.uuid
     parameters.hypervisor = watched.hypervisor
     with contextlib.suppress(GuestError):  # the next monitor tries again, and reports a failure
         follow_disks(LocalGuest(parameters))

@@ -84,7 +84,8 @@ def _copy_image(live_disk: Element, disk: Element) -> None:
     for source in live_disk.findall("source"):
         source.attrib.pop("index", None)
         for element in source.iter():
-            element.text, element.tail = (element.text or "").strip(), None
+            element.text = (element.text or "").strip()
+            element.tail = None
         disk.append(source)
     # A qcow2 overlay that is opened as a raw image would show the guest garbage.
     for live_driver in live_disk.findall("driver[@type]"):

@@ -38,7 +38,9 @@ class LocalGuest:
         if state not in ("running", "paused"):  # the process may have come or gone meanwhile
             pids = qemu.find_processes(self.parameters.uuid)
         elif pids and all(map(qemu.is_frozen, pids)):
-            state, reason, cause = "paused", "", PauseCause.FROZEN
+            state = "paused"
+            reason = ""
+            cause = PauseCause.FROZEN
         elif reason == "I/O error" and self.virsh.is_out_of_space():
             cause = PauseCause.NO_SPACE
         is_pending = self.virsh.is_hanging and os.path.exists(self.start_marker)

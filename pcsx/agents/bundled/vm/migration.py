@@ -30,8 +30,11 @@ class OutgoingMigration:
     """One live migration of *guest* to the node *target*."""
 
     def __init__(self, guest: LocalGuest, target: str) -> None:
-        self._guest, self._virsh, self._parameters = guest, guest.virsh, guest.parameters
-        self._target, self._uri = target, guest.parameters.remote_uri(target)
+        self._guest = guest
+        self._virsh = guest.virsh
+        self._parameters = guest.parameters
+        self._target = target
+        self._uri = guest.parameters.remote_uri(target)
         self._remote = Virsh(guest.parameters, self._uri)
         self._is_interrupted = False
 
@@ -81,7 +84,8 @@ class OutgoingMigration:
 
     def _watch(self, client: subprocess.Popen[bytes]) -> str:
         """Report progress until *client* exits; return early with a reason to abort."""
-        watch, progress = ConvergenceWatch(time.monotonic()), ""
+        watch = ConvergenceWatch(time.monotonic())
+        progress = ""
         while not _has_exited(client, _REPORT_S):
             job = self._virsh.job() or JobStatistics()
             progress = describe_progress(job) or progress

@@ -34,7 +34,9 @@ class GuestShutdown:
     """One stop of *guest*."""
 
     def __init__(self, guest: LocalGuest) -> None:
-        self._guest, self._virsh, self._parameters = guest, guest.virsh, guest.parameters
+        self._guest = guest
+        self._virsh = guest.virsh
+        self._parameters = guest.parameters
         self._pids: set[int] = set()
         """Every process that was seen running the guest."""
 
@@ -93,7 +95,8 @@ class GuestShutdown:
         is_suspect = is_frozen or bool(wake) or self._guest.attributes.has_failed_health_check()
         requests = self._virsh.disk_requests() if is_suspect else None
         is_suspect = requests is not None  # without statistics, nothing shows that it is hung
-        began, requested = time.monotonic(), None
+        began = time.monotonic()
+        requested = None
         while self._can_shut_down(observation) and self._parameters.has_time(_DESTROY_S):
             is_due = requested is None or time.monotonic() - requested >= _REPEAT_S
             if is_due and self._request_shutdown(observation):

@@ -34,7 +34,9 @@ class Virsh:
     """The connection to libvirt at *uri*, for the guest of *parameters*."""
 
     def __init__(self, parameters: GuestParameters, uri: str, query_s: float = QUERY_S) -> None:
-        self._parameters, self._uuid, self._query_s = parameters, parameters.uuid, query_s
+        self._parameters = parameters
+        self._uuid = parameters.uuid
+        self._query_s = query_s
         self.command = ("virsh", "--quiet", "--connect", uri)
         self.environment = {**os.environ, "LC_ALL": "C"}
         """virsh translates states, and a healthy guest in an unknown state would be destroyed."""

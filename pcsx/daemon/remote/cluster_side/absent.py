@@ -64,10 +64,13 @@ class AbsentRemotes:
         relays: Relays,
         deadlines: DeadlineSource,
     ) -> None:
-        self._ring, self._deadlines = ring, deadlines
+        self._ring = ring
+        self._deadlines = deadlines
         self._refusing: set[int] = set()
         """The remote nodes that have refused this node's key since the last poll."""
-        self._cluster_state, self._credentials, self._relays = cluster_state, own, relays
+        self._cluster_state = cluster_state
+        self._credentials = own
+        self._relays = relays
         self._numbers = numbers(self._on_stream_event)
         self._calls: dict[int, tuple[RemoteEntry, Dialogue]] = {}
         """Calls to absent remote nodes, and to those that are removed, by stream."""

@@ -49,8 +49,11 @@ class Adoption:
         """*known* are the keys of the machine that already has this name, if there is one."""
         self.until_ms = until_ms
         self._existing_keys = known
-        self._remote, self._address = remote, address
-        self._credentials, self._numbers, self._answer = own, numbers, answer
+        self._remote = remote
+        self._address = address
+        self._credentials = own
+        self._numbers = numbers
+        self._answer = answer
         self._dialogue: Dialogue | None = None
         self.is_over = False
 
@@ -76,7 +79,8 @@ class Adoption:
         result = self._dialogue.step(event)
         if result.end is not None and self._existing_keys and not self.is_over:
             # It is another machine, or this one has left the cluster.
-            self._existing_keys, self._dialogue = (), None
+            self._existing_keys = ()
+            self._dialogue = None
             return [*result.effects, *self.begin()]
         if result.end is not None:
             return [*result.effects, *self._fail_unreachable(result.reason, now)]
@@ -121,7 +125,8 @@ class Adoption:
 
     def finish(self, *, start_remote: bool) -> list[Effect]:
         """Tell the machine to start as a remote node (*start_remote*), or else to roll back."""
-        dialogue, self._dialogue = self._dialogue, None
+        dialogue = self._dialogue
+        self._dialogue = None
         if dialogue is None:
             return []
         return [*dialogue.ask({"ask": "begin" if start_remote else "release"}), *dialogue.close()]

@@ -30,14 +30,16 @@ class BundleNodes:
         self, cluster_state: ClusterState, proposals: Proposals, member_port: MemberPort
     ) -> None:
         self._cluster_state = cluster_state
-        self._proposals, self._member_port = proposals, member_port
+        self._proposals = proposals
+        self._member_port = member_port
         self._retry_ms = 0
         self._wanted: tuple[dict[str, ImpliedNode], list[str]] = ({}, [])
         """A cache of the nodes that the CIB implies, and the names of those in containers."""
 
     def follow(self, now: Now, *, at_rest: bool) -> list[Effect]:
         """Propose the next missing entry, or if *at_rest*, the removal of an unneeded one."""
-        cluster_state, remotes = self._cluster_state, self._cluster_state.ledger.remotes
+        cluster_state = self._cluster_state
+        remotes = self._cluster_state.ledger.remotes
         if (not cluster_state.implied and not remotes) or now.ms < self._retry_ms:
             return []
         implied = cluster_state.implied

@@ -148,11 +148,15 @@ class Connections:
         deadlines: DeadlineSource,
         left_running: frozenset[str] = frozenset(),
     ) -> None:
-        self._cluster_state, self._ring, self._takeover = cluster_state, ring, takeover
+        self._cluster_state = cluster_state
+        self._ring = ring
+        self._takeover = takeover
         self._deadlines = deadlines
         self._left_running = left_running
         """Resources that an earlier boot of this daemon left running, guests' machines included."""
-        self._credentials, self._numbers, self._relays = own, numbers, relays
+        self._credentials = own
+        self._numbers = numbers
+        self._relays = relays
         self._connections: dict[str, _Connection] = {}
         """The connections by id, which is also the name of the remote node."""
         self._next_ms = 0
@@ -241,11 +245,13 @@ class Connections:
         old = self._connections.get(order.resource)
         effects = self._drop(old) if old is not None else []
         connection = _Connection(remote, order.id, last_reply_ms=now.ms, child=child)
-        machine, params = remote, dict(order.params)
+        machine = remote
+        params = dict(order.params)
         # A node without a key is in a container, and is reached through the daemon of its host.
         if not remote.key and (host := self._cluster_state.remote_hosts().get(remote.name)):
             connection.inside = order
-            machine, params = host, self._cluster_state.implied[host.name].params
+            machine = host
+            params = self._cluster_state.implied[host.name].params
         call = partial(self._new_dialogue, connection, address_of(machine.name, params), machine)
         connection.dialer = Dialer(
             call, self._numbers, self._relays, partial(self._on_stream_event, connection)
@@ -266,7 +272,8 @@ class Connections:
             return []
         effects: list[ConnectionEffect] = []
         # `HEARD` says that only the connection ends, while the node itself may still be running.
-        id, why = connection.remote.id, ReachReason.HEARD
+        id = connection.remote.id
+        why = ReachReason.HEARD
         if self._is_leaving(connection):
             assert connection.dialogue is not None
             effects += connection.dialogue.ask({"ask": "bye", "recorded": True})
@@ -300,7 +307,8 @@ class Connections:
         The DC does not evacuate such a node, and would not start its connection again.
         """
         assert connection.dialogue is not None
-        id, connection.has_exited = connection.remote.id, True
+        id = connection.remote.id
+        connection.has_exited = True
         return [
             *connection.dialogue.ask({"ask": "bye"}),
             Report(AttributesChanged(id, ((SHUTDOWN, ""),))),
@@ -312,7 +320,9 @@ class Connections:
         return [*self._close(connection), *connection.dialer.end()]
 
     def _close(self, connection: _Connection) -> list[ConnectionEffect]:
-        dialogue, connection.dialogue, connection.is_attached = connection.dialogue, None, False
+        dialogue = connection.dialogue
+        connection.dialogue = None
+        connection.is_attached = False
         return list(dialogue.close()) if dialogue is not None else []
 
     # --- timers ---
@@ -412,10 +422,8 @@ class Connections:
         if connection.dialer.is_refused:
             # The machine is up without its daemon, so nothing there would stop its resources.
             return None
-        state, beat_ms = (
-            self._cluster_state.node_table.nodes.get(id),
-            self._cluster_state.config.timers.beat_ms,
-        )
+        state = self._cluster_state.node_table.nodes.get(id)
+        beat_ms = self._cluster_state.config.timers.beat_ms
         wait_ms = self._takeover.wait_for(id, state, beat_ms=beat_ms).wait_ms
         return None if wait_ms is None else max(default_ms, wait_ms)
 
@@ -477,7 +485,8 @@ class Connections:
         if connection.inside is not None:
             return updates
         if (rules := self._current_rules) != connection.rules:
-            connection.rules, updates["rules"] = rules, rules.to_json()
+            updates["rules"] = rules.to_json()
+            connection.rules = rules
         index = self._ring.log.entries.voters_index
         if connection.index != index and (fields := config_fields(self._ring)):
             connection.index = index
@@ -536,14 +545,17 @@ class Connections:
         self, connection: _Connection, dialogue: Dialogue, now: Now
     ) -> list[ConnectionEffect]:
         """Continue on the stream of *dialogue*, and claim the remote node over it."""
-        effects, relay = self._close(connection), self._relays.relay_of(dialogue.stream)
+        effects = self._close(connection)
+        relay = self._relays.relay_of(dialogue.stream)
         if relay != connection.relay:
             path = f"through {relay}" if relay else "directly again"
             priority = Priority.WARNING if relay else Priority.NOTICE
             effects.append(
                 Note("remote", f"{connection.remote.name} is reachable {path}", priority)
             )
-        connection.dialogue, connection.relay, connection.opened_ms = dialogue, relay, now.ms
+        connection.dialogue = dialogue
+        connection.relay = relay
+        connection.opened_ms = now.ms
         return [*effects, *dialogue.ask(self._build_attend_request(connection))]
 
     def _reconnect(self, connection: _Connection, fault: str, now: Now) -> list[ConnectionEffect]:
@@ -554,7 +566,8 @@ class Connections:
         return self._close(connection)
 
     def _build_attend_request(self, connection: _Connection) -> dict[str, object]:
-        connection.rules, connection.index = None, -1
+        connection.rules = None
+        connection.index = -1
         last_ended_boot = self._cluster_state.ledger.boots.over.get(connection.remote.id, 0)
         repeated = [encode_message(message) for message in connection.unconfirmed.new_stream()]
         return {
@@ -643,16 +656,20 @@ class Connections:
         if status.boot != connection.boot:
             connection.unconfirmed = UnconfirmedOrders()
         lost = connection.unconfirmed.lost_orders(received.get("running", ()))
-        connection.is_attached, connection.boot, connection.dialer.failures = True, status.boot, 0
+        connection.is_attached = True
+        connection.boot = status.boot
+        connection.dialer.failures = 0
         connection.has_exited = False
         effects: list[ConnectionEffect] = [Report(self._wrap_reports(connection, [status, *lost]))]
         effects += self._send_lease(connection, received["stamp"], now)
         effects += self._ping(connection, now)
-        unsent, connection.unconfirmed.unsent = connection.unconfirmed.unsent, []
+        unsent = connection.unconfirmed.unsent
+        connection.unconfirmed.unsent = []
         if unsent:
             effects += self._send(connection, unsent)
         if connection.child:
-            child, connection.child = connection.child, 0
+            child = connection.child
+            connection.child = 0
             effects.append(ConnectionEnded(child, Exit(code=0)))
         return effects
 

@@ -39,12 +39,10 @@ class Dialer:
         relays: Relays,
         callback: ConnectionEventHandler,
     ) -> None:
-        self._call, self._numbers, self._relays, self._on_event = (
-            call,
-            numbers(callback),
-            relays,
-            callback,
-        )
+        self._call = call
+        self._numbers = numbers(callback)
+        self._relays = relays
+        self._on_event = callback
         self._calls: dict[int, Dialogue] = {}
         """The open calls by stream; those through relays have negative numbers."""
         self._direct_ms: int | None = None
@@ -73,7 +71,8 @@ class Dialer:
 
     def _record_failure(self, fault: str, now: Now) -> int:
         """Record the *fault* of a stream, and return when to call again."""
-        self.fault, self.failures = fault, self.failures + 1
+        self.fault = fault
+        self.failures = self.failures + 1
         return now.ms + min(RETRY_MS, FIRST_RETRY_MS << min(self.failures - 1, 9))
 
     def poll(self, now: Now) -> list[Effect]:
@@ -87,7 +86,8 @@ class Dialer:
             effects += self._close([stream for stream in self._calls if stream > 0])
             paths.append(self._numbers)
         if self._relays_ms is not None and self._relays_ms <= now.ms:
-            self._relays_ms, self._round = now.ms + CALL_TIMEOUT_MS, self._round + 1
+            self._relays_ms = now.ms + CALL_TIMEOUT_MS
+            self._round = self._round + 1
             effects += self._close([stream for stream in self._calls if stream < 0])
             paths += self._relays.paths(self._round, RELAYS, self._on_event)
         for numbers in paths:
@@ -98,7 +98,8 @@ class Dialer:
 
     def step(self, event: StreamEvent, now: Now) -> tuple[list[Effect], Dialogue | None]:
         """Handle an event of a call. Return the effects, and the call once it is authenticated."""
-        stream, call = event.stream, self._calls.get(event.stream)
+        stream = event.stream
+        call = self._calls.get(event.stream)
         if call is None:
             return [CloseStream(stream)] if isinstance(event, StreamOpened) else [], None
         result = call.step(event)
@@ -107,7 +108,8 @@ class Dialer:
         if result.proven:
             del self._calls[stream]
             effects = [*result.effects, *self.end()]
-            self.fault, self._relay_fault = "it is not responding", ""
+            self.fault = "it is not responding"
+            self._relay_fault = ""
             # On a relayed stream, keep trying to return to the direct path.
             self._direct_ms = now.ms + DIRECT_RETRY_MS if stream < 0 else None
             return effects, call

@@ -65,8 +65,11 @@ class MemberRemotes(MemberPart):
         boot: Boot,
         deadlines: DeadlineSource,
     ) -> None:
-        self._cluster_state, self._local, self._member_port = cluster_state, local, member_port
-        self._own, self._numbers = own, numbers
+        self._cluster_state = cluster_state
+        self._local = local
+        self._member_port = member_port
+        self._own = own
+        self._numbers = numbers
         self.relays = Relays(cluster_state, self._numbers_for, boot)
         self.connections = Connections(
             cluster_state,

@@ -28,7 +28,8 @@ class Relays:
     """The streams that others relay for this member, and those that it relays for others."""
 
     def __init__(self, cluster_state: ClusterState, numbers: Numbers, boot: Boot) -> None:
-        self._cluster_state, self._numbers = cluster_state, numbers
+        self._cluster_state = cluster_state
+        self._numbers = numbers
         # The numbers depend on the boot, so that they differ from those of an earlier run.
         self._next = count(-boot.first_request - 1, -1)
         self._own_streams: dict[int, tuple[int, ConnectionEventHandler]] = {}

@@ -122,8 +122,10 @@ class RemoteContainers:
 
     def attend(self, stream: int, received: ToRemote, now: Now) -> list[Effect]:
         """Accept *stream* as the connection to a container, unless another has a higher claim."""
-        inside, send = received["inside"], self._host.send
-        (order,), claim = orders_of(inside["start"]), received["claim"]
+        inside = received["inside"]
+        send = self._host.send
+        (order,) = orders_of(inside["start"])
+        claim = received["claim"]
         node = self._find_node(order.resource)
         if node is None:
             return send(
@@ -135,7 +137,9 @@ class RemoteContainers:
             return send(stream, {"stale": True})
         effects = send(connection.stream, {"stale": True}) if claim > connection.claim else []
         effects += [CloseStream(connection.stream)] if connection.stream else []
-        connection.node, connection.claim, connection.stream = node.id, claim, stream
+        connection.node = node.id
+        connection.claim = claim
+        connection.stream = stream
         connection.last = (inside["boot"], inside["attributes"])
         status = self.containers.status(node.name, now)
         # Offline, or recorded as down: begin a new boot. `_on_start_result` then sends the reply.
@@ -155,7 +159,8 @@ class RemoteContainers:
         ]
 
     def _confirm_connection(self, name: str, now: Now) -> list[Effect]:
-        connection, status = self._connections[name], self.containers.status(name, now)
+        connection = self._connections[name]
+        status = self.containers.status(name, now)
         assert status is not None
         answer: FromRemote = {
             "attending": connection.claim,
@@ -167,7 +172,8 @@ class RemoteContainers:
 
     def on_message(self, name: str, received: ToRemote, now: Now) -> list[Effect]:
         """Handle a message on the connection to *name*. Only the host's own carries leases."""
-        connection, connection_effects = self._connections[name], list[ConnectionEffect]()
+        connection = self._connections[name]
+        connection_effects = list[ConnectionEffect]()
         match received["ask"]:
             case "ping":
                 answer = {"pong": now.ms} if self.containers.is_up(name) else {"ended": True}

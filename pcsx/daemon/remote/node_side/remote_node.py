@@ -144,8 +144,11 @@ class RemoteNode:
         host: Host,
         entropy: Callable[[int], bytes],
     ) -> None:
-        self.me, self.credentials, self.boot = me, credentials, Boot(credentials.boot, nonce)
-        self._entropy, host = entropy, replace(host, node=credentials.name)
+        self.me = me
+        self.credentials = credentials
+        self.boot = Boot(credentials.boot, nonce)
+        self._entropy = entropy
+        host = replace(host, node=credentials.name)
         self._owners = Owners()
         metadata: dict[tuple[str, str, str], AgentDescription] = {}
         self.rules = RemoteRules(fencing=credentials.fencing)
@@ -234,13 +237,15 @@ class RemoteNode:
             f"remote node {self.credentials.name} of cluster {self.credentials.config.name} "
             f"(daemon run ID {self.boot.counter})"
         )
-        saved, cluster = self.local.executor.host.saved_attributes, self.credentials.config.cluster
+        saved = self.local.executor.host.saved_attributes
+        cluster = self.credentials.config.cluster
         inherited = self.local.inherit(saved, cluster, self.boot.counter, now)
         return [inherited, Note("remote", text), NotifyServiceManager(text, ready=True)]
 
     def step(self, event: events.Event, now: Now, *, more: bool = False) -> list[Effect]:
         """Handle *event*; return the effects for the outside world."""
-        effects, carryover = self._handle_event(event, now), self.local.carryover
+        effects = self._handle_event(event, now)
+        carryover = self.local.carryover
         is_exiting = ExitDaemon(0) in effects
         if is_exiting or carryover.is_due(now):
             is_drained = is_exiting and not self.local.history.left_running
@@ -462,7 +467,8 @@ class RemoteNode:
                 self._send(self._active_stream, {"stale": True}) if claim > self.claim else []
             )
             effects.append(CloseStream(self._active_stream))
-        self.claim, self._active_stream = claim, stream
+        self.claim = claim
+        self._active_stream = stream
         # Only a member knows whether the boot whose attributes were inherited has been fenced.
         if (carryover := self.local.carryover).origin:
             is_fenced = carryover.is_recovered(received.get("over", 0))
@@ -592,7 +598,8 @@ class RemoteNode:
         """
         if self.credentials.left_running:
             return [ExitDaemon(0)]
-        stop, rules = self._stop_all_event("this daemon is exiting"), self.rules
+        stop = self._stop_all_event("this daemon is exiting")
+        rules = self.rules
         spared_resources = frozenset(
             (*self.local.history.resources, *(o.resource for o in stop.unprobed))
         )
@@ -657,7 +664,8 @@ class RemoteNode:
 
     def _on_client_request(self, event: events.Requested, now: Now) -> list[Effect]:
         """Forward a local client's request to the connected cluster node."""
-        request, caller = event.request, event.caller
+        request = event.request
+        caller = event.caller
         if not isinstance(request, dict):
             return self._refuse(event, Failed("process groups are not available on a remote node"))
         if request.get("do") == "destroy":
@@ -688,7 +696,9 @@ class RemoteNode:
         return self._report({"asks": forwarded})
 
     def _on_answer(self, received: ToRemote) -> list[Effect]:
-        ticket, reply, last = received["ticket"], received["reply"], received["last"]
+        ticket = received["ticket"]
+        reply = received["reply"]
+        last = received["last"]
         pending = self._pending_requests.get(ticket)
         if pending is None:
             return []

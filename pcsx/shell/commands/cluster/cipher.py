@@ -49,7 +49,8 @@ def set_suite(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster cipher set fips
     """
-    client, suite = _connect(run), words[0]
+    client = _connect(run)
+    suite = words[0]
     run.changed = bool(client.call(CipherSet(suite))["changed"])
     status = _wait_until_settled(client, suite, run.wait_s or WAIT_S)
     run.give(status)
@@ -58,7 +59,8 @@ def set_suite(run: Run, words: list[str]) -> None:
 
 
 def _wait_until_settled(client: Client, suite: str, limit_s: float) -> CipherReply:
-    deadline, waits = time.monotonic() + limit_s, ""
+    deadline = time.monotonic() + limit_s
+    waits = ""
     while time.monotonic() < deadline:
         try:
             status = client.call(CipherStatus())

@@ -321,7 +321,8 @@ def add_device(run: Run, words: list[str]) -> None:
     quorum = _ensure_section(root, "quorum")
     if any(section.name == "device" for section in quorum.inside):
         raise Failed("quorum device is already defined")
-    generic, options = args.pairs(args.flat(parts[""])), args.pairs(model_words)
+    generic = args.pairs(args.flat(parts[""]))
+    options = args.pairs(model_words)
     for name in ("algorithm", "host"):
         if not options.get(name):
             raise Failed(f"required quorum device model option '{name}' is missing")

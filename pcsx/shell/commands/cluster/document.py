@@ -123,7 +123,8 @@ def cib_push(run: Run, words: list[str]) -> None:
     elif scope:
         _validate_and_commit(run, lambda base: sections.from_section(base, text, scope))
     else:
-        new, base = upgrade.read_document(text), run.cib()
+        new = upgrade.read_document(text)
+        base = run.cib()
         if new.version < base.version and not run.force:
             raise Failed(
                 f"Unable to push cib: the file has version {new.version}, but the cluster has "

@@ -53,7 +53,8 @@ def force_new(run: Run, words: list[str]) -> None:
     run.live_only("pcsx cluster force-new")
     client = Client(timeout_s=run.request_timeout_s, only_asks=run.flag("dry-run"))
     status = client.call(GetStatus())
-    me, name = status["cluster"]["me"], status["cluster"]["name"]
+    me = status["cluster"]["me"]
+    name = status["cluster"]["name"]
     others = [node["name"] for node in status["nodes"] if node["name"] != me]
     advice = f"{force_new_advice(others)}."
     if not run.flag("accept-loss"):

@@ -210,7 +210,8 @@ def _finished_takeover(run: Run, progress: TakeoverProgress) -> Context:
         )
     cib = context.cib()
     progress.done = [step.name for step in (*steps.BESIDE_PACEMAKER, *steps.REPLACING_PACEMAKER)]
-    progress.maintenance, progress.has_sbd = compare.maintenance_of(cib), bool(sbd_devices(cib))
+    progress.maintenance = compare.maintenance_of(cib)
+    progress.has_sbd = bool(sbd_devices(cib))
     if not run.flag("dry-run"):
         progress.keep_configuration(pacemaker.stored_configuration().to_bytes())
     return context

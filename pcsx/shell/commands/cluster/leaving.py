@@ -142,7 +142,8 @@ def _consequence(run: Run, status: StatusReply, remaining: list[str]) -> str:
     watched = {node["name"] for node in status["nodes"] if node.get("watchdog_bites")}
     if reset := [name for name in remaining if name in watched]:
         return f"watchdog fencing would reset {' and '.join(reset)}"
-    cib, who = run.cib(), " and ".join(remaining)
+    cib = run.cib()
+    who = " and ".join(remaining)
     policy = cluster_options(cib).no_quorum_policy.value
     running = sorted({id for name in remaining for id in running_on(cib, name)})
     match policy:

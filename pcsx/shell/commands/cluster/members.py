@@ -435,7 +435,8 @@ def rename_node(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node rename n3 db3
     """
-    client, request = _client(run), NodeRename(words[0], words[1])
+    client = _client(run)
+    request = NodeRename(words[0], words[1])
     if is_repeated(run, request):
         return
     client.call(request)
@@ -504,7 +505,8 @@ def link_add(run: Run, words: list[str]) -> None:
         pcsx cluster link add n1=198.51.100.1 n2=198.51.100.2 priority=5
     """
     addresses, priority = _parse_link_arguments(words)
-    client, request = _client(run), LinkChange("add", -1, addresses, priority)
+    client = _client(run)
+    request = LinkChange("add", -1, addresses, priority)
     if is_repeated(run, request):
         return
     _verify_addresses(run, addresses)
@@ -545,7 +547,8 @@ def _await_new_addresses(run: Run) -> None:
         "This node does not have quorum. Waiting for the other nodes to respond at their new "
         "addresses..."
     )
-    client, wait_s = _client(run), run.wait_s or JOIN_S
+    client = _client(run)
+    wait_s = run.wait_s or JOIN_S
     deadline = time.monotonic() + wait_s
     while client.call(QuorumInfo())["uncommitted_addresses"]:
         if time.monotonic() > deadline:
@@ -702,7 +705,8 @@ def check(run: Run, words: list[str]) -> None:
     client = _client(run)
     try:
         status = client.call(GetStatus())
-        nodes, me = status["nodes"], str(status["cluster"]["me"])
+        nodes = status["nodes"]
+        me = str(status["cluster"]["me"])
         in_cluster = [
             *unusable_findings(run.cib()),
             *_check_bootstrap_key(),
@@ -810,7 +814,8 @@ def _check_ports(nodes: list[DaemonNode]) -> Iterator[Finding]:
 def _check_ring(client: Client, nodes: list[DaemonNode]) -> Iterator[Finding]:
     """Yield warnings about clock skew, a small MTU, and missing real-time priority."""
     try:
-        stats, ring = client.call(RingStats())["stats"], client.call(RingStatus())
+        stats = client.call(RingStats())["stats"]
+        ring = client.call(RingStatus())
     except NoCluster:
         return
     names = {str(node["id"]): node["name"] for node in nodes}

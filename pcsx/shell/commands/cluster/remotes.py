@@ -59,7 +59,8 @@ def add_remote(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node add-remote worker1 192.0.2.9 reconnect_interval=60
     """
-    name, rest = words[0], words[1:]
+    name = words[0]
+    rest = words[1:]
     parts = args.sections(rest, ("op", "meta"), once=("op",))
     leading, options = args.leading_and_pairs(args.flat(parts[""]))
     if len(leading) > 1:
@@ -174,7 +175,8 @@ def add_guest(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node add-guest guest1 vm1 remote-addr=192.0.2.20
     """
-    name, id = words[0], words[1]
+    name = words[0]
+    id = words[1]
     options = args.pairs(words[2:])
     invalid = sorted(set(options) - set(GUEST_OPTIONS))
     if invalid:
@@ -213,7 +215,8 @@ def delete_guest(run: Run, words: list[str]) -> None:
         _remove_leftover(run, words[0], "guest")
         return
     meta = read.meta(run.cib(), ids[0])
-    name, port = meta["remote-node"], meta.get("remote-port", "")
+    name = meta["remote-node"]
+    port = meta.get("remote-port", "")
     cleared: Mapping[str, str] = dict.fromkeys(("remote-node", *GUEST_OPTIONS), "")
     run.change(lambda base: resources.set_meta(base, ids[0], cleared))
     _release(run, name, meta.get("remote-addr") or name, port)

@@ -75,7 +75,8 @@ def _node_differences(
     if set(present) != set(requested_nodes):
         yield "nodes", (" ".join(present), " ".join(requested_nodes))
     for node in run.source.call(GetStatus())["nodes"] if any(requested_nodes.values()) else ():
-        requested, actual = requested_nodes.get(node["name"]), node["addresses"]
+        requested = requested_nodes.get(node["name"])
+        actual = node["addresses"]
         if requested and not (
             len(requested) == len(actual) and all(map(_matches_address, requested, actual))
         ):
@@ -99,7 +100,8 @@ def _resolve(host: str) -> set[str]:
 
 
 def _option_differences(run: Run, wanted: Setup) -> _Differences:
-    requested, present = dict(wanted.quorum), dict[str, str]()
+    requested = dict(wanted.quorum)
+    present = dict[str, str]()
     if requested:
         info = run.source.call(QuorumInfo())
         present |= info["options"]

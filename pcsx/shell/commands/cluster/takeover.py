@@ -162,10 +162,12 @@ def missing_agents(converted: Cib, installed: set[str]) -> list[TakeoverRow]:
     from pcsx.cib.unsupported_agents import is_sbd_device, unusable_devices
     from pcsx.common.fence_kinds import is_plugin
 
-    rows, unusable = [], unusable_devices(converted)
+    rows = []
+    unusable = unusable_devices(converted)
     for element in converted.tree.iter("primitive", "template"):
         parts = (element.get("class"), element.get("provider"), element.get("type"))
-        name, id = ":".join(part for part in parts if part), element.get("id")
+        name = ":".join(part for part in parts if part)
+        id = element.get("id")
         if parts[0] in ("ocf", "stonith") and name not in installed and id not in unusable:
             why = f"{name} is not installed on this node"
             needs_more = is_sbd_device(element) or is_plugin(parts[2] or "")
@@ -197,7 +199,8 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
     root = read_corosync_conf(path)
     rows: list[TakeoverRow] = []
     sections = {section.name: section for section in root.inside}
-    token_effect, setup_option = "the default failure timeout is at least as long", ""
+    token_effect = "the default failure timeout is at least as long"
+    setup_option = ""
     if timeout_ms := file_timeout_ms(root):
         token_effect = f"becomes the failure timeout, {format_timeout(timeout_ms)}"
         setup_option = f" --failure-timeout={format_timeout(timeout_ms)}"

@@ -108,7 +108,8 @@ def set_(run: Run, words: list[str]) -> None:
 
 def set_words(run: Run, words: Sequence[str]) -> tuple[list[sets.SetDraft], dict[str, str]]:
     """Parse *words* into resource sets, and the options after `setoptions`."""
-    body, options = list(words), {}
+    body = list(words)
+    options = {}
     if "setoptions" in body:
         index = body.index("setoptions")
         options = args.filled(body[index + 1 :])

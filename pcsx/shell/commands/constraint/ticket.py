@@ -51,7 +51,8 @@ def add(run: Run, words: list[str]) -> None:
     names, options = args.leading_and_pairs(words)
     if not 2 <= len(names) <= 3:
         raise args.misused(run.usage)
-    ticket, id = names[0], names[-1]
+    ticket = names[0]
+    id = names[-1]
     role = names[1] if len(names) == 3 else ""
     if role.lower() in operations.OLD_ROLES:
         run.warn(

@@ -197,7 +197,8 @@ def reinit(run: Run, words: list[str]) -> None:
 
 def _request_rebuild(run: Run, words: list[str], kind: str) -> None:
     node, database, servers = _find_server(run, words)
-    record, primary = _read_record(run, database), _primary_of(servers)
+    record = _read_record(run, database)
+    primary = _primary_of(servers)
     if not primary or record is None:
         raise Failed(
             f"{database.id} has no primary to replicate from",
@@ -228,7 +229,8 @@ def _request_rebuild(run: Run, words: list[str], kind: str) -> None:
 
 def _find_server(run: Run, words: list[str]) -> tuple[str, Database, dict[str, ServerStatus]]:
     """Return the node and the database that *words* name, and the running servers by node."""
-    node, database = words[0], find_database(run.cib(), *words[1:])
+    node = words[0]
+    database = find_database(run.cib(), *words[1:])
     names = read.node_names(run.cib())
     if node not in names:
         raise Failed(*unknown("node", node, names, f"Nodes: {', '.join(names)}"))

@@ -103,7 +103,8 @@ class Restarter:
     """Requests one restart after another through the agent's `restart` parameter."""
 
     def __init__(self, run: Run, database: Database) -> None:
-        self._run, self._database = run, database
+        self._run = run
+        self._database = database
         names = dict(read.operations_of(run.cib(), database.server))
         self._adds_timeout = _ACTION not in names
         self.restarted: list[str] = []
@@ -133,7 +134,8 @@ class Restarter:
         self._run.print(f"Restarted the {'primary' if roles.get(node) else 'replica'} on {node}.")
 
     def _await_restart(self, node: str, request: str, roles: dict[str, bool]) -> None:
-        run, database = self._run, self._database
+        run = self._run
+        database = self._database
         run.settle(run.wait_s or 2 * TIMEOUT_S)
         if self._roles() != roles:
             text = f"the servers changed roles while the one on {node} was being restarted"

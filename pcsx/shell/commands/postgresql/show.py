@@ -45,7 +45,8 @@ def show(run: Run, words: list[str]) -> None:
         pcsx postgresql show
     """
     database = find_database(run.cib(), *words)
-    settings, rules = stored_settings(run.cib(), database), stored_rules(run.cib(), database)
+    settings = stored_settings(run.cib(), database)
+    rules = stored_rules(run.cib(), database)
     if not run.flag("show-secrets"):
         # Built-in names such as password_encryption only look secret, so only the names of
         # extension parameters, which contain a dot, are checked.
@@ -66,7 +67,8 @@ def show(run: Run, words: list[str]) -> None:
 
 
 def _servers(run: Run, database: Database) -> Iterator[_ServerState]:
-    servers, reports = read_servers(run, database), read_reports(run, database)
+    servers = read_servers(run, database)
+    reports = read_reports(run, database)
     primary = next((reports.get(server.node) for server in servers if server.is_primary), None)
     for server in servers:
         report = reports.get(server.node)

@@ -82,7 +82,8 @@ def add(run: Run, words: list[str]) -> None:
     Example: move the virtual IP off a node that cannot reach the gateway
         pcsx resource check add vip ping:192.0.2.1
     """
-    id, check = words[0], _parse_check(run, words)
+    id = words[0]
+    check = _parse_check(run, words)
     base = run.cib()
     new = checks.add(base, id, check)
     existing = checks.twin_of(base, id, check)
@@ -125,7 +126,8 @@ def _warn_of_guest_reboots(run: Run, added: ConfiguredCheck) -> None:
     """Warn if the check would take a reboot from inside a virtual machine for a failure."""
     from pcsx.pe.virtual_machines import REBOOT_TIME, reboot_time_ms
 
-    id, check = added.resource, added.check
+    id = added.resource
+    check = added.check
     if check.is_of_network or check.is_warning_only:
         return
     is_guest = read.agent_of(run.cib(), id) in (VM_AGENT, VIRTUAL_DOMAIN)
@@ -143,7 +145,8 @@ def _warn_if_failing(run: Run, added: ConfiguredCheck) -> None:
     """Run a new check once, so that a typo in it is noticed at once."""
     from pcsx.shell.nodes.checks import try_each
 
-    id, check = added.resource, added.check
+    id = added.resource
+    check = added.check
     for result in try_each(run, [added]):
         if result.holds is None:
             text = f"The check cannot be run on {result.node}: {result.answer}"
@@ -164,7 +167,8 @@ def _unproven_checks(run: Run) -> list[str]:
 
 def _describe_consequence(run: Run, added: ConfiguredCheck) -> str:
     """Return what a new check that keeps failing does."""
-    id, start_s = added.resource, added.check.start_ms / 1000
+    id = added.resource
+    start_s = added.check.start_ms / 1000
     if added.key in _unproven_checks(run):
         return f"Until it has passed once, it will not restart {id}."
     return f"{id} will be restarted unless the check passes within {start_s:g} s."
@@ -256,7 +260,8 @@ def run_once(run: Run, words: list[str]) -> None:
     from pcsx.shell.nodes.checks import try_checks
 
     run.live_only("it queries the nodes")
-    id, options = words[0], args.pairs(words[1:])
+    id = words[0]
+    options = args.pairs(words[1:])
     if set(options) - {"node"}:
         raise args.misused(run.usage)
     read.require_resource(run.cib(), id)

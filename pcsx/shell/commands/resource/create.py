@@ -67,7 +67,9 @@ def create(run: Run, words: list[str]) -> None:
     Example: the systemd unit myapp.service
         pcsx resource create myapp systemd:myapp
     """
-    id, agent_text, rest = words[0], words[1], words[2:]
+    id = words[0]
+    agent_text = words[1]
+    rest = words[2:]
     parts = args.sections(rest, KEYWORDS, once=("op",))
     place = parse_place(run, parts)
     meta_words = flat_meta(parts)
@@ -98,7 +100,8 @@ def parse_place(run: Run, parts: Mapping[str, Sequence[Sequence[str]]]) -> resou
     group = run.option("group")
     if len(chosen) + bool(group) > 1:
         raise wrong_words("you can specify only one of clone, promotable, bundle or --group")
-    before, after = run.option("before"), run.option("after")
+    before = run.option("before")
+    after = run.option("after")
     if (before or after) and not group:
         word = "before" if before else "after"
         raise wrong_words(f"you cannot use --{word} without --group")

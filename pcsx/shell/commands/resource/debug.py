@@ -60,7 +60,8 @@ def _run_manually(run: Run, words: list[str], task: str) -> None:
     names, options = args.leading_and_pairs(words)
     if len(names) != 1 or set(options) - {"node"}:
         raise args.misused(run.usage)
-    id, node = names[0], options.get("node", "")
+    id = names[0]
+    node = options.get("node", "")
     agent, params, meta, timeout_ms = _agent_call_settings(run, id, task)
     if task in ACTIVATING_TASKS:
         other_nodes = [
@@ -92,7 +93,8 @@ def _local_node(run: Run) -> str:
 
 def _print_result(run: Run, what: str, task: str, answer: AgentReply) -> None:
     run.give(answer)
-    rc, reason = int(answer["rc"]), str(answer["reason"])
+    rc = int(answer["rc"])
+    reason = str(answer["reason"])
     for name in ("stdout", "stderr"):
         text = str(answer[name]).rstrip()
         if text:

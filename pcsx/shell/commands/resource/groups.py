@@ -58,10 +58,12 @@ def add(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource group add g-web fs web --after vip
     """
-    before, after = run.option("before"), run.option("after")
+    before = run.option("before")
+    after = run.option("after")
     if before and after:
         raise wrong_words("you cannot specify both --before and --after")
-    group, ids = words[0], words[1:]
+    group = words[0]
+    ids = words[1:]
     members = read.groups(run.cib()).get(group, []) if run.flag("idempotent") else []
     if before or after or not set(ids) & set(members):
         run.change(lambda base: groups.add(base, group, ids, before=before, after=after))

@@ -208,7 +208,8 @@ def clear(run: Run, words: list[str]) -> None:
     """
     if not 1 <= len(words) <= 2:
         raise wrong_words("must specify resource id to clear", hint=f"Usage: {run.usage}")
-    id, node = words[0], words[1] if len(words) > 1 else ""
+    id = words[0]
+    node = words[1] if len(words) > 1 else ""
     read.require_resource(run.cib(), id)
     removed: list[str] = []
 

@@ -50,7 +50,8 @@ def planned_moves(cib: Cib, ids: list[str]) -> dict[str, tuple[str, str]]:
     after = settled(moves.without_stickiness(cib), datetime.now(UTC))
     relocations = {}
     for id in top_level:
-        current, preferred = nodes_of(cib, id), nodes_of(after, id)
+        current = nodes_of(cib, id)
+        preferred = nodes_of(after, id)
         if (not ids or id in ids) and len(current) == len(preferred) == 1 and current != preferred:
             relocations[id] = (current[0], preferred[0])
     return relocations

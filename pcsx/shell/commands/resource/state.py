@@ -343,7 +343,8 @@ def _warn_of_forgotten_resources(run: Run, cib: Cib, request: Cleanup) -> None:
     from pcsx.shell.output.running import read_now
     from pcsx.shell.sources.live import fail_counts
 
-    work, failed = read_now(cib), fail_counts(cib)
+    work = read_now(cib)
+    failed = fail_counts(cib)
     # Outside maintenance, the node reports the resource as unprobed, and it is still stopped.
     keeps_all = work.options.maintenance_mode or not work.options.stop_removed_resources
     for rsc in (rsc for top in work.resources for rsc in top.primitives() if rsc.removed):

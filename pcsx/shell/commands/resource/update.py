@@ -65,7 +65,8 @@ def change(run: Run, words: list[str], *, kind: str) -> None:
     """Update the resource that the first of *words* names. `stonith update` uses this too."""
     if len(words) < 2:
         raise args.misused(run.usage)
-    id, rest = words[0], words[1:]
+    id = words[0]
+    rest = words[1:]
     parts = args.sections(rest, ("op", "meta"), once=("op",))
     params = args.pairs(args.flat(parts[""]))
     meta_pairs = args.pairs(args.flat(parts.get("meta")))

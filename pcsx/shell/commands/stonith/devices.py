@@ -77,7 +77,9 @@ def create(run: Run, words: list[str]) -> None:
         pcsx stonith create power-n1 fence_pcsx_ipmi ip=192.0.2.101 username=admin \\
             password=secret pcmk_host_list=n1 op monitor interval=60s
     """
-    id, agent, rest = words[0], words[1].removeprefix("stonith:"), words[2:]
+    id = words[0]
+    agent = words[1].removeprefix("stonith:")
+    rest = words[2:]
     if ":" in agent:
         raise wrong_words(
             f"Invalid stonith agent name '{agent}'. Agent name cannot contain the ':' character. "

@@ -191,7 +191,8 @@ ACTION_NOUNS: Final = {"reboot": "a reboot", "off": "a power-off", "on": "a powe
 def record_text(entry: FencingCase) -> str:
     """Return one fencing record as a sentence: time, node, result, and who asked for it."""
     moment = datetime.fromtimestamp(entry.get("ended_s") or entry["began_s"]).astimezone()
-    action, verdict = entry["action"], entry["verdict"]
+    action = entry["action"]
+    verdict = entry["verdict"]
     noun = ACTION_NOUNS.get(action, action)
     if verdict == "done":
         text = f" {PAST_TENSE.get(action, action)}"

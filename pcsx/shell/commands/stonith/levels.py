@@ -85,7 +85,8 @@ def add(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith level add 2 n1 pdu-a pdu-b
     """
-    index, target = _parse_level(words[0]), LevelTarget.parse(words[1])
+    index = _parse_level(words[0])
+    target = LevelTarget.parse(words[1])
     id_words = [word for word in words[2:] if word.startswith("id=")]
     devices = _parse_devices(word for word in words[2:] if word not in id_words)
     id = id_words[-1].removeprefix("id=") if id_words else ""
@@ -131,12 +132,14 @@ def _useless_devices(cib: Cib, target: LevelTarget, ids: Sequence[str]) -> Itera
     level = DeviceLevel(
         1, tuple(ids), target.node, target.pattern, (target.attribute, target.value)
     )
-    configured, names = replace(devices_of(cib), levels=(level,)), read.node_names(cib)
+    configured = replace(devices_of(cib), levels=(level,))
+    names = read.node_names(cib)
     targets = [name for name in names if configured.levels_for(name)]
     for id in dict.fromkeys(id for id in ids if id in read.fence_devices(cib)):
         device = configured.get(id)
         if device is None:
-            unfenceable, why = targets, "is disabled or cannot be run"
+            unfenceable = targets
+            why = "is disabled or cannot be run"
         elif unfenceable := [name for name in targets if is_configured_for(device, name) is False]:
             why = "is configured only for other nodes. Check its pcmk_host_list and pcmk_host_map"
         else:

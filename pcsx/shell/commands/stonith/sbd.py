@@ -203,10 +203,12 @@ def status(run: Run, words: list[str]) -> None:
 
     run.live_only("it queries the nodes")
     answer = run.source.call(GetStatus())
-    reports, rows = reader_reports(run.cib()), list[dict[str, object]]()
+    reports = reader_reports(run.cib())
+    rows = list[dict[str, object]]()
     uses_disks = any(reports.values()) or bool(sbd_devices(run.cib()))
     for node in answer["nodes"]:
-        name, timeout_ms = node["name"], node.get("watchdog_ms", 0)
+        name = node["name"]
+        timeout_ms = node.get("watchdog_ms", 0)
         rows.append({"name": name, "watchdog_ms": timeout_ms})
         text = (
             f"watchdog armed, with a timeout of {timeout_ms / 1000:g} s"

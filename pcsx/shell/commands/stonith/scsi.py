@@ -32,10 +32,8 @@ def update(run: Run, words: list[str]) -> None:
     parts = args.sections(words[1:], ("set", "add", "delete", "remove")) if words else {}
     by_keyword = {name: args.flat(part) for name, part in parts.items()}
     replacement = by_keyword.get("set", [])
-    added, removed = (
-        by_keyword.get("add", []),
-        [*by_keyword.get("delete", []), *by_keyword.get("remove", [])],
-    )
+    added = by_keyword.get("add", [])
+    removed = [*by_keyword.get("delete", []), *by_keyword.get("remove", [])]
     if not words or by_keyword.get("") or bool(replacement) == bool(added or removed):
         raise args.misused(run.usage)
     id = words[0]

@@ -69,7 +69,8 @@ def test(run: Run, words: list[str]) -> None:
         if not devices and all(node["online"] and node["watchdog_bites"] for node in known):
             run.print("There is no fence device, but every node has armed a watchdog for fencing.")
             return
-        cause, hint = FailureCause.NO_FENCE_DEVICE, "pcsx stonith create NAME AGENT NAME=VALUE..."
+        cause = FailureCause.NO_FENCE_DEVICE
+        hint = "pcsx stonith create NAME AGENT NAME=VALUE..."
         raise Failed(FAILURES[cause].wording(), hint, cause)
     _print_results(run, results)
     targets = [str(node["name"]) for node in known]

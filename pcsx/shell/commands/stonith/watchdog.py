@@ -70,16 +70,20 @@ def status(run: Run, words: list[str]) -> None:
     from pcsx.shell.procedures.watchdogs import read_hardware
 
     run.live_only("it queries the nodes")
-    options, live = cluster_options(run.cib()), run.source.call(GetStatus())
+    options = cluster_options(run.cib())
+    live = run.source.call(GetStatus())
     nodes = live["nodes"]
     is_enabled = options.fencing_enabled and bool(options.watchdog_timeout_ms)
-    all_hardware, rows = read_hardware(run, nodes), []
+    all_hardware = read_hardware(run, nodes)
+    rows = []
     run.print(f"Watchdog fencing is {'enabled' if is_enabled else 'disabled'}.")
     hints = [] if is_enabled else [f"To enable it, run: {ENABLE_COMMAND}"]
     if live["cluster"].get("freezes_alone"):
         hints.insert(0, "Two nodes need a witness for watchdog fencing: pcsx quorum witness add")
     for node in nodes:
-        name, timeout_ms, fences = node["name"], node["watchdog_ms"], node["watchdog_bites"]
+        name = node["name"]
+        timeout_ms = node["watchdog_ms"]
+        fences = node["watchdog_bites"]
         hardware = all_hardware.get(name, {})
         rows.append({"name": name, "watchdog_ms": timeout_ms, "watchdog_bites": fences, **hardware})
         device = hardware.get("watchdog") or "softdog"

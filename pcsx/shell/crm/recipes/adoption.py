@@ -69,7 +69,8 @@ class ExistingServers:
         self, caller: AgentCaller, reports: Mapping[str, ExistingServer | None], first: str
     ) -> None:
         """*first* is the node that the user has named as the primary, if any."""
-        self.caller, self._outdated = caller, [node for node in reports if not reports[node]]
+        self.caller = caller
+        self._outdated = [node for node in reports if not reports[node]]
         self.reports = {node: report for node, report in reports.items() if report}
         self.vip_holders: Sequence[str] = ()
         """The nodes that have the virtual IP before the recipe runs."""
@@ -250,7 +251,9 @@ def find_servers(
 
 def describe_undone(servers: ExistingServers) -> str:
     """Check the *servers* after their adoption was undone, and return what has become of them."""
-    caller, primary, undone = servers.caller, servers.primary, "The adoption has been undone"
+    caller = servers.caller
+    primary = servers.primary
+    undone = "The adoption has been undone"
     if not servers.reports[primary]["is_running"]:
         report = inspect_node(caller, primary) or no_server()
         if (report["role"], report["is_running"]) != ("primary", False):
@@ -271,20 +274,29 @@ class DatabaseAdoption:
                 "an adoption verifies and confirms itself, so it cannot be part of another change",
                 "Run it outside of the configure level, and without --confirmed.",
             )
-        self._run, self._caller, self._servers, self._values = run, servers.caller, servers, values
+        self._run = run
+        self._caller = servers.caller
+        self._servers = servers
+        self._values = values
         self._session = ProcedureSession(run, is_procedure=False)
-        self._node, self._vip = servers.primary, f"{values['id']}-ip"
+        self._node = servers.primary
+        self._vip = f"{values['id']}-ip"
         # An undo stops these. So an address that clients already use joins only afterwards.
         self._ids = [servers.caller.id] if servers.vip_holders else [servers.caller.id, self._vip]
-        self._change, self._renewed_s = "", 0.0
+        self._change = ""
+        self._renewed_s = 0.0
 
     def commit(self, edits: Session) -> None:
         """Commit the recipe's *edits*, or leave the servers as they were."""
-        run, server, review = self._run, self._caller.id, edits.review()
+        run = self._run
+        server = self._caller.id
+        review = edits.review()
         run.judge([*edits.findings, *review.findings])
-        base, new = review.change.base, review.change.new
+        base = review.change.base
+        new = review.change.new
         alone = with_handover(new, self._values["id"], server, self._node, has_replicas=False)
-        alone, before = self._with_mode(alone, "sync"), self._session.status()
+        alone = self._with_mode(alone, "sync")
+        before = self._session.status()
         trial = alone if self._vip in self._ids else delete(alone, self._vip).cib
         self._caller.require("adopt-begin", self._node)
         self._session.report(f"Adopting the primary on {self._node} ...")

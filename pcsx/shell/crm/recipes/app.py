@@ -103,7 +103,9 @@ def _describe_command(values: Values) -> Values:
 
 def _check_target(values: Values) -> str:
     """Return the URL of the health check, or "". It takes the clients' path, the virtual IP."""
-    host, port, url = values["host"] or "127.0.0.1", values["port"], values["url"]
+    host = values["host"] or "127.0.0.1"
+    port = values["port"]
+    url = values["url"]
     if port and not (re.fullmatch("[0-9]{1,5}", port) and 0 < int(port) < 65536):
         raise _invalid("port", "port must be a number from 1 to 65535")
     if url.startswith("/"):
@@ -114,7 +116,8 @@ def _check_target(values: Values) -> str:
 
 
 def _gather(values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
-    gathered, name = {"members": " ".join(_list_members(values, cib))}, values["unit"]
+    gathered = {"members": " ".join(_list_members(values, cib))}
+    name = values["unit"]
     if not name:
         return gathered, [*_check_shell_syntax(values)]
     units: dict[str, Values] = {}
@@ -145,7 +148,8 @@ def _check_stops(name: str, units: dict[str, Values]) -> Iterator[Finding]:
 def _list_members(values: Values, cib: Cib | None) -> list[str]:
     """Return the group's members, with those that an administrator has added, such as a disk."""
     id = values["id"]
-    vip, server = f"{id}-ip", f"{id}-server"
+    vip = f"{id}-ip"
+    server = f"{id}-server"
     if cib is not None and (renamed := _find_renamed_part(values, cib)):
         current, original = renamed
         text = f"{original} seems to have been renamed to {current}, so the recipe cannot find it"
@@ -169,7 +173,8 @@ def _list_members(values: Values, cib: Cib | None) -> list[str]:
 def _find_renamed_part(values: Values, cib: Cib) -> tuple[str, str] | None:
     """Return the current and the original id of the service's renamed group or member, if any."""
     id = values["id"]
-    vip, server = f"{id}-ip", f"{id}-server"
+    vip = f"{id}-ip"
+    server = f"{id}-server"
     unit = ("systemd", "", values["unit"])
     for group in cib.tree.iterfind("configuration/resources/group"):
         members = [member.get("id", "") for member in group.iterfind("primitive")]

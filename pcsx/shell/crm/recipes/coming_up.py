@@ -32,7 +32,8 @@ class ComingUp:
     """Waits for the top-level resources *ids*, which the command *run* has committed."""
 
     def __init__(self, run: Run, ids: Collection[str]) -> None:
-        self._run, self._ids = run, ids
+        self._run = run
+        self._ids = ids
         self._wait_s = run.wait_s or WAIT_S
         self._started_at_s = self._last_progress_s = time.monotonic()
         self._printed_states: dict[tuple[str, str], str] = {}
@@ -72,7 +73,8 @@ class ComingUp:
 
     def _require_stable(self) -> None:
         """Keep watching, because a unit's start succeeds before its program has done anything."""
-        until_s, fail_count = time.monotonic() + STABLE_S, self._fail_count
+        until_s = time.monotonic() + STABLE_S
+        fail_count = self._fail_count
         while time.monotonic() < until_s:
             time.sleep(POLL_INTERVAL_S)
             self._poll()
@@ -95,11 +97,13 @@ class ComingUp:
         nodes = source.call(GetStatus())["nodes"]
         health = {node["name"]: node.get("agent_health", {}) for node in nodes}
         for instance in self._instances:
-            id, node = instance.base_id, instance.active[0].name
+            id = instance.base_id
+            node = instance.active[0].name
             role = "failed" if instance.failed else instance.role.name.lower()
             state = ", ".join(filter(None, (role, health.get(node, {}).get(id))))
             if self._printed_states.get((id, node)) != state and not instance.pending_task:
-                self._printed_states[id, node], self._last_progress_s = state, time.monotonic()
+                self._last_progress_s = time.monotonic()
+                self._printed_states[id, node] = state
                 self._run.progress({"text": f"{id} on {node}: {state}"})
         if not is_idle and not self._fail_count:
             self._last_progress_s = time.monotonic()

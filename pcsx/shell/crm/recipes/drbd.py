@@ -70,8 +70,10 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
 
 
 def _drbd_needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    name, device = values["resource"], values["device"]
-    missing, resource = list(drbd.configuration(node, name)), drbd.read_resource(node, name)
+    name = values["resource"]
+    device = values["device"]
+    missing = list(drbd.configuration(node, name))
+    resource = drbd.read_resource(node, name)
     if missing or resource is None:
         yield from missing
         return

@@ -87,7 +87,8 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
     yield from needs.left_to_cluster(node, "mariadb")
     yield from needs.names_resolve(node, nodes_in(values))
     yield from galera.replication_settings(node, values["ip"], values["nodes"])
-    user, data = values["user"], values["data"] or _DEFAULT_DATA_DIRECTORY
+    user = values["user"]
+    data = values["data"] or _DEFAULT_DATA_DIRECTORY
     if node.distribution == DEBIAN:
         fix = f"install -d -o {user} -g adm {_DEBIAN_LOGS}"
         yield from needs.path(node, _DEBIAN_LOGS, "directory", fix)

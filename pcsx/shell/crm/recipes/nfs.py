@@ -47,7 +47,8 @@ group $id ${id}-fs ${id}-state ${id}-server ${id}-export ${id}-ip ${id}-notify
 def _from_cluster(values: Values, cib: Cib) -> Values:
     """Return anti-colocations with the existing NFS servers, because a kernel runs only one."""
     servers = cib.tree.iterfind("configuration/resources//primitive[@type='nfsserver']")
-    id, ids = values["id"], (server.get("id", "") for server in servers)
+    id = values["id"]
+    ids = (server.get("id", "") for server in servers)
     earlier = takewhile(f"{id}-server".__ne__, ids)
     lines = (f"colocation {id}-apart-from-{other} -inf: {id} {other}" for other in earlier)
     return {"apart": "\n".join(lines)}
@@ -55,7 +56,8 @@ def _from_cluster(values: Values, cib: Cib) -> Values:
 
 def _derived(values: Values) -> Values:
     directory = normpath(values["directory"])
-    exported, state = normpath(join(directory, values["export"])), join(directory, ".nfsinfo")
+    exported = normpath(join(directory, values["export"]))
+    state = join(directory, ".nfsinfo")
     if not needs.is_within(exported, directory) or needs.is_within(exported, state):
         fault = f"export={values['export']} must be a directory in {directory}, other than .nfsinfo"
         raise Refused([Finding.error("recipe-value", "export", fault)])

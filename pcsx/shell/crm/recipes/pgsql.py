@@ -49,7 +49,8 @@ order ${id}-ip-till-demote Optional: ${id}:demote ${id}-ip:stop symmetrical=fals
 
 
 def _defaults(values: Values, node: MachineFacts) -> Values:
-    defaults, data = {}, values["pgdata"]
+    defaults = {}
+    data = values["pgdata"]
     if node.distribution == DEBIAN:
         if data == _DATA and not node.kind(data):
             names = [path.split("/")[3] for path in node.paths("/etc/postgresql/*/main")]
@@ -80,7 +81,8 @@ def _config(values: Values) -> str:
 
 
 def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    data, config = values["pgdata"], _config(values)
+    data = values["pgdata"]
+    config = _config(values)
     yield from pgsql.installation(node, f"{values['bindir']}/pg_ctl", data, config)
     if not node.kind(f"{data}/PG_VERSION"):
         return

@@ -97,7 +97,8 @@ class Recipe:
         `node_count` and `node_list` (space-separated) come from `nodes`. `host` is `ip` as in a
         URL.
         """
-        nodes, ip = nodes_in(values), values.get("ip", "")
+        nodes = nodes_in(values)
+        ip = values.get("ip", "")
         variables = dict(values) | {
             "node_count": str(len(nodes) or ""),
             "node_list": " ".join(nodes),

@@ -84,7 +84,8 @@ def _defaults(values: Values, node: MachineFacts) -> Values:
 
 def _from_cluster(values: Values, cib: Cib) -> Values:
     nodes = cib.tree.iterfind("configuration/nodes/node")
-    id, known = f"{values['id']}-server", properties(cib)
+    id = f"{values['id']}-server"
+    known = properties(cib)
     server = by_id(cib.tree, id)
     agent = values["agent"] or ("" if server is None else server.get("provider", ""))
     if agent == "pcsx" and server is not None and server.xpath(_STOCK_SETTINGS):
@@ -161,7 +162,8 @@ def _data_needs(values: Values, node: MachineFacts, settings: Values) -> Iterato
         _data_file_path(settings, "appenddirname", "appendonlydir"),
         _data_file_path(settings, "appendfilename", "appendonly.aof"),
     )
-    has_dump, has_aof = node.size(dump) > _EMPTY_DUMP_SIZE, any(map(node.kind, aof_paths))
+    has_dump = node.size(dump) > _EMPTY_DUMP_SIZE
+    has_aof = any(map(node.kind, aof_paths))
     if values.get("is_update") and values["agent"] == "heartbeat" and (has_dump or has_aof):
         yield Unmet(f"the primary would overwrite {posixpath.dirname(dump)}. Move its files aside")
     # Beside a primary, the advice below would put older data into service. The agent's inspection

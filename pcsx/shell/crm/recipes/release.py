@@ -75,12 +75,14 @@ class DatabaseRelease:
     """The release of the database *id*. Creating it raises `Failed` if it could not succeed."""
 
     def __init__(self, run: Run, id: str) -> None:
-        self._run, self._session = run, ProcedureSession(run, is_procedure=False)
+        self._run = run
+        self._session = ProcedureSession(run, is_procedure=False)
         self._cib = cib = self._session.cib()
         if id not in (databases := find_databases(cib)):
             hint = f"Databases: {', '.join(databases) or 'none'}"
             raise Failed(*unknown("PostgreSQL or Redis database", id, [*databases], hint))
-        self._id, self._server = id, databases[id]
+        self._id = id
+        self._server = databases[id]
         if len(primaries := promoted_on(cib, self._server)) != 1:
             raise Failed(f"{id} has no primary to leave behind", f"pcsx why {id}")
         self._primary = primaries[0]

@@ -79,7 +79,8 @@ class NodeSurvey:
     """Runs the checks of one *recipe* on *nodes*. A node that does not respond is an error."""
 
     def __init__(self, recipe: Recipe, nodes: Sequence[MachineFacts]) -> None:
-        self._recipe, self._nodes = recipe, nodes
+        self._recipe = recipe
+        self._nodes = nodes
         self._unreachable: dict[str, str] = {}
         """The error of each node that did not respond."""
         self._reported: set[str] = set()
@@ -91,7 +92,8 @@ class NodeSurvey:
 
     def defaults(self, given: Values) -> tuple[dict[str, str], list[Finding]]:
         """Return all values, and an error for each default on which the nodes disagree."""
-        values, read_defaults = self._recipe.with_defaults(given), self._recipe.defaults
+        values = self._recipe.with_defaults(given)
+        read_defaults = self._recipe.defaults
         if read_defaults is None:
             return values, []
         defaults_by_node = self._query_all(partial(read_defaults, dict(values)))
@@ -145,7 +147,8 @@ class NodeSurvey:
                 nodes_by_unmet.setdefault(unmet, []).append(node)
         id = values["id"]
         for unmet, nodes in nodes_by_unmet.items():
-            text, node_list = f"on {listed(nodes)}, {unmet.text}", ", ".join(nodes)
+            text = f"on {listed(nodes)}, {unmet.text}"
+            node_list = ", ".join(nodes)
             commands = "".join(f"\n    {line}" for line in unmet.fix.splitlines())
             hint = f"Run on {node_list}:{commands}" if commands else ""
             if unmet.is_risk:
@@ -173,7 +176,8 @@ class NodeSurvey:
                 yield Finding.error("not-checked", node.name, text, hint=hint, force="not-checked")
 
     def _conflicts(self, values: Values) -> Iterator[Finding]:
-        id, compare = values["id"], self._recipe.conflicts
+        id = values["id"]
+        compare = self._recipe.conflicts
         nodes = [node for node in self._nodes if node.name not in self._unreachable]
         try:
             for text in compare(values, nodes) if compare else ():

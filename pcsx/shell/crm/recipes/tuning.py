@@ -83,7 +83,8 @@ def _keep_meta(current: tree.Element, target: tree.Element, names: tuple[str, ..
 
 def _merge_check(tuned_text: str, default_text: str) -> str:
     """Return the recipe's health check, with those of the tuned options that apply to it."""
-    tuned, default = checks.parse(tuned_text), checks.parse(default_text)
+    tuned = checks.parse(tuned_text)
+    default = checks.parse(default_text)
     if (tuned.target, tuned.command) == (default.target, default.command):
         return tuned_text
     supported = checks.KINDS[default.kind].options

@@ -39,7 +39,9 @@ def _gather(values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> G
     from pcsx.agents.bundled.vm.parameters import LOCAL_QEMU
     from pcsx.shell.guests import definitions
 
-    id, config, uri = values["id"], values["config"], values["hypervisor"]
+    id = values["id"]
+    config = values["config"]
+    uri = values["hypervisor"]
     peers = {"peers": ",".join(node.name for node in nodes)}
     agent = read.agent_of(cib, id) if cib is not None else None
     stored = read.every_parameter(cib, id) if cib is not None and agent == VM_AGENT else {}
@@ -72,7 +74,8 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
     from pcsx.readiness.machine import virtual_machines
     from pcsx.readiness.machine.domain_xml import GuestDomain
 
-    config, uri = values["config"], values["hypervisor"]
+    config = values["config"]
+    uri = values["hypervisor"]
     if "xml" in values:
         domain = GuestDomain(values["xml"])
     elif missing := list(needs.path(node, config, "file")):

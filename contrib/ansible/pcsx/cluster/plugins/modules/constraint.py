@@ -138,7 +138,8 @@ def main() -> None:
         supports_check_mode=True,
     )
     params = module.params
-    kind, resources = params["kind"], params["resources"] or []
+    kind = params["kind"]
+    resources = params["resources"] or []
     pcsx = Pcsx(module)
     if params["state"] == "absent":
         for id in [params["id"]] if params["id"] else find_constraint_ids(pcsx, params):
@@ -156,7 +157,9 @@ def main() -> None:
 
 def create_arguments(params: dict) -> list[str]:
     """Return the arguments after `pcsx constraint KIND` that create the constraint."""
-    kind, id, score = params["kind"], params["id"], params["score"]
+    kind = params["kind"]
+    id = params["id"]
+    score = params["score"]
     resources = params["resources"]
     options = dict(params["options"] or {})
     if kind == "location" and params["rule"]:

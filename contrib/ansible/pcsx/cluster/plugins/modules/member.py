@@ -151,7 +151,8 @@ class Member:
 
     def __init__(self, module: AnsibleModule) -> None:
         """Read which cluster the managed host is in."""
-        self.module, self.params = module, module.params
+        self.module = module
+        self.params = module.params
         self.pcsx = Pcsx(module)
         response = self.pcsx.call("cluster", "info")
         if module.check_mode and response["exit"] == NO_CLUSTER:
@@ -164,7 +165,8 @@ class Member:
 
     def joined(self) -> None:
         """Create or join the cluster, unless the host is already a member."""
-        wanted, current = self.params["cluster"], self.info["cluster"]
+        wanted = self.params["cluster"]
+        current = self.info["cluster"]
         if current == wanted:
             self.finish(changed=False)
         if current:
@@ -205,7 +207,8 @@ class Member:
 
     def absent(self) -> None:
         """Remove the node permanently."""
-        node, cluster = self.params["node"], self.info["cluster"]
+        node = self.params["node"]
+        cluster = self.info["cluster"]
         if not node:
             self.module.fail_json(msg="state=absent needs the name of the node")
         if not cluster or node not in self.info["nodes"]:

@@ -190,7 +190,8 @@ def main() -> None:
     )
     register_secrets(module, module.params["params"])
     pcsx = Pcsx(module)
-    id, state = module.params["id"], module.params["state"]
+    id = module.params["id"]
+    state = module.params["state"]
     if state == "present":
         ensure_present(pcsx, module.params)
     else:
@@ -226,7 +227,8 @@ def create_arguments(params: dict) -> list[str]:
     agent = params["agent"]
     kind = "resource"
     if agent.startswith("stonith:"):
-        kind, agent = "stonith", agent.partition(":")[2]
+        kind = "stonith"
+        agent = agent.partition(":")[2]
     arguments = [
         kind,
         "create",
