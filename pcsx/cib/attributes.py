@@ -44,10 +44,11 @@ def permanent_attributes(
     """
     element = _find_owner(cib.tree, owner, of)
     values: dict[str, str] = {}
-    for attribute_set in [] if element is None else element.findall(kind):
-        if attribute_set.find("rule") is None and block in ("", attribute_set.get("id")):
-            for pair in attribute_set.findall("nvpair"):
-                values.setdefault(pair.get("name") or "", pair.get("value") or "")
+    if element is not None:
+        for attribute_set in element.findall(kind):
+            if attribute_set.find("rule") is None and block in ("", attribute_set.get("id")):
+                for pair in attribute_set.findall("nvpair"):
+                    values.setdefault(pair.get("name") or "", pair.get("value") or "")
     return values
 
 
@@ -304,8 +305,9 @@ def is_promotable(cib: Cib, id: str) -> bool:
 def outermost(cib: Cib, id: str) -> str:
     """Return the id of the clone or bundle that contains the resource *id*, else *id* itself."""
     element = _find_owner(cib.tree, id, "resource")
-    for parent in element.iterancestors("clone", "master", "bundle") if element is not None else ():
-        return str(parent.get("id"))
+    if element is not None:
+        for parent in element.iterancestors("clone", "master", "bundle"):
+            return str(parent.get("id"))
     return id
 
 

@@ -50,6 +50,9 @@ def _find_errors(alert: etree._Element) -> Iterator[tuple[str, str]]:
             yield f"{name}={value} is invalid", f"Values: {', '.join(known[name])}."
         elif name == "secret_url" and not value.startswith(("https://", "http://", "*")):
             yield "secret_url must begin with https:// or http://", ""
-    for recipient in alert.iterfind("recipient") if path == WEBHOOK else ():
+    if path != WEBHOOK:
+        return
+
+    for recipient in alert.iterfind("recipient"):
         if "://" in recipient.get("value", ""):
             yield "a recipient's value is used as its name, and is visible to all users", _URL_HINT

@@ -28,8 +28,9 @@ def require_places(cib: Cib, patch: Patch, subject: Subject) -> None:
     rights = Rights(cib, subject)
     if not rights.may_read_any:
         raise NotAuthorised(subject.name, "change the configuration")
-    for path in _forbidden_before(patch.root, cib.tree, rights) if patch.root is not None else ():
-        raise NotAuthorised(subject.name, f"change {path}")
+    if patch.root is not None:
+        for path in _forbidden_before(patch.root, cib.tree, rights):
+            raise NotAuthorised(subject.name, f"change {path}")
 
 
 def require_change(old: Cib, new: Cib, subject: Subject) -> None:

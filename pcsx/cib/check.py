@@ -483,7 +483,10 @@ def _check_values(section: _Section) -> Iterator[Finding]:
             value = element.get(name)
             if value is not None and parse_bool(value) is None:
                 yield _bad_value(element, name, value, "true or false")
-        for name in _NUMERIC_ATTRIBUTES if element.tag in _BUNDLE_PARTS else ():
+        if element.tag not in _BUNDLE_PARTS:
+            continue
+
+        for name in _NUMERIC_ATTRIBUTES:
             value = element.get(name)
             if value is not None and not (value.isascii() and value.isdigit()):
                 yield _bad_value(element, name, value, "an integer")
@@ -802,16 +805,18 @@ def _orders_against_groups(index: _Index) -> dict[str, str]:
     """Return a message for each order constraint that contradicts a group's order, by id."""
     groups = [ordered_group for section in index.sections for ordered_group in section.ordered]
     messages = {}
-    for order in index.iterfind("constraints/rsc_order") if groups else ():
-        id = _subject(order)
-        first = order.get("first", "")
-        then = order.get("then", "")
-        for group, members in groups:
-            if {first, then} <= {*members} and members.index(first) > members.index(then):
-                messages[id] = (
-                    f"{id}: {first} is ordered before {then}, but group {group} starts {then} "
-                    "first. The two resources wait for each other, and the group cannot be stopped"
-                )
+    if groups:
+        for order in index.iterfind("constraints/rsc_order"):
+            id = _subject(order)
+            first = order.get("first", "")
+            then = order.get("then", "")
+            for group, members in groups:
+                if {first, then} <= {*members} and members.index(first) > members.index(then):
+                    messages[id] = (
+                        f"{id}: {first} is ordered before {then}, but group {group} starts {then} "
+                        "first. The two resources wait for each other, and the group cannot "
+                        "be stopped"
+                    )
     return messages
 
 
@@ -858,18 +863,19 @@ def _check_fencing(index: _Index) -> Iterator[Finding]:
             "No fence device exists, so no resource will be started",
             hint="Create a device with pcsx stonith create, or run pcsx stonith watchdog enable.",
         )
-    for name, resource in index.resources.items() if not options.fencing_enabled else ():
-        allowed = any(
-            pair.get("name") == "allow_stonith_disabled" and parse_bool(pair.get("value", ""))
-            for pair in resource.iterfind("instance_attributes/nvpair")
-        )
-        if resource.get("type") == "controld" and not allowed:
-            yield Finding.warning(
-                "locks-need-fencing",
-                name,
-                f"{name}: the lock manager (DLM) cannot start without fencing",
-                hint="Set stonith-enabled=true, and create a fence device for each node.",
+    if not options.fencing_enabled:
+        for name, resource in index.resources.items():
+            allowed = any(
+                pair.get("name") == "allow_stonith_disabled" and parse_bool(pair.get("value", ""))
+                for pair in resource.iterfind("instance_attributes/nvpair")
             )
+            if resource.get("type") == "controld" and not allowed:
+                yield Finding.warning(
+                    "locks-need-fencing",
+                    name,
+                    f"{name}: the lock manager (DLM) cannot start without fencing",
+                    hint="Set stonith-enabled=true, and create a fence device for each node.",
+                )
     for level in index.iterfind("fencing-topology/fencing-level"):
         for device in level.get("devices", "").split(","):
             if device and device not in devices:

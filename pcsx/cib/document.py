@@ -196,8 +196,9 @@ class Cib:
         if known is None:
             known = self._places[place[0]] = {}
             section = self._base.find(_SECTION % place[0]) if place[0] in SECTIONS else None
-            for child in () if section is None else section:
-                known.setdefault((place[0], child.tag, child.get("id", "")), child)
+            if section is not None:
+                for child in section:
+                    known.setdefault((place[0], child.tag, child.get("id", "")), child)
         return known.get(place)
 
     @property

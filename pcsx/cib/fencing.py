@@ -46,12 +46,16 @@ def priorities_of(cib: Cib) -> dict[str, int]:
     """
     priorities: dict[str, int] = {}
     resources = cib.tree.find("configuration/resources")
-    for primitive in resources.iter("primitive") if resources is not None else ():
-        for element in (primitive, *primitive.iterancestors("group", "clone", "master", "bundle")):
-            values = element.findall("meta_attributes/nvpair[@name='priority']")
-            if values:
-                priorities[primitive.get("id") or ""] = score_of(values[0].get("value"))
-                break
+    if resources is not None:
+        for primitive in resources.iter("primitive"):
+            for element in (
+                primitive,
+                *primitive.iterancestors("group", "clone", "master", "bundle"),
+            ):
+                values = element.findall("meta_attributes/nvpair[@name='priority']")
+                if values:
+                    priorities[primitive.get("id") or ""] = score_of(values[0].get("value"))
+                    break
     return {id: priority for id, priority in priorities.items() if priority}
 
 

@@ -10,11 +10,10 @@ from pcsx.cib.secrets import put_stars
 def hide_parameters(root: etree._Element) -> None:
     """Mask all secrets and all agent parameters in place, since any parameter may be private."""
     for section in root.iterfind("configuration/*"):
-        for element in (
-            () if section.tag == "nodes" else section.iterfind(".//instance_attributes/nvpair")
-        ):
-            if not element.get("name", "").startswith("pcmk_"):
-                element.set("value", "********")
+        if section.tag != "nodes":
+            for element in section.iterfind(".//instance_attributes/nvpair"):
+                if not element.get("name", "").startswith("pcmk_"):
+                    element.set("value", "********")
         for element in section.iter("recipient"):
             element.set("value", "********")
         put_stars(section)

@@ -157,9 +157,15 @@ class Patch:
 
     def deleted(self, section: str, attribute: str) -> Iterator[tuple[str, str]]:
         """Yield the id and an attribute of each element deleted from a section."""
-        for part in self.root.inside if self.root else ():
+        if not self.root:
+            return
+
+        for part in self.root.inside:
             for edit in part.inside:
-                for placed in edit.gone if edit.key[0] == section else ():
+                if edit.key[0] != section:
+                    continue
+
+                for placed in edit.gone:
                     if placed.xml is not None:
                         element = parse_element(placed.xml.encode())
                         yield placed.key[1], element.get(attribute, "")

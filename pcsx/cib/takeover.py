@@ -83,7 +83,10 @@ def _drop_status(tree: etree._Element) -> None:
 
 def _kept_rows(cib: Cib) -> Iterator[TakeoverRow]:
     configuration = cib.tree.find("configuration")
-    for section in configuration if configuration is not None else ():
+    if configuration is None:
+        return
+
+    for section in configuration:
         counts = Counter(str(child.tag) for child in section)
         if not counts:
             continue

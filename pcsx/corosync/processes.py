@@ -272,8 +272,9 @@ class ProcessGroups:
         new_members: dict[bytes, set[Member]] = {}
         for bridge in new.bridges - self._continuous_bridges:
             # Keep the processes of this node, even if its bridge reconnected to the daemon.
-            for group, pid in self._syncs[bridge][1] if bridge[0] != self.me else ():
-                new_members.setdefault(group, set()).add((bridge[0], pid))
+            if bridge[0] != self.me:
+                for group, pid in self._syncs[bridge][1]:
+                    new_members.setdefault(group, set()).add((bridge[0], pid))
         for group, joined in sorted(new_members.items()):
             effects.append(self._change_members(group, joined, set(), ProcessChange.NODE_UP))
         self._fragments = {

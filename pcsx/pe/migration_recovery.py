@@ -156,14 +156,15 @@ def waiting_resources(work: WorkingSet) -> list[tuple[str, str]]:
         elif migration.outcome is MigrationOutcome.UNKNOWN:
             note(work, Why.MIGRATION_UNKNOWN, rsc, migration.node, *migration.facts)
     lost = [node for node in work.nodes if node.unclean and not node.online]
-    for rsc in work.protected if lost else ():
-        for source in lost:
-            # It may have reached the target. A probe there will show that after the fencing; now it
-            # would count as active on both nodes and be restarted.
-            last = last_operation(work, rsc, source)
-            if last is not None and last.task == "migrate_to":
-                note(work, Why.MIGRATION_INTERRUPTED, rsc, source, last.get("migrate_target"))
-                waiting += [(rsc.id, node.name) for node in migration_ends(work, last)]
+    if lost:
+        for rsc in work.protected:
+            for source in lost:
+                # It may have reached the target. A probe there will show that after the fencing;
+                # now it would count as active on both nodes and be restarted.
+                last = last_operation(work, rsc, source)
+                if last is not None and last.task == "migrate_to":
+                    note(work, Why.MIGRATION_INTERRUPTED, rsc, source, last.get("migrate_target"))
+                    waiting += [(rsc.id, node.name) for node in migration_ends(work, last)]
     return waiting
 
 

@@ -80,15 +80,19 @@ def _possible_retries(work: WorkingSet) -> Iterator[_Retry]:
     """Yield the retries of the resources that have no healthy instance, and no node for one."""
     records: dict[str, dict[Node, StartFailures]] = {}
     for node in work.nodes:
-        for attribute, value in node.attrs.items() if node.available else ():
+        if not node.available:
+            continue
+
+        for attribute, value in node.attrs.items():
             if attribute.startswith(START_FAILURES) and (failures := StartFailures.parse(value)):
                 name = attribute.removeprefix(START_FAILURES)
                 if _failed_operations(node, name):
                     records.setdefault(name, {})[node] = failures
     instances: dict[str, list[Primitive]] = {}
-    for top in work.resources if records else ():
-        for rsc in top.primitives():
-            instances.setdefault(history_name(rsc), []).append(rsc)
+    if records:
+        for top in work.resources:
+            for rsc in top.primitives():
+                instances.setdefault(history_name(rsc), []).append(rsc)
     for name, by_node in records.items():
         if name not in instances or not all(_may_retry(work, rsc) for rsc in instances[name]):
             continue

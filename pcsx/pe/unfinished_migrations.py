@@ -30,7 +30,10 @@ class UnfinishedMigration(NamedTuple):
 
 def find(work: WorkingSet) -> Iterator[UnfinishedMigration]:
     """Yield the migrations that can be finished now. Call it before the actions are created."""
-    for rsc in work.protected if work.quorate else ():
+    if not work.quorate:
+        return
+
+    for rsc in work.protected:
         if rsc.pending_task or rsc.failed or not rsc.managed or rsc in work.failed_migrations:
             continue
         if rsc.partial_source is not None and rsc.partial_target is not None:

@@ -109,7 +109,10 @@ def _takes_unplanned_capacity(work: WorkingSet, name: str, node: str) -> bool:
 
 def _unrecorded(work: WorkingSet, busy: Collection[Busy]) -> Iterator[str]:
     """Yield the resources that may be starting on a node whose history does not show it yet."""
-    for name, node in busy if work.cib.removals else ():
+    if not work.cib.removals:
+        return
+
+    for name, node in busy:
         if not any(host.name == node for rsc in _primitives(work, name) for host in rsc.active):
             yield name.partition(":")[0]
 

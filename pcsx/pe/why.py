@@ -564,9 +564,10 @@ class Explainer:
     def _occupant_of(self, rsc: Primitive, node: Node) -> str:
         """Return what occupies *node*: a part of another replica, or other instances."""
         top = rsc.topmost
-        for replica in top.replicas if isinstance(top, Bundle) else ():
-            if replica.container.assigned is node and rsc is not replica.container:
-                return replica.container.id
+        if isinstance(top, Bundle):
+            for replica in top.replicas:
+                if replica.container.assigned is node and rsc is not replica.container:
+                    return replica.container.id
         if isinstance(top, Clone):
             others = [
                 instance
@@ -861,7 +862,10 @@ def as_lines(explanations: Iterable[Explanation], *, nodes: bool = True) -> list
     for explanation in explanations:
         lines += [explanation.head, *(f"  {text}" for text in explanation.texts)]
         width = max((len(per_node.node) for per_node in explanation.nodes), default=0)
-        for per_node in explanation.nodes if nodes else ():
+        if not nodes:
+            continue
+
+        for per_node in explanation.nodes:
             reasons = "; ".join(per_node.texts)
             lines.append(f"  {per_node.node:{width}}  {per_node.verdict:5} {reasons}".rstrip())
     return lines

@@ -28,5 +28,8 @@ def start_findings(
             yield Finding.warning("start-risk", remark.resource, remark.text)
         else:
             yield Finding.info("not-checked", remark.resource, remark.text)
-    for resource, file in absent_files(reports) if is_new else ():
-        yield Finding.warning("start-risk", resource, f"{resource}: no node has the file {file}")
+    if is_new:
+        for resource, file in absent_files(reports):
+            yield Finding.warning(
+                "start-risk", resource, f"{resource}: no node has the file {file}"
+            )

@@ -74,13 +74,14 @@ def _findings(report: StartReport, id: str) -> tuple[str, ...] | None:
 def _definitions(cib: Cib, ids: Collection[str]) -> dict[str, str]:
     """Return a checksum of the agent and the parameters of each of the primitives *ids*."""
     checksums = {}
-    for primitive in cib.tree.iterfind("configuration/resources//primitive") if ids else ():
-        if (id := primitive.get("id", "")) in ids:
-            agent = [primitive.get(name, "").encode() for name in ("class", "provider", "type")]
-            parts = primitive.xpath(_DEFINITION, template=primitive.get("template", ""))
-            assert isinstance(parts, list)
-            texts = (etree.tostring(part) for part in parts if isinstance(part, etree._Element))
-            checksums[id] = checksum_of([*agent, *texts])
+    if ids:
+        for primitive in cib.tree.iterfind("configuration/resources//primitive"):
+            if (id := primitive.get("id", "")) in ids:
+                agent = [primitive.get(name, "").encode() for name in ("class", "provider", "type")]
+                parts = primitive.xpath(_DEFINITION, template=primitive.get("template", ""))
+                assert isinstance(parts, list)
+                texts = (etree.tostring(part) for part in parts if isinstance(part, etree._Element))
+                checksums[id] = checksum_of([*agent, *texts])
     return checksums
 
 

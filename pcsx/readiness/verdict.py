@@ -228,12 +228,13 @@ def _assess_loss(
             down.append(_Outage(recovery.why, recovery.next, (row.service,)))
         elif recovery.grade >= Grade.EXCUSED:
             doubts.append(recovery)
-    for row in table.rows if facts["replicas"] else ():
-        copies = table.assess_copies(row, name)
-        if copies.grade is Grade.FAILS:
-            down.append(_Outage(copies.why, copies.next, (row.service,)))
-        elif copies.grade > Grade.CHECKED:
-            evidence.append(copies)
+    if facts["replicas"]:
+        for row in table.rows:
+            copies = table.assess_copies(row, name)
+            if copies.grade is Grade.FAILS:
+                down.append(_Outage(copies.why, copies.next, (row.service,)))
+            elif copies.grade > Grade.CHECKED:
+                evidence.append(copies)
     if standbys := [assessment for row in rows for assessment in row.standbys.values()]:
         evidence.append(weakest(standbys))
     return _Loss(_group_by_cause(down), doubts, evidence)

@@ -116,9 +116,10 @@ def _terminate_all(is_lost: IsLost, spared: Collection[int] = ()) -> None:
     is_signalled = False
     while survivors := _descendants().keys() - spared:
         is_grace_over = time.monotonic() - began > (LOST_GRACE_S if is_lost(0) else GRACE_S)
-        for pid in survivors if is_grace_over or not is_signalled else ():
-            with contextlib.suppress(ProcessLookupError, PermissionError):
-                os.kill(pid, signal.SIGKILL if is_signalled else signal.SIGTERM)
+        if is_grace_over or not is_signalled:
+            for pid in survivors:
+                with contextlib.suppress(ProcessLookupError, PermissionError):
+                    os.kill(pid, signal.SIGKILL if is_signalled else signal.SIGTERM)
         is_signalled = True
         time.sleep(0.01)
 

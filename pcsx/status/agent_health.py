@@ -81,7 +81,10 @@ def add_health(
     messages are marked as outdated.
     """
     reports = {node["name"]: agent_health_of(node) for node in nodes}
-    for primitive in primitives if any(reports.values()) else ():
+    if not any(reports.values()):
+        return
+
+    for primitive in primitives:
         id = primitive["id"]
         node = next(iter(primitive["nodes"]), "")
         on_node = reports.get(node, {})

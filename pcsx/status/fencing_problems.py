@@ -71,7 +71,10 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
                 "Check which plug is configured for it."
             )
         yield new_problem(kinds.WRONG_POWER_STATE, text, nodes=[name], resources=[device])
-    for node in status["nodes"] if watchdog_timeout_ms and fencing["required"] else ():
+    if not watchdog_timeout_ms or not fencing["required"]:
+        return
+
+    for node in status["nodes"]:
         if awaits_quorum and node not in armed:
             continue
         if node["online"] and node["type"] == "member" and not node.get("watchdog_bites"):

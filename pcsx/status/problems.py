@@ -90,11 +90,12 @@ def _find_problems(status: Status) -> Iterator[Problem]:
         yield new_problem(kinds.CIPHER_CHANGE, text)
     yield from turn_problems(status)
     updated = {turn["node"] for turn in status["rolling"]}
-    for node in status["nodes"] if status["observed"] else ():
-        if node["name"] in status.get("stale_nodes", ()) and not node["unclean"]:
-            continue
-        is_standby = node["standby"] and node["name"] not in updated
-        yield from node_problems({**node, "standby": is_standby}, status)
+    if status["observed"]:
+        for node in status["nodes"]:
+            if node["name"] in status.get("stale_nodes", ()) and not node["unclean"]:
+                continue
+            is_standby = node["standby"] and node["name"] not in updated
+            yield from node_problems({**node, "standby": is_standby}, status)
     yield from blocked_lock_problems(status)
     yield from uncovered_node_problems(status)
     yield from map(migration_problem, status["migrations"])

@@ -146,9 +146,10 @@ class _Parser:
     def _count_ranges(self, characters: str) -> None:
         """Add up the ranges in the class *characters*, as if each started at code point 0."""
         ends = r"(?s)-(?=\\[uU]([0-9a-fA-F]{8}(?<=U.{8})|[0-9a-fA-F]{4})|(\\N)|\\?(.))"
-        for digits, named, plain in re.findall(ends, characters) if characters else ():
-            end = int(digits, 16) if digits else 0xFFFF if named else ord(plain)
-            self._range_total += min(end, 0xFFFF)  # `re` does not visit higher code points
+        if characters:
+            for digits, named, plain in re.findall(ends, characters):
+                end = int(digits, 16) if digits else 0xFFFF if named else ord(plain)
+                self._range_total += min(end, 0xFFFF)  # `re` does not visit higher code points
         if self._range_total > _RANGES_MAX:
             raise OversizedPattern("its character ranges are too large")
 

@@ -45,12 +45,13 @@ def _secret_spans(name: str, value: str, also: Collection[str]) -> list[tuple[in
     if name and " " in value:  # an unnamed text may be prose that merely mentions an option
         candidates += spans_in_line(value, also)
     end = 0
-    for assignment in re.finditer(_NAMED, value) if "=" in value else ():
-        is_new = assignment.start() >= end and is_secret(assignment[1], also)
-        if is_new and (inner := re.compile(_INNER_VALUE).match(value, assignment.end())):
-            quoted = inner[0][0] in "\"'"
-            end = inner.end()
-            candidates.append((inner.start() + quoted, end - quoted))
+    if "=" in value:
+        for assignment in re.finditer(_NAMED, value):
+            is_new = assignment.start() >= end and is_secret(assignment[1], also)
+            if is_new and (inner := re.compile(_INNER_VALUE).match(value, assignment.end())):
+                quoted = inner[0][0] in "\"'"
+                end = inner.end()
+                candidates.append((inner.start() + quoted, end - quoted))
     spans: list[tuple[int, int]] = []
     for start, end in sorted(candidates):
         if spans and start <= spans[-1][1]:

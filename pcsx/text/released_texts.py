@@ -103,9 +103,10 @@ EXIT_SENTENCES: Final = {
 
 def exit_fact(reason: str) -> ExitFact | None:
     """Return the fact that the exit *reason* states in the wording of any release, if any."""
-    for fact, sentence in EXIT_SENTENCES.items() if reason else ():
-        if sentence.matches(reason):
-            return fact
+    if reason:
+        for fact, sentence in EXIT_SENTENCES.items():
+            if sentence.matches(reason):
+                return fact
     return None
 
 

@@ -100,9 +100,10 @@ def cibadmin(call: ToolCall) -> ToolResult:
     if command == "patch" and changes_only_fences(diff(facts.cib, result.cib).root):
         return result
     # The XML may have been saved at any earlier time.
-    for guest in () if "force" in options else changed_definitions(facts.cib, result.cib):
-        for finding in check_images(*guest):
-            raise ToolError(f"{finding.text}; use --force to confirm", UNSAFE)
+    if "force" not in options:
+        for guest in changed_definitions(facts.cib, result.cib):
+            for finding in check_images(*guest):
+                raise ToolError(f"{finding.text}; use --force to confirm", UNSAFE)
     replacement = running_state.with_state_of(result.cib, facts.cib, facts.agent_names)
     notes = "".join(f"{finding.text}\n" for finding in kept_records.findings_of(replacement))
     return ToolResult(stderr=notes, cib=replacement.cib)

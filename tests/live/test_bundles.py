@@ -63,7 +63,10 @@ def states(made: Cluster) -> dict[str, str]:
     found = {}
     with made.lab.lock:
         for machine in made.lab.machines:
-            for path in _roots(machine) if machine.is_on else []:
+            if not machine.is_on:
+                continue
+
+            for path in _roots(machine):
                 with contextlib.suppress(OSError):
                     found[machine.name] = path.read_text().strip()
     return {name: state for name, state in found.items() if state}

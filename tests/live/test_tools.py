@@ -35,8 +35,9 @@ def results_of(run: Run) -> list[dict[str, object]]:
         status, output = run(line)
         if "--output-as=xml" in line:
             schema().assertValid(etree.fromstring(output.encode()))
-        for word, name in names.items() if call.line.startswith("crmadmin") else ():
-            output = output if "-N" in line else output.replace(name, word)
+        if call.line.startswith("crmadmin"):
+            for word, name in names.items():
+                output = output if "-N" in line else output.replace(name, word)
         results.append({"status": status, "output": plain(output)})
         if "crmadmin" not in line and not output:
             run("sleep 0.3")  # Pacemaker's tools return before a change has been made

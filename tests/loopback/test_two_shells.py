@@ -112,8 +112,9 @@ class World:
             ran = author.person("commit")
             assert ran.status == 3 and "@n1" in ran.err
             assert author.person(f"merge {side}").status == 0
-            for name in names if side == "theirs" else ():
-                del author.typed[name]
+            if side == "theirs":
+                for name in names:
+                    del author.typed[name]
             author.read = dict(self.committed)
         if not author.typed:
             return

@@ -48,8 +48,9 @@ HARMLESS = (
 
 def harmless_reason(suite, case):
     """Return why all differences of a silently wrong *case* are harmless, or an empty string."""
-    for entry in HARMLESS if case.verdict is Verdict.WRONG else ():
-        is_call = entry.suite == suite and re.search(entry.call, case.call)
-        if is_call and all(re.search(entry.difference, line) for line in case.evidence):
-            return entry.reason
+    if case.verdict is Verdict.WRONG:
+        for entry in HARMLESS:
+            is_call = entry.suite == suite and re.search(entry.call, case.call)
+            if is_call and all(re.search(entry.difference, line) for line in case.evidence):
+                return entry.reason
     return ""

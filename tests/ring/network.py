@@ -177,7 +177,10 @@ class Network:
         """Be the supervisor of *node*, whose processes are gone."""
         site = self.sites[node]
         assert not site.alive
-        for notice in () if site.notices is None else site.notices.notices:
+        if site.notices is None:
+            return
+
+        for notice in site.notices.notices:
             data = seal_death_notice(
                 key=notice.key, session=notice.session, boot=site.boot, status=status
             )
@@ -189,12 +192,13 @@ class Network:
         site = self.sites[node]
         assert not site.alive
         reported = []
-        for notice in () if site.notices is None else site.notices.notices:
-            key = panic_key(notice.key)
-            data = seal_panic_notice(key=key, session=notice.session, boot=site.boot)
-            for link, address in enumerate(notice.addresses):
-                self._send(node, SendDatagram(link, address, data))
-                reported.append((self.where[address][0], data))
+        if site.notices is not None:
+            for notice in site.notices.notices:
+                key = panic_key(notice.key)
+                data = seal_panic_notice(key=key, session=notice.session, boot=site.boot)
+                for link, address in enumerate(notice.addresses):
+                    self._send(node, SendDatagram(link, address, data))
+                    reported.append((self.where[address][0], data))
         return reported
 
     def stall(self, node: int, ms: int) -> None:

@@ -92,15 +92,18 @@ def _tree_of(module: str) -> ast.Module:
 def _constants_of(module: str) -> dict[str, str]:
     """Return the sentences that *module* has as constants, its own and the imported ones."""
     constants: dict[str, str] = {}
-    for node in () if module.startswith(NOT_SCRAMBLED) else _tree_of(module).body:
-        match node:
-            case ast.AnnAssign(ast.Name(name), value=value) | ast.Assign([ast.Name(name)], value):
-                if _is_sentence(value):
-                    constants[name] = value.value
-            case ast.ImportFrom(source, names) if source.startswith("pcsx."):
-                for alias in filter(lambda alias: alias.name.isupper(), names):
-                    if text := _constants_of(source).get(alias.name):
-                        constants[alias.asname or alias.name] = text
+    if not module.startswith(NOT_SCRAMBLED):
+        for node in _tree_of(module).body:
+            match node:
+                case ast.AnnAssign(ast.Name(name), value=value) | ast.Assign(
+                    [ast.Name(name)], value
+                ):
+                    if _is_sentence(value):
+                        constants[name] = value.value
+                case ast.ImportFrom(source, names) if source.startswith("pcsx."):
+                    for alias in filter(lambda alias: alias.name.isupper(), names):
+                        if text := _constants_of(source).get(alias.name):
+                            constants[alias.asname or alias.name] = text
     return constants
 
 

@@ -112,9 +112,10 @@ class RandomConfiguration:
         promotable = random.sample(
             self.nodes, size if self.chance(0.7) else random.randint(1, size)
         )
-        for node in promotable if kind == "promotable" else ():
-            score = random.choice([10, 10, 50])
-            self._constrain("location", rsc=id, role="Promoted", node=node, score=score)
+        if kind == "promotable":
+            for node in promotable:
+                score = random.choice([10, 10, 50])
+                self._constrain("location", rsc=id, role="Promoted", node=node, score=score)
         return {name: value for probability, name, value in options if self.chance(probability)}
 
     def _add_relations(self) -> None:
@@ -161,16 +162,19 @@ class RandomConfiguration:
             self.properties["stonith-enabled"] = "false"
         elif kind in ("shared", "partial"):
             self._add_device("power", random.sample(nodes, len(nodes) - (kind == "partial")), {})
-        for node in nodes if kind in ("own", "levels") else ():
-            id = f"ipmi-{node}"
-            self._add_device(id, [node], {"target-role": "Stopped"} if self.chance(0.08) else {})
-            others = [other for other in nodes if other != node]
-            for banned in [node] if self.chance(0.5) else others if self.chance(0.15) else ():
-                self._constrain("location", rsc=id, node=banned, score="-INFINITY")
-            if kind == "levels":
-                self.levels.append(
-                    (node, 1, f"ipmi-{random.choice(nodes)}" if self.chance(0.08) else id)
+        if kind in ("own", "levels"):
+            for node in nodes:
+                id = f"ipmi-{node}"
+                self._add_device(
+                    id, [node], {"target-role": "Stopped"} if self.chance(0.08) else {}
                 )
+                others = [other for other in nodes if other != node]
+                for banned in [node] if self.chance(0.5) else others if self.chance(0.15) else ():
+                    self._constrain("location", rsc=id, node=banned, score="-INFINITY")
+                if kind == "levels":
+                    self.levels.append(
+                        (node, 1, f"ipmi-{random.choice(nodes)}" if self.chance(0.08) else id)
+                    )
         if kind == "levels" and self.chance(0.5):
             self._add_device("pdu", random.sample(nodes, len(nodes) - self.chance(0.5)), {})
             self.levels += [(node, 2, "pdu") for node in nodes]

@@ -179,9 +179,10 @@ class Administrator:
         edition = f"edition=e{self._chance.randrange(10**9)}"
         if self._type(f"resource update {what} {edition}", on=node)[0] == 0:
             status, text = self._type("history --json", on=node)
-            for change in json.loads(text)["data"] if status == 0 else ():
-                if change.get("command", "").endswith(edition):
-                    self._type(f"undo {change['id']}")
+            if status == 0:
+                for change in json.loads(text)["data"]:
+                    if change.get("command", "").endswith(edition):
+                        self._type(f"undo {change['id']}")
 
     def recreate(self, _: Node) -> Finish:
         self._type("resource delete temp")

@@ -70,7 +70,10 @@ class Faults:
         files = []
         for service, action in itertools.product((*WATCHED, "db"), MOMENTS[:6]):
             seconds = chance.choice((0, 0, 2, 4) if service != "db" else (2, 5, 9))
-            for node in self._lab.nodes if seconds else ():
+            if not seconds:
+                continue
+
+            for node in self._lab.nodes:
                 files.append(self._lab.place / "mischief" / f"{node.name}.{service}.{action}")
                 files[-1].write_text(f"slow {seconds}\n")
         with self._noted("slowness", []):

@@ -303,11 +303,12 @@ class Node:
         found: dict[str, int] = {}
         parent = self.init
         for role in ("supervisor", "brain", "worker"):
-            for pid in _children(parent) if parent else ():
-                if _read(pid, "comm").startswith("pcsx-heart"):
-                    found["heart"] = pid
-                elif "\0daemon\0" in _read(pid, "cmdline"):
-                    found.setdefault(role, pid)
+            if parent:
+                for pid in _children(parent):
+                    if _read(pid, "comm").startswith("pcsx-heart"):
+                        found["heart"] = pid
+                    elif "\0daemon\0" in _read(pid, "cmdline"):
+                        found.setdefault(role, pid)
             parent = found.get(role, 0)
         return found
 

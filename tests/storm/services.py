@@ -64,13 +64,14 @@ class ServicesStorm(Rounds):
     def help_by_hand(self) -> None:
         """Also clean up what is kept off (ring.md 7.45)."""
         super().help_by_hand()
-        for node in self.lab.nodes if not self.admin.open else ():
-            try:
-                node.ask("status")
-            except NOT_ANSWERED as error:
-                if "is not running on this node" in str(error):
-                    self.fail(f"stopped: {node.name}, after `cluster start` had ended with 0")
-                    node.pcsx("cluster start")
+        if not self.admin.open:
+            for node in self.lab.nodes:
+                try:
+                    node.ask("status")
+                except NOT_ANSWERED as error:
+                    if "is not running on this node" in str(error):
+                        self.fail(f"stopped: {node.name}, after `cluster start` had ended with 0")
+                        node.pcsx("cluster start")
         node = self.lab.nodes[0]
         if not self.admin.open and "is suspended" in node.pcsx("status", 20)[1]:
             self.counts["by hand"] += 1

@@ -268,8 +268,9 @@ class WritingStorm(Rounds):
     def judge(self) -> None:
         acknowledged = self.acknowledged()
         is_pointless = any(text.startswith(("lost", "not recovered")) for text in self.failures)
-        for node in () if is_pointless else self.lab.nodes:
-            self._require_rows(node, acknowledged)
+        if not is_pointless:
+            for node in self.lab.nodes:
+                self._require_rows(node, acknowledged)
         for text in judge.no_exceptions(self.lab, self.lab.history.lines()):
             self.fail(text)
 

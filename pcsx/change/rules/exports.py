@@ -57,6 +57,9 @@ def _paths_off_the_disk(cib: Cib) -> Iterator[tuple[str, str]]:
             for path in every_parameter(cib, member.get("id", "")).get("directory", "").split()
         ]
         mounts = [path for _, agent, path in paths if agent == "Filesystem"]
-        for id, agent, path in paths if mounts and group.tag == "group" else ():
+        if not mounts or group.tag != "group":
+            continue
+
+        for id, agent, path in paths:
             if agent in ("nfsstate", "exportfs") and not any(map(path.is_relative_to, mounts)):
                 yield id, f"{id} uses {path}, which is not on a file system of {group.get('id')}"

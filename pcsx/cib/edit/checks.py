@@ -119,7 +119,10 @@ def remove(cib: Cib, checks: Sequence[ConfiguredCheck]) -> Cib:
     def change(conf: Element) -> None:
         for check in checks:
             primitive = tree.resource(conf, check.resource)
-            for pairs in primitive.findall("meta_attributes") if primitive is not None else ():
+            if primitive is None:
+                continue
+
+            for pairs in primitive.findall("meta_attributes"):
                 matching = [pair for pair in pairs if pair.get("name") == check.name]
                 for pair in matching:
                     pairs.remove(pair)

@@ -34,8 +34,9 @@ def _resources(cib: Cib) -> dict[str, Element]:
     """Return all resources by id. The result is cached: commands look up many resources."""
     section = _conf(cib).find("resources")
     by_resource_id: dict[str, Element] = {}
-    for element in section.iter(*RESOURCES) if section is not None else ():
-        by_resource_id.setdefault(str(element.get("id")), element)
+    if section is not None:
+        for element in section.iter(*RESOURCES):
+            by_resource_id.setdefault(str(element.get("id")), element)
     return by_resource_id
 
 

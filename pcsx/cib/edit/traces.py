@@ -28,7 +28,10 @@ def remove_trace_parameters(cib: Cib, id: str, task: str = "") -> Cib:
 
     def change(conf: Element) -> None:
         element = resource(conf, id)
-        for op in [] if element is None else element.findall("operations/op"):
+        if element is None:
+            return
+
+        for op in element.findall("operations/op"):
             is_once = not parse_duration_ms(op.get("interval", "0"))
             name = "probe" if op.get("name") == "monitor" and is_once else op.get("name")
             if task in ("", name) and _remove_parameters(op):
@@ -45,9 +48,10 @@ def _remove_parameters(op: Element) -> bool:
     traces = [pair for pair in pairs if pair.get("name") in ("trace_ra", "trace_dir")]
     for pair in traces:
         remove(pair)
-    for block in op.findall("instance_attributes") if traces else ():
-        if len(block) == 0 and not block.get("id-ref"):
-            remove(block)
+    if traces:
+        for block in op.findall("instance_attributes"):
+            if len(block) == 0 and not block.get("id-ref"):
+                remove(block)
     return bool(traces)
 
 

@@ -98,10 +98,11 @@ class TimedUndo(MemberPart):
         """
         ledger = self._cluster_state.ledger
         cib = ledger.replica.cib
-        for name in self._timers.by_name if ledger.trials and is_drilling(cib) else ():
-            with suppress(PcsxError):
-                if not is_drilling(self._timers.undone(ledger, name, cib)):
-                    self._timers.expire(name, now)
+        if ledger.trials and is_drilling(cib):
+            for name in self._timers.by_name:
+                with suppress(PcsxError):
+                    if not is_drilling(self._timers.undone(ledger, name, cib)):
+                        self._timers.expire(name, now)
         return []
 
     def _restart_leases(self, _news: BecameLeader, now: Now) -> list[Effect]:

@@ -171,11 +171,12 @@ class OperationEvents:
         """Return the services that run only on *node*, named as in `HistoryEvent.service`."""
         node_state = self._cluster_state.node_table.nodes.get(node)
         services = []
-        for id in node_state.history.left_running if node_state is not None else ():
-            if not self._is_cloned(id):
-                services.append(id)
-            elif node_state is not None and _is_promoted(node_state.history.newest(id)):
-                services.append(released_texts.PROMOTED_SERVICE.format(resource=id))
+        if node_state is not None:
+            for id in node_state.history.left_running:
+                if not self._is_cloned(id):
+                    services.append(id)
+                elif node_state is not None and _is_promoted(node_state.history.newest(id)):
+                    services.append(released_texts.PROMOTED_SERVICE.format(resource=id))
         return tuple(services)
 
     def _is_cloned(self, resource: str) -> bool:

@@ -311,8 +311,9 @@ class _Checker:
             unmet_needs = database_unit.unmet_on_mirror(self._node, unit_name, mounts)
             # The unit would start, but with other data. That is worse than a start that fails.
             yield from self._classify_unmet(unmet_needs)
-        for path in unit.inputs if "files" not in self._check.skipped else ():
-            yield from self._compare_file("ExecStart", path, is_content=False)
+        if "files" not in self._check.skipped:
+            for path in unit.inputs:
+                yield from self._compare_file("ExecStart", path, is_content=False)
         if all(result.kind != FAULTS for result in results):
             yield from self._test_config(invocation, unit.start_command())
 

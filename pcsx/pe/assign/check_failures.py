@@ -18,7 +18,10 @@ from pcsx.pe.scores import NEVER, ban
 def apply_check_failures(work: WorkingSet) -> None:
     """Ban resources from nodes where their checks failed too often. Call it after other bans."""
     nodes_with_failures = [node for node in work.nodes if has_fail_counts(node)]
-    for top in work.resources if nodes_with_failures else ():
+    if not nodes_with_failures:
+        return
+
+    for top in work.resources:
         for rsc in top.primitives():
             if failed := [
                 n for n in nodes_with_failures if has_failed_checks_too_often(work, rsc, n)

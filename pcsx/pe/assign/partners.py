@@ -60,7 +60,10 @@ def _partners(need: Need, counts: Callable[[Need], object]) -> Iterator[tuple[Ne
                     colocation.influence,
                 )
         # The instances of a clone stay where they are, so their dependents need not move.
-        for colocation in owner.with_this if promoted or not isinstance(owner, Clone) else ():
+        if not promoted and isinstance(owner, Clone):
+            continue
+
+        for colocation in owner.with_this:
             dependent = (colocation.dependent, colocation.dependent_role == Role.PROMOTED)
             if (
                 colocation.score >= INFINITY

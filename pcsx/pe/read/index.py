@@ -56,9 +56,10 @@ class HistoryIndex:
     ) -> HistoryOperation | None:
         """Return the entry for *task*; with *peer* (attribute, node), only one with this value."""
         history = self.of(node, rsc_id)
-        for entry in history.operations if history else ():
-            if entry.task == task and (peer is None or entry.get(peer[0]) == peer[1]):
-                return entry
+        if history:
+            for entry in history.operations:
+                if entry.task == task and (peer is None or entry.get(peer[0]) == peer[1]):
+                    return entry
         return None
 
     def is_unknown(self, node: str, rsc_id: str) -> bool:

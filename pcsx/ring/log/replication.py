@@ -105,8 +105,9 @@ class Replication:
                 nodes_without_room.setdefault(progress.next, []).append(node)
         for first, group in sorted(nodes_with_room.items()):
             self._send_from(leading, first, group, now, round_)
-        for first, group in sorted(nodes_without_room.items()) if round_ else ():
-            self._out.send(group, self.build_message(leading, first, round_, ()))
+        if round_:
+            for first, group in sorted(nodes_without_room.items()):
+                self._out.send(group, self.build_message(leading, first, round_, ()))
 
     def _send_from(
         self, leading: Leading, first: int, group: list[int], now: Now, round_: int

@@ -48,7 +48,10 @@ class Handshakes:
         for packet in association.start_attempt(now_ms):
             for index, address in enumerate(association.peer.addresses[:link_count]):
                 out.append(SendDatagram(index, address, packet))
-            for link in peer.links if peer is not None else ():
+            if peer is None:
+                continue
+
+            for link in peer.links:
                 if (alternate := link.next_alternate()) is not None:
                     out.append(SendDatagram(link.index, alternate, packet))
 

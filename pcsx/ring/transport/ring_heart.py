@@ -145,8 +145,9 @@ class RingHeart(HeartState):
 
     def _send_leave_notice(self, out: list[HeartEffect]) -> None:
         for peer in self.peers.values():
-            for link in peer.links if peer.association.current is not None else ():
-                self.send(peer, link, packets.FAREWELL, b"", out)
+            if peer.association.current is not None:
+                for link in peer.links:
+                    self.send(peer, link, packets.FAREWELL, b"", out)
 
     def death_notices(self) -> StoreDeathNotices:
         """Return a death notice for each session, or none if the node is leaving cleanly.
@@ -155,10 +156,11 @@ class RingHeart(HeartState):
         """
         self.notices_changed = False
         notices = []
-        for node in sorted(self.peers) if self.leave_notices_left is None else ():
-            peer = self.peers[node]
-            for channel in peer.association.channels[:1]:
-                key = channel.notice_key_out
-                suite = channel.suite
-                notices.append(DeathNotice(peer.node.addresses, channel.theirs, key, suite))
+        if self.leave_notices_left is None:
+            for node in sorted(self.peers):
+                peer = self.peers[node]
+                for channel in peer.association.channels[:1]:
+                    key = channel.notice_key_out
+                    suite = channel.suite
+                    notices.append(DeathNotice(peer.node.addresses, channel.theirs, key, suite))
         return StoreDeathNotices(self.local.boot, tuple(notices))

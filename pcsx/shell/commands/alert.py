@@ -54,9 +54,10 @@ def config(run: Run, words: list[str]) -> None:
     from pcsx.shell.output.exports import alerts_as
 
     alerts = Document(run.cib()).alerts
-    for alert in alerts if run.output_format == "cmd" else ():
-        if alert.select is not None:
-            run.warn(f"{alert.id} has an event filter, which is not included in these commands")
+    if run.output_format == "cmd":
+        for alert in alerts:
+            if alert.select is not None:
+                run.warn(f"{alert.id} has an event filter, which is not included in these commands")
     run.print(alerts_as(run.output_format, alerts))
 
 

@@ -163,7 +163,10 @@ def destroy(run: Run, words: list[str]) -> None:
         raise Failed("booth is still configured in the cluster", "pcsx booth delete")
     existing = [path for path in (conf, key) if path.exists()]
     run.changed = bool(existing)
-    for path in existing if not run.flag("dry-run") else ():
+    if run.flag("dry-run"):
+        return
+
+    for path in existing:
         try:
             path.unlink()
         except OSError as error:

@@ -175,8 +175,9 @@ def _show_outages(run: Run, rows: Sequence[DrillRow]) -> None:
         verdict = "passed" if row["passed"] else "FAILED"
         table.append((step, row["service"], row["from"], outage, by, verdict))
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-    for line in table if rows else ():
-        run.print("  ".join(map(str.ljust, line, widths)).rstrip())
+    if rows:
+        for line in table:
+            run.print("  ".join(map(str.ljust, line, widths)).rstrip())
 
 
 command = Command(

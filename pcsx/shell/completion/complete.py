@@ -193,8 +193,9 @@ class LineAdviser:
                     yield Suggestion(agent.type if noun == ("stonith",) else str(agent), "")
                     if agent.standard == "ocf" and cursor.current and ":" not in cursor.current:
                         yield Suggestion(agent.type, str(agent))
-            for configured in self.facts.of_kinds("template") if noun == ("configure",) else ():
-                yield Suggestion(f"@{configured.id}", f"template of {configured.text}")
+            if noun == ("configure",):
+                for configured in self.facts.of_kinds("template"):
+                    yield Suggestion(f"@{configured.id}", f"template of {configured.text}")
             return
         if placeholder == "SCORE":
             colon = ":" if item.text.endswith(":") else ""
@@ -224,11 +225,12 @@ class LineAdviser:
         self, cursor: CursorPosition, *, may_query: bool
     ) -> Iterator[Suggestion]:
         metadata = metadata_for(cursor, self.facts, may_query=may_query)
-        for action in metadata.actions if metadata else ():
-            if action.name not in ("meta-data", "metadata", "validate-all"):
-                advised = [f"timeout {action.timeout}"] if action.timeout else []
-                advised += [f"every {action.interval}"] if action.interval else []
-                yield Suggestion(action.name, ", ".join(advised))
+        if metadata:
+            for action in metadata.actions:
+                if action.name not in ("meta-data", "metadata", "validate-all"):
+                    advised = [f"timeout {action.timeout}"] if action.timeout else []
+                    advised += [f"every {action.interval}"] if action.interval else []
+                    yield Suggestion(action.name, ", ".join(advised))
         if metadata is None:
             for name in ("monitor", "start", "stop", "promote", "demote"):
                 yield Suggestion(name, "")
@@ -322,7 +324,10 @@ class LineAdviser:
         used_names = {
             word.partition("=")[0] for word in (*cursor.words, cursor.current) if "=" in word
         }
-        for parameter in metadata.parameters if metadata else ():
+        if not metadata:
+            return
+
+        for parameter in metadata.parameters:
             known = {parameter.name, *parameter.obsoletes}
             is_target = parameter.name in ("action", "port", "plug")
             if is_target and is_fence_device(cursor, self.facts):

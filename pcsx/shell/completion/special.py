@@ -42,10 +42,11 @@ def offers(
             from pcsx.shell.crm.recipes.catalog import RECIPES
 
             taken = {word.partition("=")[0] for word in arguments}
-            for value in RECIPES[name].values if name in RECIPES else ():
-                if value.name not in taken:
-                    star = "* " if value.default is None else ""
-                    yield Suggestion(f"{value.name}=", f"{star}{value.text}", ends_word=False)
+            if name in RECIPES:
+                for value in RECIPES[name].values:
+                    if value.name not in taken:
+                        star = "* " if value.default is None else ""
+                        yield Suggestion(f"{value.name}=", f"{star}{value.text}", ends_word=False)
         case ["explain", *_]:
             from pcsx.shell.core.codes import all_meanings
 

@@ -73,7 +73,10 @@ class Pruner:
 
     def _move_bans_to_members(self, group: str, members: Sequence[str]) -> Iterator[SideEffect]:
         """Apply the bans of *group* to all its *members*; otherwise only the first stays banned."""
-        for ban in self._section("constraints").all("rsc_location") if members[1:] else ():
+        if not members[1:]:
+            return
+
+        for ban in self._section("constraints").all("rsc_location"):
             if all(parse_score(part.get("score") or "0") != -INFINITY for part in ban.walk()):
                 continue
             if ban.get("rsc") == group:
@@ -133,7 +136,10 @@ class Pruner:
         yield from self.remove_from_constraints(name)
         yield from self.remove_from_section(name, ("obj_ref",), "tags")
         topology = self._root.find("fencing-topology")
-        for level in list(topology.children) if topology is not None else ():
+        if topology is None:
+            return
+
+        for level in list(topology.children):
             devices = level.get("devices").split(",")
             if name in devices:
                 level.attributes["devices"] = ",".join(d for d in devices if d != name)

@@ -203,7 +203,10 @@ class Nodes:
             node.kill()
         logs = {node.log: node.log.read_bytes() for node in self.nodes if node.log.exists()}
         shutil.rmtree(self.place, ignore_errors=True)
-        for path, text in logs.items() if keep_logs else ():
+        if not keep_logs:
+            return
+
+        for path, text in logs.items():
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(text)
 

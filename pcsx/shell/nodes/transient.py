@@ -44,7 +44,10 @@ def set_transient(run: Run, node: str, name: str, value: str | None) -> None:
 
 def clear_overrides(run: Run, nodes: Iterable[str], name: str, *, on: bool) -> None:
     """Delete the transient switch *name* where it would override the permanent value *on*."""
-    for node in nodes if run.is_live else ():
+    if not run.is_live:
+        return
+
+    for node in nodes:
         value = transient_value(run.cib(), node, name)
         if value is not None and bool(parse_bool(value)) != on:
             set_transient(run, node, name, None)

@@ -44,20 +44,22 @@ def picture_of(configuration: Element) -> Drawing:
     resources = configuration.find("resources")
     boxes: list[tuple[str, str]] = []
     box_of: dict[str, str] = {}
-    for top in resources.children if resources is not None else ():
-        if top.tag == "template":
-            continue
-        members = [
-            element.id
-            for element in top.walk()
-            if element.tag in ("primitive", "group") and element is not top
-        ]
-        boxes.append((top.id, f"{top.tag}: {' '.join(members)}" if members else top.tag))
-        box_of |= {element.id: top.id for element in top.walk() if element.id}
+    if resources is not None:
+        for top in resources.children:
+            if top.tag == "template":
+                continue
+            members = [
+                element.id
+                for element in top.walk()
+                if element.tag in ("primitive", "group") and element is not top
+            ]
+            boxes.append((top.id, f"{top.tag}: {' '.join(members)}" if members else top.tag))
+            box_of |= {element.id: top.id for element in top.walk() if element.id}
     edges: list[Edge] = []
     constraints = configuration.find("constraints")
-    for constraint in constraints.children if constraints is not None else ():
-        edges += _edges(constraint, box_of)
+    if constraints is not None:
+        for constraint in constraints.children:
+            edges += _edges(constraint, box_of)
     return Drawing(tuple(boxes), tuple(dict.fromkeys(edges)))
 
 

@@ -169,7 +169,10 @@ def _flatten(
 
 def _locations(configuration: Element) -> Iterator[Sample]:
     section = configuration.find("constraints")
-    for location in section.all("rsc_location") if section is not None else ():
+    if section is None:
+        return
+
+    for location in section.all("rsc_location"):
         if not location.get("node"):
             continue
         score = location.get("score", "0").replace("INFINITY", "Inf")

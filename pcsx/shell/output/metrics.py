@@ -308,7 +308,10 @@ def _failover_metrics(failovers: Sequence[IncidentJson]) -> Iterator[str]:
     steps: dict[tuple[str, str], float] = {}
     for name, failover in newest.items():
         for lane in failover["lanes"]:
-            for at_ms, phase in lane["phases"] if lane["node"] == failover["node"] else ():
+            if lane["node"] != failover["node"]:
+                continue
+
+            for at_ms, phase in lane["phases"]:
                 if at_ms >= failover["began"]:
                     steps.setdefault((name, phase), (at_ms - failover["began"]) / 1000)
     yield from family(

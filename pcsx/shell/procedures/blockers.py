@@ -78,10 +78,11 @@ def find_readiness_problem(status: ProcedureStatus) -> Blocker | None:
                 for id in node["down"][:1]
             ]
             return Blocker(why, "\n".join(commands))
-    for node in readiness["nodes"] if readiness["state"] == "lost" else ():
-        if node["why"]:
-            why = f"failover from {node['name']} might not work, because {node['why']}"
-            return Blocker(why, node["next"] or "pcsx status")
+    if readiness["state"] == "lost":
+        for node in readiness["nodes"]:
+            if node["why"]:
+                why = f"failover from {node['name']} might not work, because {node['why']}"
+                return Blocker(why, node["next"] or "pcsx status")
     return Blocker(f"failover readiness is unknown: {'; '.join(readiness['unknown'])}")
 
 

@@ -131,19 +131,20 @@ def plan_drill(
     reasons: dict[tuple[str, str], str] = {}
     left_out = [] if named or not moves else [f"{id} has pcsx-reserve=false" for id in exempt]
     covered = set(homes.items())
-    for id in dict.fromkeys(chosen) if moves else ():
-        if id not in homes:
-            left_out.append(f"{id} is not running on exactly one node")
-            continue
-        for node in (name for name in nodes if (id, name) not in covered):
-            outcome = _simulate_move(cib, wall, id, node)
-            if isinstance(outcome, str):
-                reasons[id, node] = outcome
+    if moves:
+        for id in dict.fromkeys(chosen):
+            if id not in homes:
+                left_out.append(f"{id} is not running on exactly one node")
                 continue
-            _, after = outcome
-            moved = [service for service, home in homes.items() if after[service] != (home,)]
-            steps.append(DrillStep(MOVE, node, tuple(dict.fromkeys([id, *moved]))))
-            covered.update((service, target) for service in moved for target in after[service])
+            for node in (name for name in nodes if (id, name) not in covered):
+                outcome = _simulate_move(cib, wall, id, node)
+                if isinstance(outcome, str):
+                    reasons[id, node] = outcome
+                    continue
+                _, after = outcome
+                moved = [service for service, home in homes.items() if after[service] != (home,)]
+                steps.append(DrillStep(MOVE, node, tuple(dict.fromkeys([id, *moved]))))
+                covered.update((service, target) for service in moved for target in after[service])
     left_out += [text for key, text in reasons.items() if key not in covered]
     for node in fenced:
         steps.append(DrillStep(FENCE, node, tuple(id for id in homes if homes[id] == node)))

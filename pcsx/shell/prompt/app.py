@@ -181,10 +181,9 @@ class Prompt:
         run = self._new_run()
         self.state, document = read_prompt_state(run)
         if document is not None:
-            for text in (
-                new_failures(self._last_read, document) if self._last_read is not None else ()
-            ):
-                run.warn(text)
+            if self._last_read is not None:
+                for text in new_failures(self._last_read, document):
+                    run.warn(text)
             self._last_read = document
         self._pending = self.interpreter.pending()
         self._marks_cache = (((), "", 0), [])

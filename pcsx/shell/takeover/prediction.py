@@ -62,8 +62,9 @@ def _probes(work: WorkingSet, node: Node, failures: Mapping[str, int]) -> Iterat
     """Yield the probe of each resource on *node*. Bundles are stopped during a takeover."""
     instances: dict[str, list[Primitive]] = {}
     for top in work.resources:
-        for primitive in () if top.removed or isinstance(top, Bundle) else top.primitives():
-            instances.setdefault(history_name(primitive), []).append(primitive)
+        if not (top.removed or isinstance(top, Bundle)):
+            for primitive in top.primitives():
+                instances.setdefault(history_name(primitive), []).append(primitive)
     for name, siblings in instances.items():
         primitive = next((rsc for rsc in siblings if node in rsc.active), siblings[0])
         rc = failures.get(name) or failures.get(primitive.base_id) or _probe_result(primitive, node)

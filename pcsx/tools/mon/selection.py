@@ -164,7 +164,10 @@ def _sections(options: Arguments, default: frozenset[str]) -> frozenset[str]:
 
 
 def _parse_section_list(option: str, text: str) -> Iterator[tuple[str, frozenset[str]]]:
-    for name in _BANS.sub("bans", text).split(",") if text else ():
+    if not text:
+        return
+
+    for name in _BANS.sub("bans", text).split(","):
         if name not in EVERYTHING | {"none", *_GROUPS}:
             names = ", ".join(("all", "none", *sorted(EVERYTHING | {*_GROUPS} - {"all"})))
             raise ToolError(f"--{option}: unknown section '{name}'; valid sections are: {names}")

@@ -98,9 +98,10 @@ def _operations(call: ToolCall) -> Iterator[tuple[Node, Primitive, HistoryOperat
         node = work.node_of(state.uname or "")
         if node is None or selected_node not in (None, node):
             continue
-        for history in (
-            state.histories if node.online or "list-all-operations" in call.options else ()
-        ):
+        if not node.online and "list-all-operations" not in call.options:
+            continue
+
+        for history in state.histories:
             base = history.id.partition(":")[0]
             candidates = [*work.by_base_id.get(base, ()), work.by_id.get(history.id)]
             primitives = [candidate for candidate in candidates if isinstance(candidate, Primitive)]

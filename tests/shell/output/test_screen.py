@@ -40,16 +40,17 @@ def cluster(*, offline: str = "", failed: dict[str, str] | None = None, back: bo
     states = ""
     for number, node in enumerate(NODES):
         history = ""
-        for id in ids[number::5] if node != offline else ():
-            steps = operation(id, "start", 0)
-            if id in failed:
-                steps += operation(id, "monitor", 7, interval=10000, reason=failed[id])
-                if back:
-                    steps = steps.replace('call-id="5"', 'call-id="20000"')
-            history += (
-                f'<lrm_resource id="{id}" class="ocf" provider="test" type="Service">{steps}'
-                "</lrm_resource>"
-            )
+        if node != offline:
+            for id in ids[number::5]:
+                steps = operation(id, "start", 0)
+                if id in failed:
+                    steps += operation(id, "monitor", 7, interval=10000, reason=failed[id])
+                    if back:
+                        steps = steps.replace('call-id="5"', 'call-id="20000"')
+                history += (
+                    f'<lrm_resource id="{id}" class="ocf" provider="test" type="Service">{steps}'
+                    "</lrm_resource>"
+                )
         up = node != offline
         states += (
             f'<node_state id="{number + 1}" uname="{node}" in_ccm="{str(up).lower()}" '

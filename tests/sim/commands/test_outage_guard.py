@@ -165,8 +165,9 @@ def test_scheduler_error_blocks_no_change(site, monkeypatch):
 @pytest.mark.slow
 def test_user_who_cannot_read_everything_is_only_warned(site, monkeypatch, hidden):
     def hide(tree) -> None:
-        for state in tree.findall("status/node_state") if hidden == "status" else ():
-            state.getparent().remove(state)
+        if hidden == "status":
+            for state in tree.findall("status/node_state"):
+                state.getparent().remove(state)
         for operation in tree.iter("lrm_rsc_op"):
             operation.set("op-digest", HIDDEN_DIGEST)
 

@@ -120,8 +120,9 @@ def test_deleted_group_stops_in_reverse_order_with_its_own_timeouts(site, line, 
     file.write_text("primitive power stonith:fence_pcsx_demo\n")
     if line == "cibadmin":
         call_cibadmin(site, "--delete", "--xml-text", '<group id="store"/>')
-    for command in line.split("; ") if line != "cibadmin" else ():
-        site.type(command.format(file=file))
+    if line != "cibadmin":
+        for command in line.split("; "):
+            site.type(command.format(file=file))
     site.rest()
     site.assert_order("stop app", "stop fs")
     assert site.timeouts["stop app"] == 300_000

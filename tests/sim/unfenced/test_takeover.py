@@ -199,7 +199,10 @@ def lose_at(made: Cluster, moment: str) -> None:
             mute(machine.id)
 
     made.judge.spawned = spawned  # type: ignore[method-assign]
-    for machine in made.machines.values() if moment == "order" else ():
+    if moment != "order":
+        return
+
+    for machine in made.machines.values():
         member = machine.node.member
         multicast = member.multicast
 

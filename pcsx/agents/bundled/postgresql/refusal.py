@@ -45,7 +45,10 @@ def refuse_moved_addresses(cluster: Cluster, port: str) -> None:
 
 def _build_rules(links: bytes, port: str) -> Iterator[str]:
     for link in json.loads(links):
-        for address in link["addr_info"] if link.get("link_type") == "ether" else ():
+        if link.get("link_type") != "ether":
+            continue
+
+        for address in link["addr_info"]:
             # Without the first two conditions, a node that bridges or routes would also refuse the
             # connections that are on their way to the new primary.
             yield (

@@ -480,7 +480,10 @@ def _verify_addresses(run: Run, addresses: tuple[tuple[str, str], ...], link: in
     """Ask each online node whether it has its new address, and refuse if it does not."""
     client = _client(run)
     online = {node["name"] for node in client.call(GetStatus())["nodes"] if node["online"]}
-    for name, address in addresses if not run.flag("dry-run") else ():
+    if run.flag("dry-run"):
+        return
+
+    for name, address in addresses:
         if name not in online:
             continue
         try:

@@ -74,7 +74,10 @@ def _node_differences(
     requested_nodes = dict(wanted.nodes)
     if set(present) != set(requested_nodes):
         yield "nodes", (" ".join(present), " ".join(requested_nodes))
-    for node in run.source.call(GetStatus())["nodes"] if any(requested_nodes.values()) else ():
+    if not any(requested_nodes.values()):
+        return
+
+    for node in run.source.call(GetStatus())["nodes"]:
         requested = requested_nodes.get(node["name"])
         actual = node["addresses"]
         if requested and not (

@@ -219,7 +219,10 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
     for section in root.inside:
         if section.name not in ("totem", "quorum", "nodelist"):
             rows.append(TakeoverRow(section.name, UNSUPPORTED, "has no equivalent in pcsx"))
-        for inner in section.inside if section.name in ("totem", "quorum") else ():
+        if section.name not in ("totem", "quorum"):
+            continue
+
+        for inner in section.inside:
             why = "use a witness instead: pcsx quorum witness add" if inner.name == "device" else ""
             rows.append(
                 TakeoverRow(

@@ -131,8 +131,9 @@ def _report_outcome(run: Run, database: Database) -> None:
             text = f"{node} has not applied the change yet"
             hint = "The node is busy or in maintenance. For details, run: pcsx postgresql show"
             run.warn(text, subject=database.id, hint=hint)
-        for error in reports[node].errors if node in reports else ():
-            run.warn(f"{node} {error}", subject=database.id)
+        if node in reports:
+            for error in reports[node].errors:
+                run.warn(f"{node} {error}", subject=database.id)
     if pending := sorted({name for report in reports.values() for name in report.pending}):
         run.print(
             f"A restart is required to apply {', '.join(pending)}. Run: pcsx postgresql restart "

@@ -90,8 +90,9 @@ def show(run: Run, words: list[str]) -> None:
         for node in sorted({entry["node"] for entry in of_resource}):
             on_node = [entry for entry in of_resource if entry["node"] == node]
             run.print(f"  {node}:" if run.flag("full") else f"  {node}: {_total_count(on_node)}")
-            for entry in on_node if run.flag("full") else ():
-                run.print(f"    {entry['operation']} {entry['interval']}ms: {entry['count']}")
+            if run.flag("full"):
+                for entry in on_node:
+                    run.print(f"    {entry['operation']} {entry['interval']}ms: {entry['count']}")
 
 
 def _describe_filter(id: str, options: dict[str, str]) -> str:

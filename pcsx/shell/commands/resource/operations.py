@@ -64,13 +64,14 @@ def add(run: Run, words: list[str]) -> None:
 def _has_operation(cib: Cib, id: str, operation: Mapping[str, str]) -> bool:
     """Return whether the resource *id* has exactly this operation."""
     resource = by_id(cib.tree, id)
-    for old in resource.iterfind("operations/op") if resource is not None else ():
-        if old.get("name") != operation["name"]:
-            continue
-        with suppress(PcsxError):  # another operation conflicts with it
-            without_operation = operations.delete_by_id(cib, old.get("id", ""))
-            if is_like(cib, operations.add(without_operation, id, operation), id):
-                return True
+    if resource is not None:
+        for old in resource.iterfind("operations/op"):
+            if old.get("name") != operation["name"]:
+                continue
+            with suppress(PcsxError):  # another operation conflicts with it
+                without_operation = operations.delete_by_id(cib, old.get("id", ""))
+                if is_like(cib, operations.add(without_operation, id, operation), id):
+                    return True
     return False
 
 

@@ -82,7 +82,10 @@ def relations(run: Run, words: list[str]) -> None:
         for relation in links:
             tail = f" [{relation.id}]" if full else ""
             run.print(f"{'  ' * depth}- {relation.text}{tail}")
-            for other in relation.others if full else ():
+            if not full:
+                continue
+
+            for other in relation.others:
                 if other not in seen:
                     run.print(f"{'  ' * (depth + 1)}{other}")
                     print_tree(other, depth + 2)

@@ -350,7 +350,10 @@ def _warn_of_forgotten_resources(run: Run, cib: Cib, request: Cleanup) -> None:
     for rsc in (rsc for top in work.resources for rsc in top.primitives() if rsc.removed):
         id = rsc.base_id.partition(":")[0]
         is_cleared = request.refresh or rsc.failed or id in failed
-        for node in rsc.active if is_cleared and request.resource in ("", id, rsc.id) else ():
+        if not is_cleared or request.resource not in ("", id, rsc.id):
+            continue
+
+        for node in rsc.active:
             if request.node in ("", node.name) and (keeps_all or node.in_maintenance):
                 run.warn(
                     f"{id} is still running on {node.name}, but the cluster will forget it and "

@@ -180,8 +180,9 @@ class NodeSurvey:
         compare = self._recipe.conflicts
         nodes = [node for node in self._nodes if node.name not in self._unreachable]
         try:
-            for text in compare(values, nodes) if compare else ():
-                yield Finding.error("cannot-start", id, text, force="cannot-start")
+            if compare:
+                for text in compare(values, nodes):
+                    yield Finding.error("cannot-start", id, text, force="cannot-start")
         except PcsxError as error:
             text = f"the recipe cannot compare the nodes ({error})"
             yield Finding.error("not-checked", id, text, force="not-checked")
@@ -191,8 +192,9 @@ class NodeSurvey:
             return []
         unmet_needs: list[Unmet] = []
         try:
-            for unmet in self._recipe.needs(values, node) if self._recipe.needs else ():
-                unmet_needs.append(unmet)
+            if self._recipe.needs:
+                for unmet in self._recipe.needs(values, node):
+                    unmet_needs.append(unmet)
             if values.get("ip"):
                 unmet_needs += needs.address(node, values["ip"], values.get("nic", ""))
         # keep what was found so far; the user must see it before choosing --force
