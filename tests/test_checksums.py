@@ -13,8 +13,8 @@ from unittest import mock
 import pytest
 
 from pcsx.cib import Cib
+from pcsx.cib.changes.replica import Diverged, Replica, propose
 from pcsx.cib.new_cluster import first_document
-from pcsx.cib.replica import Diverged, Replica, propose
 from pcsx.common import checksums
 from tests.rigs import RIGS
 

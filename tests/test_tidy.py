@@ -121,9 +121,9 @@ LIBRARIES = {
     "lxml": (
         "pcsx.cib",
         "pcsx.agents.metadata",
-        "pcsx.pe.emit",
-        "pcsx.pe.simulate",
-        "pcsx.pe.whatif",
+        "pcsx.pe.output.emit",
+        "pcsx.pe.simulation.simulate",
+        "pcsx.pe.simulation.whatif",
         "pcsx.readiness.partial_forecast",
         "pcsx.readiness.known_faults",
         "pcsx.readiness.connectivity",

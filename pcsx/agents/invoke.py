@@ -93,7 +93,7 @@ class Host:
     started: tuple[tuple[str, StartRecord], ...] = ()
     """Resources that an earlier run of the daemon left running on this machine."""
     saved_attributes: str = ""
-    """The transient attributes that the previous run has saved (`cib/saved_attributes.py`)."""
+    """The transient attributes that the last run has saved (`cib/state/saved_attributes.py`)."""
 
     def bundled(self, file: str) -> tuple[str, ...]:
         """Return the command line that runs the bundled agent *file*."""

@@ -9,8 +9,8 @@ from typing import Final
 
 from pcsx.change.facts import PendingChange
 from pcsx.change.intent import Intent, Origin
-from pcsx.cib.check import check
 from pcsx.cib.document import Cib
+from pcsx.cib.validation.configuration import check
 from pcsx.errors import Finding, Severity, added_findings
 
 

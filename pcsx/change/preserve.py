@@ -11,14 +11,14 @@ from typing import Final
 
 from pcsx.change.facts import PendingChange
 from pcsx.change.intent import Intent, Origin
-from pcsx.cib import members
-from pcsx.cib.attributes import permanent_attributes, property_of, with_property
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import checks, nodes
 from pcsx.cib.edit.tree import Element, value_of
 from pcsx.cib.elements import RESOURCES
-from pcsx.cib.secrets import starred_names, with_secrets
+from pcsx.cib.nodes import members
+from pcsx.cib.properties.attributes import permanent_attributes, property_of, with_property
+from pcsx.cib.properties.cluster_options import cluster_options
+from pcsx.cib.security.secrets import starred_names, with_secrets
 from pcsx.errors import Finding, NotAuthorised
 from pcsx.values import parse_bool
 
@@ -53,7 +53,7 @@ def _keep_secrets(change: PendingChange, notes: list[Finding]) -> Cib:
 def keep_running_state(change: PendingChange, notes: list[Finding]) -> Cib:
     """Keep the records of agents and procedures, which a saved configuration would turn back."""
     from pcsx.change.rules.options import check_changed_properties
-    from pcsx.cib import kept_records, running_state
+    from pcsx.cib.changes import kept_records, running_state
 
     def agent_names() -> Collection[str]:
         try:

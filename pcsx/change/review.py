@@ -20,9 +20,9 @@ from pcsx.change.rules import (
     structure,
     virtual_ips,
 )
-from pcsx.cib import members
-from pcsx.cib.change_reach import may_affect_services
+from pcsx.cib.changes.change_reach import may_affect_services
 from pcsx.cib.document import Cib
+from pcsx.cib.nodes import members
 from pcsx.errors import Finding, Severity
 
 if TYPE_CHECKING:
@@ -134,7 +134,7 @@ def review_change(change: PendingChange) -> Review:
 
 def review_again(review: Review, present: Cib) -> Review:
     """Return the verdict on the same edit of *present*; raise `Conflict` if they collide."""
-    from pcsx.cib.patch import merge
+    from pcsx.cib.changes.patch import merge
 
     change = review.change
     return review_change(change._replace(base=present, new=merge(change.base, change.new, present)))
@@ -143,7 +143,7 @@ def review_again(review: Review, present: Cib) -> Review:
 def verify_configuration(change: PendingChange) -> list[Finding]:
     """Return the findings on *change*, and then the faults that the configuration already has."""
     from pcsx.change.rules.advice import check_agents
-    from pcsx.cib.change_check import check_cib
+    from pcsx.cib.validation.change_check import check_cib
 
     review = review_change(change)
     new = review.change.new

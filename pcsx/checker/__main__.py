@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from pcsx.checker.attempts import attempt_of
-from pcsx.cib.checks import parse
+from pcsx.cib.resources.health_checks import parse
 from pcsx.errors import Refused
 
 

@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Final, cast
 from urllib.parse import quote, unquote, unquote_to_bytes, urlsplit
 
 from pcsx.checker.lookup import Address, Resolver
-from pcsx.cib.checks import Check
+from pcsx.cib.resources.health_checks import Check
 from pcsx.text.redact import redacted, secrets_in, without_values
 from pcsx.values import parse_bool
 

@@ -22,7 +22,8 @@ from pcsx.agents.invoke import STARTED
 from pcsx.checker.attempts import attempt_of, running_commands, server_of
 from pcsx.checker.orphans import Workers
 from pcsx.checker.verdict import CheckVerdict
-from pcsx.cib.checks import (
+from pcsx.cib.document import Cib
+from pcsx.cib.resources.health_checks import (
     FAILS,
     HOLDS,
     PASSED_PREFIX,
@@ -31,14 +32,13 @@ from pcsx.cib.checks import (
     ConfiguredCheck,
     configured,
 )
-from pcsx.cib.document import Cib
 from pcsx.client import Client
 from pcsx.errors import Failed, NoCluster, NoQuorum, NotAuthorised, PcsxError
-from pcsx.pe.checks import instances_on, steady_since
+from pcsx.pe.health.checks import instances_on, steady_since
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.transition import REPORTED
-from pcsx.pe.virtual_machines import is_guest, reboot_time_ms
+from pcsx.pe.recovery.virtual_machines import is_guest, reboot_time_ms
+from pcsx.pe.transitions.transition import REPORTED
 from pcsx.protocol import Cleanup, FailResource, GetCib, GetStatus, NextChange, Tool
 
 ALIVE_S: Final = 5.0
@@ -195,7 +195,7 @@ class Checker:
 
     def _report_failure(self, task: CheckTask, cib: Cib, work: WorkingSet) -> None:
         """Report the failure of a service, once for all of its checks, if recovery can help."""
-        from pcsx.pe.check_recovery import can_recovery_help, exhausted_nodes
+        from pcsx.pe.health.check_recovery import can_recovery_help, exhausted_nodes
 
         service = task.service
         thread = self._threads.get(task)

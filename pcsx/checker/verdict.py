@@ -5,7 +5,7 @@ The result is `HOLDS` (healthy), `FAILS`, or `UNSURE` while it is between the tw
 
 from __future__ import annotations
 
-from pcsx.cib.checks import FAILS, HOLDS, UNSURE, Check
+from pcsx.cib.resources.health_checks import FAILS, HOLDS, UNSURE, Check
 
 
 class CheckVerdict:

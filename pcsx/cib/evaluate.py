@@ -2,7 +2,7 @@
 
 Rules are evaluated against a `RuleContext`, which holds the time and the node's attributes. A block
 is a set of name-value pairs. As in Pacemaker, invalid values fall back to their defaults;
-`pcsx.cib.check` reports them.
+`pcsx.cib.validation.configuration` reports them.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ from typing import Final
 from lxml import etree
 
 from pcsx.cib.document import Cib
-from pcsx.cib.property_sets import BOOTSTRAP
+from pcsx.cib.properties.property_sets import BOOTSTRAP
 
 SCHEMA: Final = "pacemaker-3.9"
 """The schema of new CIBs. Pacemaker's tools can read it since 2.1.5."""

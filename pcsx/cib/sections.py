@@ -8,7 +8,7 @@ from lxml import etree
 
 from pcsx.cib.document import Cib, parse_element, show_comments
 from pcsx.cib.edit.tree import Element, configuration, section
-from pcsx.cib.upgrade import read_document
+from pcsx.cib.pacemaker.upgrade import read_document
 from pcsx.errors import Finding, Refused
 
 

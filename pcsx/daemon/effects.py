@@ -16,7 +16,7 @@ from datetime import datetime
 from pcsx.agents.invoke import Host
 from pcsx.agents.types import Invocation
 from pcsx.cib import Cib
-from pcsx.cib.status import Situation
+from pcsx.cib.state.status import Situation
 from pcsx.common.group_wire import Arrived, Placed
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.ledger import LedgerSnapshot

@@ -138,7 +138,7 @@ class Planned:
     read: bytes = b""
     decided: bytes = b""
     unmanaged: frozenset[str] = frozenset()
-    """The scopes that the plan leaves alone (`pe/reprobe_scopes.py`)."""
+    """The scopes that the plan leaves alone (`pe/probing/reprobe_scopes.py`)."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,8 +16,8 @@ from typing import Final, cast
 
 from pcsx.agents import Host
 from pcsx.cib import Cib
-from pcsx.cib.access import is_enabled
-from pcsx.cib.status import Situation
+from pcsx.cib.security.access import is_enabled
+from pcsx.cib.state.status import Situation
 from pcsx.daemon import events
 from pcsx.daemon.contacts.contacts import Contacts
 from pcsx.daemon.contacts.formation import Formation

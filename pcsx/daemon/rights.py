@@ -12,8 +12,8 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.access import Mode, Rights, can, is_limited
-from pcsx.cib.subject import Subject
+from pcsx.cib.security.access import Mode, Rights, can, is_limited
+from pcsx.cib.security.subject import Subject
 from pcsx.common.lean import dataclass
 from pcsx.errors import NotAuthorised
 

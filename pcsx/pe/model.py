@@ -18,8 +18,8 @@ from dataclasses import field
 from enum import IntEnum, StrEnum
 from typing import TYPE_CHECKING, Any, Final
 
-from pcsx.cib.cluster_options import DEFAULTS, ClusterOptions
-from pcsx.cib.status import LOST
+from pcsx.cib.properties.cluster_options import DEFAULTS, ClusterOptions
+from pcsx.cib.state.status import LOST
 from pcsx.common.lean import dataclass
 from pcsx.values import INFINITY
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from pcsx.cib import objects
-    from pcsx.pe.reasons import Note
+    from pcsx.pe.explain.reasons import Note
 
 ScoreTable = dict["Node", int]
 """Scores by node. A missing node has no entry, which is not the same as 0."""

@@ -12,8 +12,7 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.pe import graph, migration_recovery, removals, reprobes, unfinished_migrations
-from pcsx.pe.actions import changes, fencing_orders, probes, remote
+from pcsx.pe.actions import changes, fencing_orders, probes, remote, removals
 from pcsx.pe.actions.collective import create_actions
 from pcsx.pe.assign import bundle, clone, group, primitive
 from pcsx.pe.assign.initial_scores import prepare_scores
@@ -21,13 +20,16 @@ from pcsx.pe.assign.network_checks import apply_network_checks
 from pcsx.pe.assign.order import assign_all
 from pcsx.pe.constraints import apply, colocation, internal, location
 from pcsx.pe.model import Action, WorkingSet
+from pcsx.pe.probing import reprobes
+from pcsx.pe.probing.unknown import unprobed_first
 from pcsx.pe.read.working_set import read_constraints, working_set
+from pcsx.pe.recovery import migration_recovery, unfinished_migrations
+from pcsx.pe.recovery.standby_stops import with_standby_stops
+from pcsx.pe.recovery.start_retries import retry_failed_starts
 from pcsx.pe.recursion import deep_recursion
-from pcsx.pe.standby_stops import with_standby_stops
-from pcsx.pe.start_retries import retry_failed_starts
-from pcsx.pe.transition import Transition
-from pcsx.pe.unknown import unprobed_first
-from pcsx.pe.waiting import build_wait_predicate
+from pcsx.pe.transitions import graph
+from pcsx.pe.transitions.transition import Transition
+from pcsx.pe.transitions.waiting import build_wait_predicate
 
 _ASSIGNERS: Final = (primitive, group, clone, bundle)
 """The modules that assign each kind of resource. They register themselves on import."""

@@ -10,10 +10,10 @@ from datetime import datetime
 
 from pcsx.cib.document import Cib
 from pcsx.pe.assign.initial_scores import apply_location
-from pcsx.pe.dependencies import dependency_relations, transitive_dependencies
+from pcsx.pe.constraints.dependencies import dependency_relations, transitive_dependencies
 from pcsx.pe.model import Node, Primitive
 from pcsx.pe.read.working_set import read_constraints, working_set
-from pcsx.pe.whatif import without_histories
+from pcsx.pe.simulation.whatif import without_histories
 
 
 class Candidates:

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
+from pcsx.cib.properties.cluster_options import cluster_options
 
 _COMPETING_COLOCATIONS: Final = (
     # A colocation that is optional, negative, by node attribute, or has its own `influence`,

@@ -11,9 +11,9 @@ from datetime import datetime
 from ipaddress import ip_address
 from typing import Final, NamedTuple
 
-from pcsx.cib.agents import ADDRESS_AGENTS, virtual_ip_in
-from pcsx.cib.checks import Check
 from pcsx.cib.document import Cib
+from pcsx.cib.resources.agents import ADDRESS_AGENTS, virtual_ip_in
+from pcsx.cib.resources.health_checks import Check
 from pcsx.pe.read.working_set import working_set
 from pcsx.readiness.start_checks import Endpoint, StartCheck, start_checks
 

@@ -17,22 +17,22 @@ from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from pcsx.cib.checks import FAILS, configured
 from pcsx.cib.document import Cib
 from pcsx.cib.objects import LocationConstraint
-from pcsx.cib.status import WILL_FAIL
-from pcsx.pe.checks import has_failed_checks_too_often, is_checker
+from pcsx.cib.resources.health_checks import FAILS, configured
+from pcsx.cib.state.status import WILL_FAIL
 from pcsx.pe.constraints.location import check_attribute
 from pcsx.pe.constraints.names import resolve_names
-from pcsx.pe.hints import not_meant_to_run, reasons_of_idle
-from pcsx.pe.injections import InjectedEvents
+from pcsx.pe.explain.hints import not_meant_to_run, reasons_of_idle
+from pcsx.pe.explain.reasons import Why
+from pcsx.pe.explain.why import Explainer, is_start_blocked
+from pcsx.pe.health.checks import has_failed_checks_too_often, is_checker
 from pcsx.pe.model import Bundle, Clone, Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.reasons import Why
 from pcsx.pe.schedule import decide
 from pcsx.pe.scores import INFINITY
-from pcsx.pe.whatif import inject_events, with_bans
-from pcsx.pe.why import Explainer, is_start_blocked
+from pcsx.pe.simulation.injections import InjectedEvents
+from pcsx.pe.simulation.whatif import inject_events, with_bans
 from pcsx.readiness.candidates import Candidates
 from pcsx.readiness.causes import FAILURES, Cause, find_cause
 from pcsx.readiness.competition import has_competing_services

@@ -12,16 +12,16 @@ from datetime import datetime
 from pcsx.agents.bundled.vm.definition import memory_mib
 from pcsx.agents.bundled.vm.parameters import GuestError
 from pcsx.cib.document import Cib
-from pcsx.pe.injections import InjectedEvents
+from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Primitive, Role, WorkingSet
 from pcsx.pe.read.guest_memory import REPORTED
 from pcsx.pe.read.parameters import params_of
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.reasons import Why
+from pcsx.pe.recovery.virtual_machines import is_guest
 from pcsx.pe.schedule import decide
-from pcsx.pe.simulate import carry_out
-from pcsx.pe.virtual_machines import is_guest
-from pcsx.pe.whatif import inject_events
+from pcsx.pe.simulation.injections import InjectedEvents
+from pcsx.pe.simulation.simulate import carry_out
+from pcsx.pe.simulation.whatif import inject_events
 from pcsx.readiness.forecast import forecast
 from pcsx.text.listing import listed
 

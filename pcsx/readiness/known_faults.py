@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from lxml import etree
 
 from pcsx.cib.document import Cib
-from pcsx.cib.status import WILL_FAIL, NodeStateRecord
+from pcsx.cib.state.status import WILL_FAIL, NodeStateRecord
 from pcsx.common.checksums import checksum_of
 from pcsx.readiness.model import StartReport
 from pcsx.readiness.reports import KINDS, find_failing_starts

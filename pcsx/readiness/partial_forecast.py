@@ -20,7 +20,7 @@ from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.common.checksums import fast_checksum_of
-from pcsx.pe.components import ResourcePartition
+from pcsx.pe.incremental.components import ResourcePartition
 from pcsx.readiness.competition import has_competing_services
 from pcsx.readiness.forecast import DOWN_MAX, IDLE_MAX, Placement, Unfit, forecast, takeover_groups
 from pcsx.readiness.model import LossForecast

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Final
 
-from pcsx.cib.checks import parse
+from pcsx.cib.resources.health_checks import parse
 from pcsx.common.checksums import checksum_of
 from pcsx.readiness.machine.agents import device_tag
 from pcsx.readiness.machine.excuses import PATH_PATTERN, ExcuseFinder

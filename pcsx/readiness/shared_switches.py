@@ -12,8 +12,8 @@ from contextlib import suppress
 from ipaddress import ip_address
 from typing import Final
 
-from pcsx.cib.fence_reach import host_map, static_names
-from pcsx.cib.fencing import Device, Devices
+from pcsx.cib.nodes.fence_reach import host_map, static_names
+from pcsx.cib.nodes.fencing import Device, Devices
 from pcsx.common.fence_kinds import is_plugin
 from pcsx.text.listing import listed
 

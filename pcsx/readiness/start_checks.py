@@ -20,16 +20,16 @@ from itertools import permutations
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
-from pcsx.cib.agents import ADDRESS_AGENTS, REDIS_AGENT, virtual_ip_in
-from pcsx.cib.checks import ConfiguredCheck, configured
 from pcsx.cib.document import Cib
+from pcsx.cib.resources.agents import ADDRESS_AGENTS, REDIS_AGENT, virtual_ip_in
+from pcsx.cib.resources.health_checks import ConfiguredCheck, configured
 from pcsx.common.lean import dataclass
-from pcsx.pe.describe import inherited_meta
 from pcsx.pe.model import Node, Primitive, Role
 from pcsx.pe.read.operations import find_op, op_options
 from pcsx.pe.read.parameters import params_of
 from pcsx.pe.scores import NEVER
-from pcsx.pe.transition import GUEST_AGENTS
+from pcsx.pe.transitions.describe import inherited_meta
+from pcsx.pe.transitions.transition import GUEST_AGENTS
 from pcsx.readiness.candidates import Candidates
 from pcsx.readiness.forecast import requires_failover
 from pcsx.readiness.model import CheckSeverity, FileTraits, ServiceSetup, StartReport

@@ -10,8 +10,8 @@ import contextlib
 from collections.abc import Container, Iterable, Iterator, Mapping
 from typing import Final
 
-from pcsx.cib.controls import HEALTH, HEALTH_FIELDS
-from pcsx.cib.transient import PRIVATE
+from pcsx.cib.security.controls import HEALTH, HEALTH_FIELDS
+from pcsx.cib.state.transient import PRIVATE
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.health import AgentHealth, HealthFields, checksum_of
 from pcsx.common.problems import Problem, new_problem

@@ -11,13 +11,13 @@ from copy import copy
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeVar
 
-from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.moves import held_resources
 from pcsx.cib.edit.procedures import Turn, failed_drill, is_drilling, last_drill, turns
-from pcsx.cib.of_pacemaker import describe_fencing_doubt
-from pcsx.pe.checks import is_checker
-from pcsx.pe.hints import StopReason, is_small, not_meant_to_run
+from pcsx.cib.pacemaker.of_pacemaker import describe_fencing_doubt
+from pcsx.cib.resources.health_checks import configured
+from pcsx.pe.explain.hints import StopReason, is_small, not_meant_to_run
+from pcsx.pe.health.checks import is_checker
 from pcsx.pe.model import (
     Bundle,
     Clone,
@@ -29,7 +29,7 @@ from pcsx.pe.model import (
     Role,
     WorkingSet,
 )
-from pcsx.pe.report import (
+from pcsx.pe.output.report import (
     health_of,
     instance_counts,
     is_active,
@@ -39,8 +39,8 @@ from pcsx.pe.report import (
     shown_name,
     shown_role,
 )
-from pcsx.pe.status_reading import read_for_status
-from pcsx.pe.unobserved import unknown_on, unobserved_nodes
+from pcsx.pe.output.status_reading import read_for_status
+from pcsx.pe.output.unobserved import unknown_on, unobserved_nodes
 from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.verdict import assess_readiness
 from pcsx.status.agent_health import add_health

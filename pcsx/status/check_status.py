@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 
-from pcsx.cib.checks import (
+from pcsx.cib.resources.health_checks import (
     CHECKER,
     CHECKER_CLONE,
     FAILS,
@@ -16,7 +16,7 @@ from pcsx.cib.checks import (
 )
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
-from pcsx.pe.checks import instances_on
+from pcsx.pe.health.checks import instances_on
 from pcsx.pe.model import WorkingSet
 from pcsx.status.model import StatusCheck
 

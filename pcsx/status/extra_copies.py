@@ -14,13 +14,13 @@ from pcsx.cib.document import Cib
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
 from pcsx.pe.assign.initial_scores import prepare_scores
-from pcsx.pe.checks import is_checker
+from pcsx.pe.health.checks import is_checker
 from pcsx.pe.model import Role
+from pcsx.pe.probing.reprobe_scopes import SEARCH
+from pcsx.pe.probing.reprobes import ProbeTarget, probe_actions, probe_targets
 from pcsx.pe.read.working_set import read_constraints, working_set
 from pcsx.pe.recursion import deep_recursion
-from pcsx.pe.reprobe_scopes import SEARCH
-from pcsx.pe.reprobes import ProbeTarget, probe_actions, probe_targets
-from pcsx.pe.transition import GraphAction
+from pcsx.pe.transitions.transition import GraphAction
 from pcsx.status.model import ExtraCopy, Status, StatusPrimitive, leaves
 
 SKIPPED: Final = "copies"

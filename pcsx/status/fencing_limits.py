@@ -1,16 +1,21 @@
-"""What keeps the cluster from fencing (see `pe/fence_limits.py`), as the status shows it."""
+"""What keeps the cluster from fencing (`pe/recovery/fence_limits.py`), as the status shows it."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
 from pcsx.cib.document import Cib
-from pcsx.cib.status import WATCHDOG_ONLY
-from pcsx.cib.unsupported_agents import reader_reports, sbd_devices, unusable_devices
+from pcsx.cib.state.status import WATCHDOG_ONLY
+from pcsx.cib.validation.unsupported_agents import reader_reports, sbd_devices, unusable_devices
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
-from pcsx.pe.fence_limits import fencing_failures, kept_off_causes, kept_out_advice, reason_to_spare
 from pcsx.pe.model import Primitive, WorkingSet
+from pcsx.pe.recovery.fence_limits import (
+    fencing_failures,
+    kept_off_causes,
+    kept_out_advice,
+    reason_to_spare,
+)
 from pcsx.status.model import FenceLimits, Status, leaves
 
 

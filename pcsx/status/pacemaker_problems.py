@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.cib.of_pacemaker import NO_STATUS
+from pcsx.cib.pacemaker.of_pacemaker import NO_STATUS
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
 from pcsx.pe.model import WorkingSet
@@ -23,7 +23,7 @@ def find_ignored_resources(work: WorkingSet) -> dict[str, str]:
     ids -= {rsc.base_id for top in work.resources if not top.removed for rsc in top.primitives()}
     if not ids:
         return {}
-    from pcsx.cib.change_check import check_cib  # slow, and rarely needed
+    from pcsx.cib.validation.change_check import check_cib  # slow, and rarely needed
 
     return {f.subject: f.text for f in check_cib(cib) if f.subject in ids and f.severity == "error"}
 

@@ -11,9 +11,9 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from pcsx.cib.edit.properties import properties
+from pcsx.pe.health.replicas import progress_of, replica_state
 from pcsx.pe.model import Primitive, WorkingSet
 from pcsx.pe.read.parameters import params_of
-from pcsx.pe.replicas import progress_of, replica_state
 from pcsx.status.model import PromotionWait
 from pcsx.values import parse_bool
 

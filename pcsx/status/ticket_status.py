@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pcsx.cib.document import Cib
-from pcsx.cib.required_stops import bound_to_ticket
-from pcsx.cib.tickets import EXPIRES, has_expired, moment, plain_values
+from pcsx.cib.resources.required_stops import bound_to_ticket
+from pcsx.cib.state.tickets import EXPIRES, has_expired, moment, plain_values
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
 from pcsx.pe.model import Primitive, Role, WorkingSet

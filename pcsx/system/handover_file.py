@@ -1,4 +1,4 @@
-"""The file in the run directory that passes `cib/saved_attributes.py` to the daemon's next run.
+"""The file in the run directory that passes saved attributes to the daemon's next run.
 
 Its first line identifies the boot of the machine, because a run directory can be on a disk. Only
 its owner can read it, because access lists may hide attributes.

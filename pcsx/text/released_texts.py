@@ -82,7 +82,7 @@ class ExitFact(Enum):
     """A fact for the scheduler that a node puts in the exit reason of an operation record."""
 
     UNPROBED = "unprobed"
-    """The pending probe is a placeholder for a resource that may be running (`pe/unknown.py`)."""
+    """The pending probe stands for a resource that may be running (`pe/probing/unknown.py`)."""
     MAY_BE_PROMOTED = "may-be-promoted"
     """The instance has failed to stop, and has not been seen demoted since."""
 

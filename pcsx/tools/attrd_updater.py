@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.transient import AttributeChange, Delay, FlushAttributes, Update, apply_increment
+from pcsx.cib.state.transient import (
+    AttributeChange,
+    Delay,
+    FlushAttributes,
+    Update,
+    apply_increment,
+)
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.exits import NO_SUCH, ToolError
 from pcsx.tools.markup import element, joined

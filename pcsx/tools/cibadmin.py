@@ -6,16 +6,13 @@ from collections.abc import Mapping
 from typing import Final
 
 from pcsx.change.rules.guest_images import changed_definitions, check_images
-from pcsx.cib import kept_records, running_state
-from pcsx.cib.access import readable
-from pcsx.cib.attributes import found_by
-from pcsx.cib.authors import is_agent
-from pcsx.cib.change_check import check_change
-from pcsx.cib.change_rights import forbidden_places
+from pcsx.cib.changes import kept_records, running_state
+from pcsx.cib.changes.authors import is_agent
+from pcsx.cib.changes.patch import diff
 from pcsx.cib.document import Cib
-from pcsx.cib.drbd_fences import changes_only_fences
 from pcsx.cib.edit.tree import Element
-from pcsx.cib.element_edits import (
+from pcsx.cib.new_cluster import FEATURE_SET, FORMER_INFRASTRUCTURE, INFRASTRUCTURE, SCHEMA
+from pcsx.cib.pacemaker.element_edits import (
     EDITS,
     EditFailure,
     ElementEditError,
@@ -25,10 +22,13 @@ from pcsx.cib.element_edits import (
     path_of,
     without_children,
 )
-from pcsx.cib.new_cluster import FEATURE_SET, FORMER_INFRASTRUCTURE, INFRASTRUCTURE, SCHEMA
-from pcsx.cib.pacemaker_digest import digest_of
-from pcsx.cib.patch import diff
-from pcsx.cib.subject import Subject
+from pcsx.cib.pacemaker.pacemaker_digest import digest_of
+from pcsx.cib.properties.attributes import found_by
+from pcsx.cib.resources.drbd_fences import changes_only_fences
+from pcsx.cib.security.access import readable
+from pcsx.cib.security.change_rights import forbidden_places
+from pcsx.cib.security.subject import Subject
+from pcsx.cib.validation.change_check import check_change
 from pcsx.errors import NotAuthorised, Refused, Severity
 from pcsx.tools.arguments import Arguments
 from pcsx.tools.call import Program, ToolCall

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.exits import ERROR
 from pcsx.tools.port import ToolFacts, ToolResult, shown

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.cib.attributes import (
+from pcsx.cib.document import Cib
+from pcsx.cib.new_cluster import FORMER_INFRASTRUCTURE, INFRASTRUCTURE
+from pcsx.cib.properties.attributes import (
     DEFAULTS,
     is_unique_instance,
     pair_with_id,
@@ -16,9 +18,7 @@ from pcsx.cib.attributes import (
     with_property,
     with_remote_node,
 )
-from pcsx.cib.document import Cib
-from pcsx.cib.new_cluster import FORMER_INFRASTRUCTURE, INFRASTRUCTURE
-from pcsx.cib.transient import Update, apply_increment
+from pcsx.cib.state.transient import Update, apply_increment
 from pcsx.tools.arguments import Arguments
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.exits import FAILED_TEXT, NO_SUCH, NO_SUCH_TEXT, UNSUPPORTED, ToolError

@@ -5,7 +5,13 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.cib.pacemaker_diff import apply_difference, difference, plain_tree, read_element, text_of
+from pcsx.cib.pacemaker.pacemaker_diff import (
+    apply_difference,
+    difference,
+    plain_tree,
+    read_element,
+    text_of,
+)
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.exits import ERROR, ToolError
 from pcsx.tools.port import ToolResult

@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import reduce
 from typing import Final
 
-from pcsx.cib.attributes import has_resource
-from pcsx.cib.transient import Update
+from pcsx.cib.properties.attributes import has_resource
+from pcsx.cib.state.transient import Update
 from pcsx.protocol import Cleanup
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.exits import UNSUPPORTED, ToolError

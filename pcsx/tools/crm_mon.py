@@ -7,7 +7,7 @@ from html import escape
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.pe.report import instance_counts
+from pcsx.pe.output.report import instance_counts
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import masked
 from pcsx.tools.call import Program, ToolCall

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.attributes import permanent_attributes
+from pcsx.cib.properties.attributes import permanent_attributes
 from pcsx.tools.arguments import Arguments
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.crm_attribute import OPTIONS, crm_attribute

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.cib.attributes import found_by
-from pcsx.cib.tickets import (
+from pcsx.cib.properties.attributes import found_by
+from pcsx.cib.state.tickets import (
     GRANTED,
     LAST_GRANTED,
     STANDBY,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.change_check import check_cib
 from pcsx.cib.document import Cib
-from pcsx.cib.ignored_settings import ignored_settings
+from pcsx.cib.validation.change_check import check_cib
+from pcsx.cib.validation.ignored_settings import ignored_settings
 from pcsx.errors import Refused, Severity
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.cib.remote import NodeKind, implied_nodes
+from pcsx.cib.nodes.remote import NodeKind, implied_nodes
 from pcsx.protocol import Diary, WaitIdle
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.exits import TIMED_OUT, ToolError

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
-from pcsx.cib.fence_reach import SEPARATORS
+from pcsx.cib.nodes.fence_reach import SEPARATORS
 from pcsx.pe.read.parameters import params_of
 from pcsx.protocol import RunAgent
 from pcsx.tools.call import ToolCall

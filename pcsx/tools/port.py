@@ -12,8 +12,8 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Protocol
 
 from pcsx.cib.document import Cib
-from pcsx.cib.status import SET
-from pcsx.cib.transient import PRIVATE, AttributeChange
+from pcsx.cib.state.status import SET
+from pcsx.cib.state.transient import PRIVATE, AttributeChange
 from pcsx.common.lean import dataclass
 from pcsx.tools.exits import OK
 from pcsx.tools.markup import text_of

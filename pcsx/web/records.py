@@ -10,8 +10,8 @@ from dataclasses import field, replace
 from datetime import datetime
 from typing import Final
 
+from pcsx.cib.changes.replica import Change
 from pcsx.cib.document import Cib
-from pcsx.cib.replica import Change
 from pcsx.client import Client
 from pcsx.common.history_model import EventJson, HistoryPage
 from pcsx.common.lean import dataclass

@@ -11,8 +11,8 @@ from datetime import datetime
 from itertools import groupby
 from typing import Final, NotRequired, TypedDict
 
-from pcsx.cib.history import ChangeHistory, Record
-from pcsx.cib.replica import Change
+from pcsx.cib.changes.history import ChangeHistory, Record
+from pcsx.cib.changes.replica import Change
 from pcsx.common.history_model import EventJson, EventKind, EventTask
 from pcsx.replies import TransitionSummary
 from pcsx.status.model import FencingCase

@@ -11,10 +11,10 @@ import time
 from collections.abc import Callable
 
 from pcsx import cli
-from pcsx.cib.check import check
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
 from pcsx.cib.schema import check_shape
+from pcsx.cib.validation.configuration import check
 from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.completion.complete import LineAdviser
 from pcsx.shell.completion.facts import CompletionFacts

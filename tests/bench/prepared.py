@@ -23,13 +23,7 @@ from typing import Any
 
 from pcsx.cib import Cib
 from pcsx.cib.objects import Document
-from pcsx.cib.status import (
-    NodeStateRecord,
-    OperationRecord,
-    ResourceHistory,
-    Situation,
-    bare,
-)
+from pcsx.cib.state.status import NodeStateRecord, OperationRecord, ResourceHistory, Situation, bare
 from pcsx.daemon.effects import PlanTransition, PrepareLoss
 from pcsx.daemon.io.planner import Planner
 from pcsx.daemon.io.worker import SLOW_PLAN_S, WorkerProcess

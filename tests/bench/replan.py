@@ -31,7 +31,7 @@ from tabulate import tabulate
 
 from pcsx.cib import Cib
 from pcsx.cib.objects import Document, NodeState
-from pcsx.cib.status import Situation, bare
+from pcsx.cib.state.status import Situation, bare
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.effects import PlanTransition
 from pcsx.daemon.io.frame_socket import FrameSocket, pair
@@ -41,7 +41,7 @@ from pcsx.daemon.io.worker import WorkerProcess
 from pcsx.daemon.state.cluster_state import HISTORIES_PER_TURN
 from pcsx.daemon.state.node_states import NodeHistory, NodeStatusTable, NodeTable
 from pcsx.daemon.state.records import OpRecord
-from pcsx.pe.run import TransitionRun
+from pcsx.pe.transitions.run import TransitionRun
 from pcsx.ring.transport.frames import AskStats, Boot, ConfigureHeart, HeartStats, Pulse
 from pcsx.status.build import state_of
 from pcsx.values import NodeName

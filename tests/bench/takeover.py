@@ -12,9 +12,9 @@ import time
 
 from tabulate import tabulate
 
+from pcsx.cib.changes.replica import Replica
 from pcsx.cib.new_cluster import first_document
-from pcsx.cib.replica import Replica
-from pcsx.cib.stop_time import stop_rules_of
+from pcsx.cib.resources.stop_time import stop_rules_of
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.effects import PlanTransition
@@ -26,7 +26,7 @@ from pcsx.daemon.state.messages import NodeStatus, Orders
 from pcsx.daemon.state.records import OpRecord
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.pe import GraphAction, Transition
-from pcsx.pe.transition import ActionKind
+from pcsx.pe.transitions.transition import ActionKind
 from pcsx.ring.port import Quorum, View, ViewId, ViewMember
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.values import Now, Tick

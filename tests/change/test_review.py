@@ -11,7 +11,7 @@ from pcsx.change.review import review_change
 from pcsx.change.rules.hazards import hazards
 from pcsx.change.rules.parameters import address_findings
 from pcsx.cib.document import Cib
-from pcsx.cib.left_alone import left_alone, nodes_left_alone
+from pcsx.cib.resources.left_alone import left_alone, nodes_left_alone
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import Changes
 from pcsx.shell.change.facts import pending_change

@@ -11,12 +11,12 @@ from types import SimpleNamespace
 import pytest
 from lxml import etree
 
+from pcsx.cib.changes.replica import Change, Replica, propose
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read as cib_read
 from pcsx.cib.editable import seal, unseal
-from pcsx.cib.leader_checks import CHECKS
-from pcsx.cib.replica import Change, Replica, propose
-from pcsx.cib.status import bare
+from pcsx.cib.state.status import bare
+from pcsx.cib.validation.leader_checks import CHECKS
 from pcsx.errors import Finding, Refused, Severity
 from pcsx.pe.digests import digest_of
 from pcsx.protocol import GetStatus, RingStatus

@@ -15,7 +15,7 @@ import pytest
 from pcsx.checker import attempts
 from pcsx.checker.attempts import attempt_of
 from pcsx.checker.verdict import CheckVerdict
-from pcsx.cib.checks import KINDS, parse
+from pcsx.cib.resources.health_checks import KINDS, parse
 from pcsx.errors import Refused
 from tests.waiting import until
 

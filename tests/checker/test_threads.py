@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from pcsx.checker import main
-from pcsx.cib.checks import FAILS, HOLDS, PASSED_PREFIX, configured, parse
+from pcsx.cib.resources.health_checks import FAILS, HOLDS, PASSED_PREFIX, configured, parse
 from pcsx.protocol import FailResource
 from tests.shell.procedures.test_plans import pairs, primitive, running
 from tests.waiting import until

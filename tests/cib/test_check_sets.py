@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.check import check
 from pcsx.cib.document import Cib
+from pcsx.cib.validation.configuration import check
 from tests.pe.small import cluster, pairs
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from pcsx.cib import Cib
-from pcsx.cib.status import (
+from pcsx.cib.state.status import (
     HistoryCache,
     NodeStateRecord,
     OperationRecord,

@@ -20,8 +20,8 @@ from typing import Final
 from lxml import etree
 
 from pcsx.cib.document import Cib
-from pcsx.pe.emit import graph_xml
-from pcsx.pe.transcript import ReplayPlan, play
+from pcsx.pe.output.emit import graph_xml
+from pcsx.pe.output.transcript import ReplayPlan, play
 from tests.pe import compare
 from tests.pe.grade import GRADES, moment_for
 

@@ -21,8 +21,8 @@ from random import Random
 from lxml import etree
 
 from pcsx.cib import Cib
-from pcsx.cib.check import check
 from pcsx.cib.schema import check_shape
+from pcsx.cib.validation.configuration import check
 from pcsx.errors import Severity
 
 THEIRS = Path("/usr/share/pacemaker/pacemaker-3.9.rng")

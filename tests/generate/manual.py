@@ -13,8 +13,8 @@ from collections.abc import Iterable, Iterator, Mapping
 import click
 
 from pcsx import __version__
-from pcsx.cib.options import CLUSTER, FENCING, META, OPERATION, QUORUM
-from pcsx.cib.options import Option as CibOption
+from pcsx.cib.properties.options import CLUSTER, FENCING, META, OPERATION, QUORUM
+from pcsx.cib.properties.options import Option as CibOption
 from pcsx.errors import ErrorJson, FindingJson
 from pcsx.shell.core.envelope_model import Envelope
 from pcsx.shell.core.words import GLOBAL

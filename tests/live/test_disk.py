@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from pcsx.cib import Cib
-from pcsx.cib.patch import diff
+from pcsx.cib.changes.patch import diff
 from pcsx.client import Client
 from pcsx.errors import PcsxError
 from pcsx.protocol import Commit, GetCib

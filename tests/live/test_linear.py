@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 
 from pcsx.cib import Cib
-from pcsx.cib.attributes import property_of
-from pcsx.cib.patch import diff
+from pcsx.cib.changes.patch import diff
+from pcsx.cib.properties.attributes import property_of
 from pcsx.client import Client
 from pcsx.errors import PcsxError
 from pcsx.protocol import Commit, GetCib

@@ -26,8 +26,8 @@ from typing import Any, Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import moment_of
-from pcsx.pe.emit import graph_xml
-from pcsx.pe.transcript import ReplayPlan, ReplayResult, play
+from pcsx.pe.output.emit import graph_xml
+from pcsx.pe.output.transcript import ReplayPlan, ReplayResult, play
 from tests.outside import SCHEDULER_CASES
 from tests.pe import compare
 from tests.recorded import RECORDED

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from lxml import etree
 
-from pcsx.cib.removals import removal_of
-from pcsx.pe.replan import Replanner
+from pcsx.cib.resources.removals import removal_of
+from pcsx.pe.incremental.replan import Replanner
 from pcsx.pe.schedule import schedule
-from pcsx.pe.transition import FENCING
-from pcsx.pe.whatif import with_removal
+from pcsx.pe.simulation.whatif import with_removal
+from pcsx.pe.transitions.transition import FENCING
 from tests.pe.small import (
     NOON,
     clone,

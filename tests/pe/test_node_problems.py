@@ -2,7 +2,7 @@
 
 import pytest
 
-from pcsx.cib.status import LOST
+from pcsx.cib.state.status import LOST
 from pcsx.status.build import status_object
 from tests.pe.small import NOON, cluster, started, stopped
 

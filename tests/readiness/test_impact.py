@@ -9,12 +9,12 @@ import pytest
 from pcsx.change.impact.findings import FindingRules, impact_findings
 from pcsx.change.impact.planner import ImpactPlanner, NodeFaults, PlannedOperation
 from pcsx.change.impact.rehearsal import StartFault
-from pcsx.cib.change_reach import may_affect_services
+from pcsx.cib.changes.change_reach import may_affect_services
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, resources
 from pcsx.errors import Severity
-from pcsx.pe.injections import InjectedEvents
-from pcsx.pe.whatif import inject_events
+from pcsx.pe.simulation.injections import InjectedEvents
+from pcsx.pe.simulation.whatif import inject_events
 from pcsx.readiness.machine.agents import _check_file_system
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.shell.preview.placement import settled

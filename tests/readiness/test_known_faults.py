@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.status import WILL_FAIL
-from pcsx.pe.injections import InjectedEvents
-from pcsx.pe.whatif import inject_events
+from pcsx.cib.state.status import WILL_FAIL
+from pcsx.pe.simulation.injections import InjectedEvents
+from pcsx.pe.simulation.whatif import inject_events
 from pcsx.readiness.known_faults import update_known_faults
 from pcsx.readiness.reports import empty_report
 from pcsx.shell.preview.change import plan

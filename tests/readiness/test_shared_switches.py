@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.fencing import Device, DeviceLevel, Devices
+from pcsx.cib.nodes.fencing import Device, DeviceLevel, Devices
 from pcsx.readiness.shared_switches import find_shared_switches
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from pcsx.cib.checks import parse
 from pcsx.cib.edit.procedures import failed_moves, with_move_results
+from pcsx.cib.resources.health_checks import parse
 from pcsx.readiness.assessment import Assessment, Grade
 from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.forecast import forecast

@@ -13,7 +13,7 @@ import click
 import pytest
 
 from pcsx import cli
-from pcsx.pe.transition import Transition
+from pcsx.pe.transitions.transition import Transition
 from tests.released.offer import client_calls, codes, errors, options_of, requests
 
 FILES = sorted(Path(__file__).parent.glob("*.txt"))

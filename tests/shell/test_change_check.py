@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.cib.change_check import check_change
+from pcsx.cib.changes.replica import Replica, propose
 from pcsx.cib.document import Cib
-from pcsx.cib.leader_checks import CHECKS
-from pcsx.cib.members import members_of
-from pcsx.cib.replica import Replica, propose
+from pcsx.cib.nodes.members import members_of
+from pcsx.cib.validation.change_check import check_change
+from pcsx.cib.validation.leader_checks import CHECKS
 from pcsx.errors import Refused
 from pcsx.protocol import GetStatus, Request
 from pcsx.shell.core.run import Run

@@ -9,10 +9,10 @@ import pytest
 
 from pcsx.change.facts import PendingChange
 from pcsx.change.rules.guests import check_guests
-from pcsx.cib.checks import configured, from_words
 from pcsx.cib.edit import checks, resources
+from pcsx.cib.resources.health_checks import configured, from_words
 from pcsx.cib.sections import section_bytes
-from pcsx.pe.checks import HOLD_PREFIX, steady_since
+from pcsx.pe.health.checks import HOLD_PREFIX, steady_since
 from pcsx.pe.read.working_set import working_set
 from pcsx.tools.call import ToolCall, answer
 from pcsx.tools.exits import OK, UNSAFE

@@ -1,7 +1,7 @@
 """A file that replaces the configuration ends no maintenance unless it says so."""
 
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.edit import nodes
+from pcsx.cib.properties.cluster_options import cluster_options
 from tests.shell.validation.support import live
 from tests.shell.validation.test_every_way_in import store
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.cib.upgrade import NEWEST
+from pcsx.cib.pacemaker.upgrade import NEWEST
 from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]

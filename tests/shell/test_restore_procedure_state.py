@@ -2,7 +2,7 @@
 
 import pytest
 
-from pcsx.cib import running_state
+from pcsx.cib.changes import running_state
 from pcsx.cib.edit import nodes, procedures
 from pcsx.cib.edit.procedures import RUNNING, Turn
 from tests.pe.small import cluster, primitive

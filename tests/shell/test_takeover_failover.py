@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.takeover import take_over
+from pcsx.cib.pacemaker.takeover import take_over
 from pcsx.errors import Severity
 from pcsx.shell.takeover.compare import with_maintenance
 from pcsx.shell.takeover.failover import check_failover

@@ -7,11 +7,12 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.cib import running_state, takeover
+from pcsx.cib.changes import running_state
+from pcsx.cib.changes.running_state import NodeValue, RunningState
 from pcsx.cib.document import Cib
-from pcsx.cib.handover import for_pacemaker
-from pcsx.cib.members import members_of
-from pcsx.cib.running_state import NodeValue, RunningState
+from pcsx.cib.nodes.members import members_of
+from pcsx.cib.pacemaker import takeover
+from pcsx.cib.pacemaker.handover import for_pacemaker
 from pcsx.errors import Failed, Severity
 from pcsx.shell.core.run import Run
 from pcsx.shell.takeover import carry, compare, export, pacemaker, preflight

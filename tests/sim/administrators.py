@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from lxml import etree
 
-from pcsx.cib.patch import diff
+from pcsx.cib.changes.patch import diff
 from pcsx.daemon import events
 from pcsx.protocol import (
     Cleanup,

@@ -22,9 +22,9 @@ from lxml import etree
 from pcsx.agents import Host
 from pcsx.agents.types import Exit, Invocation
 from pcsx.cib import Cib
+from pcsx.cib.changes.patch import diff
+from pcsx.cib.changes.replica import Replica
 from pcsx.cib.new_cluster import first_document
-from pcsx.cib.patch import diff
-from pcsx.cib.replica import Replica
 from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch
 from pcsx.common.group_wire import pack_reply, read_reply
 from pcsx.daemon import effects as out
@@ -38,11 +38,11 @@ from pcsx.daemon.remote.credentials import RemoteCredentials
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError
-from pcsx.pe.brief import brief
+from pcsx.pe.explain.brief import brief
+from pcsx.pe.probing.reprobes import unmanaged_scopes
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.reprobes import unmanaged_scopes
 from pcsx.pe.schedule import decide
-from pcsx.pe.trial import try_plan
+from pcsx.pe.simulation.trial import try_plan
 from pcsx.protocol import HEADER, GroupSend
 from pcsx.readiness.partial_forecast import update_forecast
 from pcsx.readiness.reports import empty_report

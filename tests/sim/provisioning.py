@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from lxml import etree
 
-from pcsx.cib.patch import diff
+from pcsx.cib.changes.patch import diff
 from pcsx.protocol import Commit, RemoteAdd, WitnessAdd
 from tests.sim.machine import Machine
 from tests.sim.witness import SimulatedWitness

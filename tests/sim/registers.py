@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pcsx.cib.attributes import property_of
+from pcsx.cib.properties.attributes import property_of
 from tests.sim.cluster import set_property
 from tests.sim.linear import Change, Operation, Read, Value, first_impossible
 

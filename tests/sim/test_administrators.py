@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pcsx.cib.members import members_of
+from pcsx.cib.nodes.members import members_of
 from pcsx.protocol import ClusterJoin, ClusterToken, NodeRemove, NodeStop, QuorumUpdate
 from pcsx.ring.log import reconfiguration
 from pcsx.ring.log.elections import Elections

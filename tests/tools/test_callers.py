@@ -10,7 +10,7 @@ import pytest
 from lxml import etree
 
 from pcsx.cib import Cib
-from pcsx.cib.transient import Update
+from pcsx.cib.state.transient import Update
 from pcsx.protocol import Fence, TicketSet, Tool
 from pcsx.tools.local.files import facts_of
 from tests.pe import small

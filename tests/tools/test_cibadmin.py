@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib.document import Cib
-from pcsx.cib.pacemaker_diff import difference
+from pcsx.cib.pacemaker.pacemaker_diff import difference
 from pcsx.tools.port import ToolFacts
 from tests.tools.support import answer
 

@@ -14,9 +14,14 @@ from hypothesis import strategies as st
 from lxml import etree
 
 from pcsx.cib import Cib
-from pcsx.cib.attributes import is_promotable, permanent_attributes, property_of, with_property
-from pcsx.cib.status import SET
-from pcsx.cib.transient import PRIVATE, Delay, FlushAttributes, Update
+from pcsx.cib.properties.attributes import (
+    is_promotable,
+    permanent_attributes,
+    property_of,
+    with_property,
+)
+from pcsx.cib.state.status import SET
+from pcsx.cib.state.transient import PRIVATE, Delay, FlushAttributes, Update
 from pcsx.protocol import Cleanup, ConfirmFence, FailResource, Fence, ForgetFences
 from pcsx.tools.port import NodeFacts, Running, ToolFacts, ToolResult
 from pcsx.tools.table import IN_THE_DAEMON as TOOLS

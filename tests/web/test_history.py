@@ -2,8 +2,8 @@
 
 import pytest
 
+from pcsx.cib.changes.replica import Change
 from pcsx.cib.document import Version
-from pcsx.cib.replica import Change
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import Changes, FenceHistory
 from pcsx.web.incidents import incidents_in, incidents_json

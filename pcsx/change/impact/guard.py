@@ -12,8 +12,8 @@ from pcsx.change.impact.rehearsal import Place, StartFault
 from pcsx.change.intent import Intent
 from pcsx.change.policy import as_warning
 from pcsx.change.rules.deletions import likely_renames
-from pcsx.cib.access import HIDDEN_DIGEST
-from pcsx.cib.change_reach import pending_after_maintenance
+from pcsx.cib.changes.change_reach import pending_after_maintenance
+from pcsx.cib.security.access import HIDDEN_DIGEST
 from pcsx.errors import Finding, PcsxError, Severity
 
 _IS_PARTIAL: Final = f"not(status/node_state) or status//@op-digest='{HIDDEN_DIGEST}'"

@@ -29,19 +29,19 @@ from pcsx.change.impact.rehearsal import (
     serving_nodes,
 )
 from pcsx.change.impact.unmanaged_dependents import BrokenOrder, broken_orders
-from pcsx.cib.checks import FAILS, HOLDS, RESULT_PREFIX
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
-from pcsx.cib.status import KEPT_OFF
-from pcsx.cib.stop_order import stop_orders
+from pcsx.cib.resources.health_checks import FAILS, HOLDS, RESULT_PREFIX
+from pcsx.cib.resources.stop_order import stop_orders
+from pcsx.cib.state.status import KEPT_OFF
 from pcsx.common.health import ReplicaState
 from pcsx.common.lean import dataclass
-from pcsx.pe.injections import InjectedEvents
+from pcsx.pe.explain.reasons import Why
+from pcsx.pe.explain.why import Explainer, health_attributes
+from pcsx.pe.health.replicas import replica_state
 from pcsx.pe.model import Clone, Primitive, Role
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.reasons import Why
-from pcsx.pe.replicas import replica_state
-from pcsx.pe.why import Explainer, health_attributes
+from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.readiness.causes import find_cause
 from pcsx.readiness.forecast import requires_failover
 from pcsx.readiness.replicas import can_take_over, count_needed, find_uncounted

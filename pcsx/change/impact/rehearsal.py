@@ -12,17 +12,17 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
-from pcsx.cib.removals import removal_of
+from pcsx.cib.resources.removals import removal_of
 from pcsx.cib.sections import with_configuration
-from pcsx.pe.checks import is_checker
-from pcsx.pe.injections import InjectedEvents
+from pcsx.pe.health.checks import is_checker
 from pcsx.pe.model import Bundle, Primitive, Role, WorkingSet
+from pcsx.pe.probing.reprobe_scopes import DUE
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.reprobe_scopes import DUE
 from pcsx.pe.schedule import decide
-from pcsx.pe.simulate import carry_out
-from pcsx.pe.transition import MOVES, GraphAction
-from pcsx.pe.whatif import inject_events, with_removal
+from pcsx.pe.simulation.injections import InjectedEvents
+from pcsx.pe.simulation.simulate import carry_out
+from pcsx.pe.simulation.whatif import inject_events, with_removal
+from pcsx.pe.transitions.transition import MOVES, GraphAction
 from pcsx.readiness.connectivity import with_connectivity
 from pcsx.readiness.known_faults import without_outdated_faults
 

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from pcsx.change.impact.rehearsal import Place, ServicePart, service_parts
-from pcsx.cib.stop_order import StopOrder
+from pcsx.cib.resources.stop_order import StopOrder
 from pcsx.pe.model import Node, Primitive, Role, WorkingSet
 
 

@@ -13,12 +13,12 @@ from typing import Final, NamedTuple
 from pcsx.change.impact.planner import ImpactPlanner, NodeFaults, PlannedOperation
 from pcsx.change.impact.rehearsal import Rehearsal, ServicePart, service_parts, serving_nodes
 from pcsx.cib.document import Cib
-from pcsx.cib.start_failures import START_FAILURES
-from pcsx.pe.dependencies import dependency_relations, transitive_dependencies
+from pcsx.cib.state.start_failures import START_FAILURES
+from pcsx.pe.constraints.dependencies import dependency_relations, transitive_dependencies
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
-from pcsx.pe.transition import ActionKind
+from pcsx.pe.transitions.transition import ActionKind
 
 _TASKS: Final = ("start", "stop", "promote", "demote", "migrate_to")
 

@@ -9,7 +9,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agents_everywhere, node_names
 from pcsx.cib.edit.tree import Element
 from pcsx.cib.elements import CONSTRAINTS
-from pcsx.cib.remote import implied_nodes
+from pcsx.cib.nodes.remote import implied_nodes
 from pcsx.errors import Finding, did_you_mean
 from pcsx.values import parse_role
 

@@ -6,13 +6,13 @@ from collections.abc import Hashable, Iterator, Set
 from typing import TYPE_CHECKING
 
 from pcsx.change.facts import PendingChange, active_instances
-from pcsx.cib.agents import VIRTUAL_DOMAIN, VM_AGENT
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
-from pcsx.cib.drbd_fences import fences_of, with_fences_of
 from pcsx.cib.edit import read
-from pcsx.cib.left_alone import left_alone
-from pcsx.cib.remote import NodeKind, implied_nodes
+from pcsx.cib.nodes.remote import NodeKind, implied_nodes
+from pcsx.cib.properties.cluster_options import cluster_options
+from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
+from pcsx.cib.resources.drbd_fences import fences_of, with_fences_of
+from pcsx.cib.resources.left_alone import left_alone
 from pcsx.errors import Finding
 from pcsx.text.listing import listed
 
@@ -48,7 +48,7 @@ def check_deletions(change: PendingChange) -> Iterator[Finding]:
 
 def likely_renames(base: Cib, new: Cib) -> dict[str, str]:
     """Return the likely new name of each removed resource: an added one with the same agent."""
-    from pcsx.cib.removals import removal_of
+    from pcsx.cib.resources.removals import removal_of
 
     removal = removal_of(base, new)
     by_agent = {read.agent_of(new, id): id for id in removal.added}
@@ -70,7 +70,7 @@ def _duplicated_services(change: PendingChange) -> Iterator[Finding]:
     new = change.new
     if not base.holds("status") or cluster_options(new).stop_removed_resources:
         return
-    from pcsx.cib.named_services import find_replacements, service_ids
+    from pcsx.cib.resources.named_services import find_replacements, service_ids
 
     configured = service_ids(new)
     if not (added := configured - service_ids(base)):
@@ -104,7 +104,7 @@ def _lifted_fences(base: Cib, new: Cib) -> Iterator[Finding]:
 
 def _lost_records(base: Cib, renamed: dict[str, str]) -> Iterator[Finding]:
     """Yield an error for each renamed resource whose agent keeps records under the old name."""
-    from pcsx.cib.running_state import records_of
+    from pcsx.cib.changes.running_state import records_of
 
     owners = {record.owner for record in records_of(base).values()} if renamed else set()
     for id in sorted(owners & renamed.keys()):

@@ -13,7 +13,7 @@ def check_declarations(change: PendingChange) -> Iterator[Finding]:
     """Yield findings for the resources that are newly declared as duplicable, but cannot be."""
     if change.new.tree.find("configuration//nvpair[@name='requires']") is None:
         return
-    from pcsx.cib.duplicable import read_declarations  # slow to load and rarely needed
+    from pcsx.cib.resources.duplicable import read_declarations  # slow to load and rarely needed
 
     before = read_declarations(change.base)
     after = read_declarations(change.new)

@@ -9,18 +9,18 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pcsx.change.facts import PendingChange
-from pcsx.cib.agents import agents_of
-from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import node_names
-from pcsx.cib.members import members_of
-from pcsx.cib.remote import implied_nodes
+from pcsx.cib.nodes.members import members_of
+from pcsx.cib.nodes.remote import implied_nodes
+from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
+from pcsx.cib.resources.agents import agents_of
 from pcsx.common.fencing_hardware import ENABLE_COMMAND
 from pcsx.errors import Finding
 from pcsx.text.listing import listed
 
 if TYPE_CHECKING:
-    from pcsx.cib.fencing import Devices
+    from pcsx.cib.nodes.fencing import Devices
 
 
 def check_recovery(change: PendingChange) -> Iterator[Finding]:
@@ -28,7 +28,7 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
 
     This is no error, because scripts often enable fencing before they create a device.
     """
-    from pcsx.cib.fencing import devices_of
+    from pcsx.cib.nodes.fencing import devices_of
 
     base = change.base
     new = change.new
@@ -47,7 +47,7 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
     elif exposed := sorted(_unfenceable(after, nodes) - _unfenceable(before, nodes)):
         text = f"no device can fence {listed(exposed)}, so services will not fail over from there"
     elif before.enabled and not after.enabled and len(members_of(new)) == 2:
-        from pcsx.cib.duplicable import read_declarations
+        from pcsx.cib.resources.duplicable import read_declarations
 
         options = cluster_options(new)
         runs_alone = options.unsafe_two_node and options.no_quorum_policy is QuorumPolicy.IGNORE
@@ -62,7 +62,7 @@ def check_recovery(change: PendingChange) -> Iterator[Finding]:
 
 def check_watchdog_device(change: PendingChange) -> Iterator[Finding]:
     """Warn about a new `fence_watchdog` device, which only selects among armed watchdogs."""
-    from pcsx.cib.fencing import WATCHDOG_AGENT
+    from pcsx.cib.nodes.fencing import WATCHDOG_AGENT
 
     agent = ("stonith", "", WATCHDOG_AGENT)
     is_new = agent in agents_of(change.new) and agent not in agents_of(change.base)
@@ -105,7 +105,7 @@ def _lacks_devices(fencing: Devices) -> bool:
 
 
 def _unfenceable(fencing: Devices, nodes: list[str]) -> set[str]:
-    from pcsx.cib.fence_reach import static_names
+    from pcsx.cib.nodes.fence_reach import static_names
 
     # A device without a list of hosts may be able to fence any node.
     covered = {node for device in fencing.devices for node in static_names(device) or nodes}
@@ -132,7 +132,7 @@ def check_shared_switches(new: Cib, old: Cib | None = None) -> Iterator[Finding]
 def _shared_switches(cib: Cib) -> dict[frozenset[str], str]:
     if cib.tree.find("configuration/resources//*[@class='stonith']") is None:
         return {}
-    from pcsx.cib.fencing import devices_of
+    from pcsx.cib.nodes.fencing import devices_of
     from pcsx.readiness.shared_switches import find_shared_switches
 
     return find_shared_switches(devices_of(cib), {*node_names(cib), *implied_nodes(cib)})

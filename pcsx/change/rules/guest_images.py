@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from pcsx.cib.agents import VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
+from pcsx.cib.resources.agents import VM_AGENT
 from pcsx.errors import Finding
 
 

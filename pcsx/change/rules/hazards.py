@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
-from pcsx.cib.agents import ADDRESS_AGENTS
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import every_parameter, node_names
-from pcsx.cib.resource_structure import promotables
+from pcsx.cib.resources.agents import ADDRESS_AGENTS
+from pcsx.cib.resources.resource_structure import promotables
 from pcsx.common.applications import STOP_TIMEOUT
 from pcsx.errors import Finding
 from pcsx.values import parse_bool, parse_duration_ms
 
 if TYPE_CHECKING:
-    from pcsx.cib.fencing import Device
+    from pcsx.cib.nodes.fencing import Device
 
 _TIMEOUT_MIN_MS: Final = 1000
 _NON_FENCING_ACTIONS: Final = ("on", "monitor", "status", "list", "metadata")
@@ -75,7 +75,7 @@ def _short_timeouts(cib: Cib) -> Iterator[tuple[str, str]]:
 def _late_kills(cib: Cib) -> Iterator[tuple[str, str]]:
     path = "configuration/resources//primitive[@provider='pcsx'][@type='app']"
     for app in cib.tree.iterfind(path):
-        from pcsx.cib.stop_time import stop_rules_of
+        from pcsx.cib.resources.stop_time import stop_rules_of
 
         id = app.get("id", "")
         kill_after = every_parameter(cib, id).get("stop_timeout") or STOP_TIMEOUT
@@ -87,7 +87,7 @@ def _late_kills(cib: Cib) -> Iterator[tuple[str, str]]:
 def _fence_settings(cib: Cib) -> Iterator[tuple[str, str]]:
     if cib.tree.find("configuration/resources//primitive[@class='stonith']") is None:
         return
-    from pcsx.cib.fencing import devices_of
+    from pcsx.cib.nodes.fencing import devices_of
 
     for device in devices_of(cib).devices:
         yield from ((device.id, f"{device.id} {fault}") for fault in _device_faults(device))
@@ -124,7 +124,7 @@ def _rule_typos(cib: Cib) -> Iterator[tuple[str, str]]:
         return
     from difflib import get_close_matches  # slow to load and rarely needed
 
-    from pcsx.cib.remote import implied_nodes
+    from pcsx.cib.nodes.remote import implied_nodes
 
     nodes = {name.lower() for name in (*node_names(cib), *implied_nodes(cib))}
     for expression in expressions:

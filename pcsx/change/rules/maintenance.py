@@ -6,10 +6,10 @@ from collections.abc import Iterator
 
 from pcsx.change.facts import PendingChange, active_instances
 from pcsx.change.intent import Intent, Origin
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import kind_of
-from pcsx.cib.left_alone import left_alone, nodes_left_alone
+from pcsx.cib.properties.cluster_options import cluster_options
+from pcsx.cib.resources.left_alone import left_alone, nodes_left_alone
 from pcsx.common.beside_pacemaker import ADVICE, describe_conflict
 from pcsx.errors import Finding
 from pcsx.text.listing import listed

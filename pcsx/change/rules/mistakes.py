@@ -7,13 +7,13 @@ from collections.abc import Iterable, Iterator
 
 from pcsx.change.facts import PendingChange, active_instances
 from pcsx.change.rules.hazards import hazards
-from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import every_parameter, node_names
 from pcsx.cib.elements import RESOURCES
-from pcsx.cib.options import META
-from pcsx.cib.remote import implied_nodes
-from pcsx.cib.virtual_ips import virtual_ips
+from pcsx.cib.nodes.remote import implied_nodes
+from pcsx.cib.properties.options import META
+from pcsx.cib.resources.health_checks import configured
+from pcsx.cib.resources.virtual_ips import virtual_ips
 from pcsx.errors import Finding, added_findings
 from pcsx.text.listing import listed
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
-from pcsx.cib.options import CLUSTER
-from pcsx.cib.property_sets import BOOTSTRAP, Setting, key_of, settings_under
+from pcsx.cib.properties.cluster_options import cluster_options
+from pcsx.cib.properties.options import CLUSTER
+from pcsx.cib.properties.property_sets import BOOTSTRAP, Setting, key_of, settings_under
 from pcsx.common.fencing_hardware import ENABLE_COMMAND
 from pcsx.errors import Finding, did_you_mean
 

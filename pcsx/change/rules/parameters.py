@@ -8,7 +8,7 @@ from typing import Final
 
 from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName
-from pcsx.cib.agents import ADDRESS_AGENTS
+from pcsx.cib.resources.agents import ADDRESS_AGENTS
 from pcsx.errors import Finding, did_you_mean
 
 _ADDRESS_PARAMETERS: Final = (

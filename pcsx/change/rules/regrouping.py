@@ -8,7 +8,7 @@ from pcsx.change.facts import PendingChange
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.tree import Element
 from pcsx.cib.elements import CONSTRAINTS, RESOURCES
-from pcsx.cib.resource_structure import promotables
+from pcsx.cib.resources.resource_structure import promotables
 from pcsx.errors import Finding
 from pcsx.values import INFINITY, parse_score
 
@@ -31,7 +31,7 @@ def check_uncloned_databases(change: PendingChange) -> Iterator[Finding]:
     base = change.base
     new = change.new
     if uncloned := set(promotables(base.tree)) - set(promotables(new.tree)):
-        from pcsx.cib.running_state import records_of
+        from pcsx.cib.changes.running_state import records_of
 
         owners = {record.owner for record in records_of(base).values()}
         for id in sorted(uncloned & owners & _resources(new).keys()):

@@ -17,12 +17,12 @@ from pcsx.change.rules.parameters import (
     check_unique_parameters,
     is_systemd_target,
 )
-from pcsx.cib.checks import CHECKER_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import operations
 from pcsx.cib.edit.read import agents_everywhere, every_parameter
-from pcsx.cib.options import OPERATION
-from pcsx.cib.resource_structure import promotables
+from pcsx.cib.properties.options import OPERATION
+from pcsx.cib.resources.health_checks import CHECKER_AGENT
+from pcsx.cib.resources.resource_structure import promotables
 from pcsx.errors import Finding, did_you_mean
 
 _ALWAYS_VALID: Final = ("start", "stop", "monitor")

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from pcsx.change.facts import PendingChange
 from pcsx.change.intent import Origin
 from pcsx.change.rules.fence_devices import has_services
-from pcsx.cib.change_check import check_change
-from pcsx.cib.clone_checks import check_promotable_agents
 from pcsx.cib.document import Cib
-from pcsx.cib.remote import check_remote
+from pcsx.cib.nodes.remote import check_remote
+from pcsx.cib.validation.change_check import check_change
+from pcsx.cib.validation.clone_checks import check_promotable_agents
 from pcsx.errors import Finding, added_findings
 
 

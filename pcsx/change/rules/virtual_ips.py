@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 from pcsx.change.facts import PendingChange, ReviewFacts
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import every_parameter, groups, kind_of, resource_ids
-from pcsx.cib.virtual_ips import (
+from pcsx.cib.resources.virtual_ips import (
     VirtualIp,
     address_conflict,
     configured_owners,

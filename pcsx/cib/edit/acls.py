@@ -7,7 +7,6 @@ from typing import Final
 
 from lxml import etree
 
-from pcsx.cib.access import holder_of
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.missing import missing, no_such
 from pcsx.cib.edit.tree import (
@@ -23,7 +22,8 @@ from pcsx.cib.edit.tree import (
     section,
 )
 from pcsx.cib.elements import REFERENCES, WORDS
-from pcsx.cib.remote import implied_nodes
+from pcsx.cib.nodes.remote import implied_nodes
+from pcsx.cib.security.access import holder_of
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding, Refused
 

@@ -1,6 +1,6 @@
 """Add and remove health checks, and maintain the helper clone and constraints that they need.
 
-`pcsx.cib.checks` explains how health checks are stored.
+`pcsx.cib.resources.health_checks` explains how health checks are stored.
 """
 
 from __future__ import annotations
@@ -12,7 +12,11 @@ from typing import Final, NamedTuple
 
 from lxml import etree
 
-from pcsx.cib.checks import (
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import clones, references, resources, tree
+from pcsx.cib.edit.missing import no_such
+from pcsx.cib.edit.tree import CLONES, Element
+from pcsx.cib.resources.health_checks import (
     CHECKER,
     CHECKER_AGENT,
     CHECKER_CLONE,
@@ -23,10 +27,6 @@ from pcsx.cib.checks import (
     ConfiguredCheck,
     configured,
 )
-from pcsx.cib.document import Cib
-from pcsx.cib.edit import clones, references, resources, tree
-from pcsx.cib.edit.missing import no_such
-from pcsx.cib.edit.tree import CLONES, Element
 from pcsx.values import parse_bool
 
 _CHECKER: Final = resources.PrimitiveDraft(

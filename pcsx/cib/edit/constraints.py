@@ -32,7 +32,7 @@ from pcsx.cib.edit.tree import (
     resource,
     section,
 )
-from pcsx.cib.resource_structure import same_group
+from pcsx.cib.resources.resource_structure import same_group
 from pcsx.common.lean import dataclass
 from pcsx.errors import FORCE_ADVICE, Finding, Refused
 from pcsx.values import parse_role

@@ -20,7 +20,7 @@ from pcsx.cib.edit.tree import (
     remove,
     section,
 )
-from pcsx.cib.members import members_of
+from pcsx.cib.nodes.members import members_of
 
 RESTART_MAINTENANCE_ID: Final = "pcsx-restart-maintenance"
 """How the id of a maintenance begins that ends with a restart of the daemon (`restarts.py`)."""

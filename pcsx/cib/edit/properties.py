@@ -8,7 +8,7 @@ from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.tree import Element, Pairs, edited, free_id, put_pairs, section
-from pcsx.cib.property_sets import BOOTSTRAP, in_effect, key_of, settings_under
+from pcsx.cib.properties.property_sets import BOOTSTRAP, in_effect, key_of, settings_under
 
 
 def set_properties(cib: Cib, values: Pairs) -> Cib:

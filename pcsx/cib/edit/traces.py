@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from pcsx.cib.agents import ALL, TRACE
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.resources import set_meta
 from pcsx.cib.edit.tree import Element, configuration, edited, remove, resource, value_of
+from pcsx.cib.resources.agents import ALL, TRACE
 from pcsx.values import parse_duration_ms
 
 

@@ -29,7 +29,7 @@ from pcsx.cib.objects.resources import (
     Template,
 )
 from pcsx.cib.objects.status import NodeState, TicketState
-from pcsx.cib.removals import Removal, removals_in
+from pcsx.cib.resources.removals import Removal, removals_in
 
 _T = TypeVar("_T", bound=XmlObject)
 

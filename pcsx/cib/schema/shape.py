@@ -15,7 +15,7 @@ from pcsx.common.checksums import fast_checksum_of
 from pcsx.errors import Finding
 
 if TYPE_CHECKING:
-    from pcsx.cib.touched import ChangedElement
+    from pcsx.cib.validation.touched import ChangedElement
 
 PIECES_MAX: Final = 16384
 _PIECE_CACHE: Final[dict[tuple[str, str], tuple[Finding, ...]]] = {}

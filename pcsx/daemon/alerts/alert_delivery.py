@@ -19,7 +19,7 @@ from dataclasses import field
 from functools import partial
 from typing import Final
 
-from pcsx.cib.alerts import AlertRecipient
+from pcsx.cib.alerting.alerts import AlertRecipient
 from pcsx.common.lean import dataclass
 from pcsx.daemon.alerts.alert_events import AlertEvents
 from pcsx.daemon.effects import Effect, Spawn

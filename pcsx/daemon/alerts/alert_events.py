@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 from pcsx.agents import Exit
 from pcsx.cib import Cib
-from pcsx.cib.alerts import AlertRecipient, alert_recipients
+from pcsx.cib.alerting.alerts import AlertRecipient, alert_recipients
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor import alerts

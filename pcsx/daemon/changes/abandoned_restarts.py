@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from pcsx.cib.changes.patch import diff
 from pcsx.cib.edit.restarts import deadlines, without_restart
-from pcsx.cib.patch import diff
-from pcsx.cib.subject import DAEMON, Subject
+from pcsx.cib.security.subject import DAEMON, Subject
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.part import CibApplied, MemberPart, NewsHandler
 from pcsx.daemon.routing.leader_requests import LeaderRequest, LeaderRequests

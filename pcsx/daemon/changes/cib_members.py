@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from pcsx.cib import Cib
-from pcsx.cib.members import members_of
-from pcsx.cib.replica import Change, propose
+from pcsx.cib.changes.replica import Change, propose
+from pcsx.cib.nodes.members import members_of
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState

@@ -18,10 +18,10 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
-from pcsx.cib.authors import VERIFIED, is_holder
+from pcsx.cib.changes.authors import VERIFIED, is_holder
+from pcsx.cib.changes.replica import Change, ChangeCommitted, Proposal, propose
 from pcsx.cib.edit.procedures import DRILL_PREFIX, has_drill_bans, is_drilling
-from pcsx.cib.replica import Change, ChangeCommitted, Proposal, propose
-from pcsx.cib.subject import Subject
+from pcsx.cib.security.subject import Subject
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.part import (
     BecameLeader,

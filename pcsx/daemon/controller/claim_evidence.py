@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from pcsx.cib.exclusive import ExclusiveResources, exclusive_resources
-from pcsx.cib.remote import NodeKind, containers_of
+from pcsx.cib.nodes.remote import NodeKind, containers_of
+from pcsx.cib.resources.exclusive import ExclusiveResources, exclusive_resources
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.node_states import PENDING, SHUTDOWN
 from pcsx.daemon.state.ownership import (

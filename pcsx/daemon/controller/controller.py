@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from pcsx.cib.agents import VM_AGENT
+from pcsx.cib.resources.agents import VM_AGENT
 from pcsx.daemon.controller.admissions import Admissions
 from pcsx.daemon.controller.awaited_nodes import AwaitedNodes
 from pcsx.daemon.controller.fencing_cases import FencingCases
@@ -57,10 +57,11 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.node_states import PENDING
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.daemon.state.takeover_wait import Takeover
-from pcsx.pe import ActionKind, GraphAction, Transition, transition_lines
-from pcsx.pe.brief import needs_next_plan
-from pcsx.pe.run import busy_with
-from pcsx.pe.unknown import with_safe_orders
+from pcsx.pe import ActionKind, GraphAction, Transition
+from pcsx.pe.explain.brief import needs_next_plan
+from pcsx.pe.output import transition_lines
+from pcsx.pe.probing.unknown import with_safe_orders
+from pcsx.pe.transitions.run import busy_with
 from pcsx.ring.feature_levels import OWNERSHIP
 from pcsx.ring.port import Note, Priority
 from pcsx.status.dc_waits import describe_waits, fencing_wait, plain_wait

@@ -1,22 +1,22 @@
 """Limits the fencing of a responsive node because of a resource failure, such as a failed stop.
 
 Unlike a lost node, such a node does no harm while it waits. So these nodes are fenced one at a
-time, and never if the others would lose quorum. `pe/fence_limits.py` keeps the scheduler from
-waiting for a fencing that will not happen.
+time, and never if the others would lose quorum. `pe/recovery/fence_limits.py` keeps the scheduler
+from waiting for a fencing that will not happen.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
 
-from pcsx.cib.status import FOUND_RUNNING, NEVER_STARTED
+from pcsx.cib.state.status import FOUND_RUNNING, NEVER_STARTED
 from pcsx.daemon.state.broken_standbys import REPEAT_S, StandbyFailed
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.failure_fencings import FencingCause
 from pcsx.daemon.state.node_states import PENDING, NodeStatusTable, failed
 from pcsx.daemon.state.records import OpRecord
 from pcsx.pe import Transition
-from pcsx.pe.reasons import Why
+from pcsx.pe.explain.reasons import Why
 from pcsx.values import Now
 
 

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import field, replace
 from typing import Final
 
-from pcsx.cib.fencing import devices_of
+from pcsx.cib.nodes.fencing import devices_of
 from pcsx.common.lean import dataclass
 from pcsx.daemon.controller.failed_resources import cause_of, must_wait, standby_failure
 from pcsx.daemon.controller.fencing_backoff import FencingBackoff
@@ -33,7 +33,7 @@ from pcsx.daemon.state.messages import CEDED, AttributesChanged, FenceOrder, Fen
 from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.daemon.state.takeover_wait import watchdog_wait_ms
 from pcsx.pe import GraphAction
-from pcsx.pe.run import ActionConfirmed, Fail, Postpone, TransitionRun
+from pcsx.pe.transitions.run import ActionConfirmed, Fail, Postpone, TransitionRun
 from pcsx.ring.port import Note, ViewId
 from pcsx.ring.quorum import longest_keep_ms
 from pcsx.ring.transport.frames import Boot, Reach

@@ -12,7 +12,7 @@ from itertools import count
 from typing import Final
 
 from pcsx.agents.outcome import NOT_RUNNING
-from pcsx.cib.transient import PRIVATE
+from pcsx.cib.state.transient import PRIVATE
 from pcsx.common.lean import dataclass
 from pcsx.daemon.controller.claim_evidence import ClaimEvidence
 from pcsx.daemon.controller.orders import order_of
@@ -22,7 +22,7 @@ from pcsx.daemon.state.messages import AttributesChanged, Orders
 from pcsx.daemon.state.ownership import Claim, ClaimKey
 from pcsx.daemon.state.records import OrderId
 from pcsx.pe import GraphAction
-from pcsx.pe.reprobe_scopes import PURPOSE, REPROBE
+from pcsx.pe.probing.reprobe_scopes import PURPOSE, REPROBE
 from pcsx.ring.port import Note, Priority
 from pcsx.status.holds import describe_hold
 from pcsx.status.model import HeldResource

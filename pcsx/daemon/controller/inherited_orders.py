@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from pcsx.cib.remote import NodeKind
+from pcsx.cib.nodes.remote import NodeKind
 from pcsx.daemon.controller.operation_waits import RunningOperation
 from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState

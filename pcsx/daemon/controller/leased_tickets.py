@@ -11,7 +11,7 @@ boothd would consider it lost, and claim a revoked ticket.
 
 from __future__ import annotations
 
-from pcsx.cib.tickets import EXPIRES, LEASE, WORDS
+from pcsx.cib.state.tickets import EXPIRES, LEASE, WORDS
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import TicketDecided
 from pcsx.daemon.state.left_running import is_record

@@ -16,7 +16,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import TicketDecided
 from pcsx.daemon.state.messages import AttributesChanged
 from pcsx.daemon.state.node_states import SHUTDOWN
-from pcsx.pe.run import ActionConfirmed, TransitionRun
+from pcsx.pe.transitions.run import ActionConfirmed, TransitionRun
 from pcsx.values import Now
 
 

@@ -10,14 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from pcsx.cib.remote import CONNECTION
+from pcsx.cib.nodes.remote import CONNECTION
 from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import CleanupRequested
 from pcsx.daemon.state.node_states import PENDING
 from pcsx.daemon.state.records import OpRecord
-from pcsx.pe.run import URGENT
-from pcsx.pe.transition import ActionKind, Transition
+from pcsx.pe.transitions.run import URGENT
+from pcsx.pe.transitions.transition import ActionKind, Transition
 
 
 def moving(cluster_state: ClusterState) -> Iterator[tuple[str, str]]:

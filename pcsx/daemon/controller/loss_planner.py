@@ -2,8 +2,8 @@
 
 In a medium-sized cluster, the plan is computed while the node is missing heartbeats but not yet
 declared lost. A large cluster needs more time than that. There the DC plans the loss of the other
-nodes whenever it is idle (`pe/loss_plans.py`), and the other nodes plan the loss of the DC: while
-nothing changes, and again when it starts missing heartbeats.
+nodes whenever it is idle (`pe/incremental/loss_plans.py`), and the other nodes plan the loss of the
+DC: while nothing changes, and again when it starts missing heartbeats.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from pcsx.cib.status import Situation
+from pcsx.cib.state.status import Situation
 from pcsx.daemon.effects import PrepareLoss
 from pcsx.daemon.ports.part import (
     MemberPart,

@@ -1,7 +1,8 @@
 """Keeps the stop orders that a change has dropped in force until the cluster is idle again.
 
 If `ip` had to stop before `fs` and one change deletes both, the new configuration no longer says
-so. The change's *removal* (`cib/removals.py`) does, so it is added to the scheduler's input.
+so. The change's *removal* (`cib/resources/removals.py`) does, so it is added to the scheduler's
+input.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from pcsx.cib.status import Situation
+from pcsx.cib.state.status import Situation
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.removal_log import LoggedRemoval
 from pcsx.values import Now

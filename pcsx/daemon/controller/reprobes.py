@@ -2,9 +2,9 @@
 
 An administrator may have moved an unmanaged resource by hand, so its history cannot be trusted. The
 DC remembers each *scope* (a resource, a node or the whole cluster) that is unmanaged
-(`pe/reprobe_scopes.py`). When a plan shows that a scope is managed again, that plan is discarded,
-and the next ones contain the probes. The scopes are stored as an attribute on every node until the
-probes have finished, so that a new DC finds them.
+(`pe/probing/reprobe_scopes.py`). When a plan shows that a scope is managed again, that plan is
+discarded, and the next ones contain the probes. The scopes are stored as an attribute on every node
+until the probes have finished, so that a new DC finds them.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from pcsx.cib import Cib
-from pcsx.cib.cluster_options import cluster_options
-from pcsx.cib.left_alone import left_alone, nodes_left_alone
-from pcsx.cib.remote import NodeKind
-from pcsx.cib.status import Situation
+from pcsx.cib.nodes.remote import NodeKind
+from pcsx.cib.properties.cluster_options import cluster_options
+from pcsx.cib.resources.left_alone import left_alone, nodes_left_alone
+from pcsx.cib.state.status import Situation
 from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged
 from pcsx.daemon.state.node_states import NodeStatusTable
 from pcsx.pe import Transition
-from pcsx.pe import reprobe_scopes as scopes
+from pcsx.pe.probing import reprobe_scopes as scopes
 from pcsx.values import Now, parse_bool
 
 

@@ -1,9 +1,9 @@
 """Runs transitions: starts their actions, and applies the results.
 
 Any number of runs can be in progress. They never work on related resources, because each plan
-leaves out what the earlier runs are `busy` with (`pe/waiting.py`). When one of these runs is done
-with a resource, a follow-up plan supplies the actions that were left out. It aborts nothing:
-otherwise two clones could interrupt each other's notifications forever.
+leaves out what the earlier runs are `busy` with (`pe/transitions/waiting.py`). When one of these
+runs is done with a resource, a follow-up plan supplies the actions that were left out. It aborts
+nothing: otherwise two clones could interrupt each other's notifications forever.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import CleanupRequested, Orders
 from pcsx.daemon.state.records import ActionOrder, OpRecord, OrderId
 from pcsx.pe import GraphAction, Transition
-from pcsx.pe.run import (
+from pcsx.pe.transitions.run import (
     Abort,
     ActionConfirmed,
     ClusterLoad,
@@ -47,7 +47,7 @@ from pcsx.pe.run import (
     TransitionRun,
     migration_nodes,
 )
-from pcsx.pe.transition import Busy
+from pcsx.pe.transitions.transition import Busy
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now, Tick
 

@@ -18,8 +18,8 @@ from typing import Final
 from pcsx.agents import Exit, Host, Invocation, OperationStatus, last_words
 from pcsx.agents.bundled import ALERT_AGENT
 from pcsx.agents.invoke import base_environment, hidden_values
-from pcsx.cib.alerts import AlertRecipient
-from pcsx.cib.bundled_alerts import PREFIX
+from pcsx.cib.alerting.alerts import AlertRecipient
+from pcsx.cib.alerting.bundled_alerts import PREFIX
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited

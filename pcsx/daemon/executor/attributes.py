@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pcsx.cib.transient import AttributeChange, Delay, FlushAttributes, Update
+from pcsx.cib.state.transient import AttributeChange, Delay, FlushAttributes, Update
 from pcsx.common.lean import dataclass
 from pcsx.values import Now, Tick
 

@@ -12,17 +12,17 @@ from collections.abc import Mapping
 from typing import Final
 
 from pcsx.agents.outcome import DEGRADED_PROMOTED, RUNNING_PROMOTED
-from pcsx.cib.running_state import TransientKind, kind_of
-from pcsx.cib.saved_attributes import (
+from pcsx.cib.changes.running_state import TransientKind, kind_of
+from pcsx.cib.state.saved_attributes import (
     REFRESH_MS,
     ContainerAttributes,
     SavedAttributes,
     carried,
     is_carried,
 )
-from pcsx.cib.status import placed
-from pcsx.cib.transient import PRIVATE
-from pcsx.cib.uncommitted_tickets import UNCOMMITTED_TICKETS
+from pcsx.cib.state.status import placed
+from pcsx.cib.state.transient import PRIVATE
+from pcsx.cib.state.uncommitted_tickets import UNCOMMITTED_TICKETS
 from pcsx.daemon.effects import SaveAttributes
 from pcsx.daemon.state.messages import Pairs
 from pcsx.daemon.state.node_states import DONE, PENDING

@@ -13,7 +13,7 @@ with those, even if the configuration has changed since. This *start record* is 
 for the daemon's next run: `daemon/io` writes what `Invocation.recorded` specifies.
 
 A probe with a *purpose* repeats an earlier one: after maintenance, to search for instances that the
-cluster did not start, or before this node leaves (`pe/reprobe_scopes.py`).
+cluster did not start, or before this node leaves (`pe/probing/reprobe_scopes.py`).
 """
 
 from __future__ import annotations
@@ -52,8 +52,8 @@ from pcsx.agents.outcome import (
     plain,
 )
 from pcsx.agents.types import Invocation
-from pcsx.cib.agents import ADDRESS_AGENTS, ALL, VM_AGENT, is_successor
-from pcsx.cib.fencing import WATCHDOG_AGENT
+from pcsx.cib.nodes.fencing import WATCHDOG_AGENT
+from pcsx.cib.resources.agents import ADDRESS_AGENTS, ALL, VM_AGENT, is_successor
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.events import ChildExited, UnitChanged
@@ -83,8 +83,8 @@ from pcsx.daemon.executor.throttle import BATCHES_MAX, SLOW_AFTER_MS
 from pcsx.daemon.executor.unprobed import probe as own_probe
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord, OrderId
-from pcsx.pe.reprobe_scopes import PARTING, PURPOSE, SEARCH
-from pcsx.pe.transition import MOVES
+from pcsx.pe.probing.reprobe_scopes import PARTING, PURPOSE, SEARCH
+from pcsx.pe.transitions.transition import MOVES
 from pcsx.ring.port import Note
 from pcsx.values import Now, Tick, count_of, earlier, parse_bool
 

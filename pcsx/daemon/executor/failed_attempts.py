@@ -1,4 +1,4 @@
-"""Counts a resource's consecutive failed attempts to run on this node (`cib/start_failures.py`).
+"""Counts a resource's consecutive failures to run on this node (`cib/state/start_failures.py`).
 
 Many starts succeed before the program has done anything, as that of a `Type=simple` unit does. A
 failure soon after the start therefore continues the series, like a failed start.
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.cib.start_failures import START_FAILURES, StartFailures
+from pcsx.cib.state.start_failures import START_FAILURES, StartFailures
 from pcsx.daemon.state.messages import Pairs
 from pcsx.daemon.state.node_states import PENDING, failed
 from pcsx.daemon.state.records import OpRecord

@@ -22,8 +22,8 @@ from typing import Final
 
 from pcsx.agents import OperationStatus, Outcome
 from pcsx.cib import Cib
-from pcsx.cib.start_failures import START_FAILURES
-from pcsx.cib.status import NEVER_STARTED
+from pcsx.cib.state.start_failures import START_FAILURES
+from pcsx.cib.state.status import NEVER_STARTED
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import ForgetStart, Kill, SaveAttributes, Spawn
 from pcsx.daemon.executor import reprobes
@@ -58,8 +58,8 @@ from pcsx.daemon.state.messages import (
 from pcsx.daemon.state.node_states import DONE, PENDING, NodeHistory, failed
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.daemon.state.under_way import UNDER_WAY, encoded
-from pcsx.pe.reprobe_scopes import PARTING, SEARCH
-from pcsx.pe.transition import REPORTED
+from pcsx.pe.probing.reprobe_scopes import PARTING, SEARCH
+from pcsx.pe.transitions.transition import REPORTED
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot
 from pcsx.text.released_texts import PROBE_NOT_RECORDED, REPORTED_FAILURE

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from pcsx.agents.outcome import FAILED_PROMOTED, NOT_RUNNING, OK, RUNNING_PROMOTED, plain
-from pcsx.cib.status import AWAITS_PROBE, FOUND_RUNNING, NEVER_STARTED, PROBE_FAILED
+from pcsx.cib.state.status import AWAITS_PROBE, FOUND_RUNNING, NEVER_STARTED, PROBE_FAILED
 from pcsx.daemon.state.messages import Pairs
 from pcsx.daemon.state.node_states import DONE, PENDING, failed
 from pcsx.daemon.state.records import STARTS, OpRecord

@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable
 from typing import Final, NamedTuple, Protocol
 
-from pcsx.cib.left_alone import configured_ids
-from pcsx.cib.required_stops import RequiredStops
-from pcsx.cib.stop_order import reachable
-from pcsx.cib.stop_time import DEFAULT_STOP_MS
+from pcsx.cib.resources.left_alone import configured_ids
+from pcsx.cib.resources.required_stops import RequiredStops
+from pcsx.cib.resources.stop_order import reachable
+from pcsx.cib.resources.stop_time import DEFAULT_STOP_MS
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode
 from pcsx.daemon.executor.port import EndRole
 from pcsx.ring.port import Note, Priority

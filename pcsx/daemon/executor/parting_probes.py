@@ -14,13 +14,13 @@ from typing import Final
 from pcsx.agents.outcome import OK, RUNNING_PROMOTED, plain
 from pcsx.cib import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
-from pcsx.cib.left_alone import instances_of, left_alone, nodes_left_alone
+from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.daemon.executor import reprobes
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode
 from pcsx.daemon.executor.port import ExecuteOrder
 from pcsx.daemon.executor.unprobed import probe, unprobed
 from pcsx.daemon.state.records import ActionOrder
-from pcsx.pe import reprobe_scopes as scopes
+from pcsx.pe.probing import reprobe_scopes as scopes
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now, parse_bool
 

@@ -1,8 +1,8 @@
 """Compares the result of a repeated probe with this node's operation history.
 
 Resources are probed again after maintenance, and in the search for *extra copies*: instances that
-run although the cluster did not start them (`pe/reprobe_scopes.py`). These functions decide whether
-such a probe contradicts the history.
+run although the cluster did not start them (`pe/probing/reprobe_scopes.py`). These functions decide
+whether such a probe contradicts the history.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from pcsx.daemon.state.extra_copies import EXTRA_COPIES, PROMOTED, STARTED, copi
 from pcsx.daemon.state.messages import Pairs
 from pcsx.daemon.state.node_states import DONE, PENDING, NodeHistory, failed
 from pcsx.daemon.state.records import OpRecord
-from pcsx.pe import reprobe_scopes as scopes
+from pcsx.pe.probing import reprobe_scopes as scopes
 
 _STATE_AFTER: Final = {
     "start": OK,

@@ -14,10 +14,10 @@ from pcsx.agents import OperationStatus, Outcome
 from pcsx.agents.outcome import UNKNOWN
 from pcsx.agents.types import StartRecord
 from pcsx.cib import Cib
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.cib.edit.tree import Element
-from pcsx.cib.stop_time import is_left_alone
+from pcsx.cib.properties.cluster_options import cluster_options
+from pcsx.cib.resources.stop_time import is_left_alone
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.text.released_texts import ExitFact, exit_reason

@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 import sys
 
-from pcsx.cib.fence_reach import SEPARATORS, host_map
-from pcsx.cib.fencing import Device
+from pcsx.cib.nodes.fence_reach import SEPARATORS, host_map
+from pcsx.cib.nodes.fencing import Device
 from pcsx.common.checksums import blake2_of
 from pcsx.values import parse_count, parse_duration_ms
 

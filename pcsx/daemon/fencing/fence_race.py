@@ -17,7 +17,7 @@ from dataclasses import replace
 from itertools import cycle
 from typing import Final
 
-from pcsx.cib.fencing import Device
+from pcsx.cib.nodes.fencing import Device
 from pcsx.common.lean import dataclass
 from pcsx.daemon.fencing.device_params import delay_base_ms, delay_max_ms
 from pcsx.daemon.state.ledger import Fencing

@@ -36,7 +36,7 @@ from pcsx.agents import (
     Outcome,
     outcome_of,
 )
-from pcsx.cib.fencing import Device
+from pcsx.cib.nodes.fencing import Device
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Kill, LoadAgent, Spawn
 from pcsx.daemon.events import ChildExited

@@ -20,9 +20,9 @@ from pcsx.agents.bundled import FENCE_AGENTS
 from pcsx.agents.outcome import INSTALLED
 from pcsx.agents.types import OperationStatus
 from pcsx.cib.evaluate import duration_ms_of
-from pcsx.cib.fence_reach import configured_host_check, is_configured_for
-from pcsx.cib.fencing import Device, Devices
-from pcsx.cib.unsupported_agents import NO_READER, UnusableDevice, cannot_fence
+from pcsx.cib.nodes.fence_reach import configured_host_check, is_configured_for
+from pcsx.cib.nodes.fencing import Device, Devices
+from pcsx.cib.validation.unsupported_agents import NO_READER, UnusableDevice, cannot_fence
 from pcsx.common.fence_kinds import is_plugin
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Spawn

@@ -12,8 +12,8 @@ from itertools import product
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.fencing import pattern_matches
-from pcsx.cib.pattern_checks import level_patterns
+from pcsx.cib.nodes.fencing import pattern_matches
+from pcsx.cib.validation.pattern_checks import level_patterns
 from pcsx.daemon.effects import Effect, Search
 from pcsx.daemon.events import Searched
 from pcsx.daemon.fencing.known_devices import KnownDevices

@@ -16,7 +16,7 @@ from dataclasses import replace
 from functools import partial
 
 from pcsx.cib import Cib
-from pcsx.cib.fencing import devices_of
+from pcsx.cib.nodes.fencing import devices_of
 from pcsx.daemon.effects import Effect, Kill, LoadAgent, Spawn
 from pcsx.daemon.fencing.case_json import fencing_of
 from pcsx.daemon.fencing.fencer import (

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from pcsx.agents import Exit
-from pcsx.cib.fencing import Device
+from pcsx.cib.nodes.fencing import Device
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Kill, Spawn
 from pcsx.daemon.fencing.device_params import calls_max

@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from pcsx.cib import Cib
-from pcsx.cib.cluster_options import cluster_options
-from pcsx.cib.fencing import priorities_of
+from pcsx.cib.nodes.fencing import priorities_of
+from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.common.lean import dataclass
 from pcsx.daemon.executor.running import running_on
 from pcsx.daemon.fencing.fence_race import (

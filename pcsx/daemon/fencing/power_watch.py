@@ -28,7 +28,7 @@ from enum import Enum
 from typing import Final
 
 from pcsx.agents import AgentDescription, Exit, Invocation, outcome_of
-from pcsx.cib.fencing import Device
+from pcsx.cib.nodes.fencing import Device
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Kill, Spawn
 from pcsx.daemon.fencing.device_params import plug_of

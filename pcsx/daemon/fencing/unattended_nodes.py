@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import field
 from typing import Final
 
-from pcsx.cib.left_alone import nodes_left_alone
+from pcsx.cib.resources.left_alone import nodes_left_alone
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.fencing.fencer import Fencer

@@ -5,7 +5,7 @@ As for a command (`shell/procedures/health.py`), it must stay up and pass its he
 
 from __future__ import annotations
 
-from pcsx.cib.checks import PASSED_PREFIX, configured
+from pcsx.cib.resources.health_checks import PASSED_PREFIX, configured
 from pcsx.common.health import STABLE_S
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.event_history import HistoryEvent

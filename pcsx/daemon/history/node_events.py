@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from pcsx.cib.remote import NodeKind
+from pcsx.cib.nodes.remote import NodeKind
 from pcsx.common.history_model import EventKind, EventTask
 from pcsx.daemon.history.operation_events import recorded
 from pcsx.daemon.state.broken_standbys import StandbyFailed

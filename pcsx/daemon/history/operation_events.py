@@ -8,14 +8,14 @@ from typing import Final
 from pcsx.agents import plain
 from pcsx.agents.outcome import OK, RUNNING_PROMOTED
 from pcsx.cib import Cib
-from pcsx.cib.checks import CHECKER
+from pcsx.cib.resources.health_checks import CHECKER
 from pcsx.common.history_model import EventKind, EventTask
 from pcsx.daemon.history.false_starts import has_worked
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.event_history import HistoryEvent
 from pcsx.daemon.state.node_states import PENDING, failed, follows_migration
 from pcsx.daemon.state.records import RELOADED, OpRecord
-from pcsx.pe.transition import MOVES, REPORTED
+from pcsx.pe.transitions.transition import MOVES, REPORTED
 from pcsx.text import released_texts
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import redacted

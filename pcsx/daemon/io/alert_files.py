@@ -6,8 +6,8 @@ import os
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from pcsx.cib.alerts import AlertRecipient
-from pcsx.cib.bundled_alerts import WEBHOOK
+from pcsx.cib.alerting.alerts import AlertRecipient
+from pcsx.cib.alerting.bundled_alerts import WEBHOOK
 
 SENDMAIL: Final = "/usr/sbin/sendmail"
 """The default of `alert_agent.py`. Importing it from there would load smtplib into the daemon."""

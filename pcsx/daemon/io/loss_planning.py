@@ -17,8 +17,8 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
-from pcsx.cib.planning_updates import NodeChanged
-from pcsx.pe.loss_plans import LossPlans
+from pcsx.cib.changes.planning_updates import NodeChanged
+from pcsx.pe.incremental.loss_plans import LossPlans
 from pcsx.system.realtime import die_with_parent
 
 _NICE: Final = 19

@@ -20,8 +20,8 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from pcsx.cib import Cib
-from pcsx.cib.planning_updates import UpdateWriter
-from pcsx.cib.status import Situation
+from pcsx.cib.changes.planning_updates import UpdateWriter
+from pcsx.cib.state.status import Situation
 from pcsx.daemon.controller.scheduler_faults import HANG_MS
 from pcsx.daemon.effects import ComputeStatus, PlanTransition, PrepareLoss, TryPlan
 from pcsx.daemon.events import Planned, PlanTried, StatusComputed

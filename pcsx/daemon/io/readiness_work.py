@@ -16,7 +16,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Final, TypeVar
 
-from pcsx.cib.alerts import alert_recipients
+from pcsx.cib.alerting.alerts import alert_recipients
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import CheckStarts, Forecast
 from pcsx.daemon.events import LossesSimulated, StartsChecked

@@ -34,7 +34,7 @@ from pcsx.agents import (
 from pcsx.agents.invoke import hidden_values
 from pcsx.agents.locales import untranslated
 from pcsx.agents.outcome import INSTALLED
-from pcsx.cib.agents import ADDRESS_AGENTS
+from pcsx.cib.resources.agents import ADDRESS_AGENTS
 from pcsx.common.applications import APP_AGENT, Application
 from pcsx.common.checksums import fast_checksum_of
 from pcsx.daemon.io.children import with_secrets

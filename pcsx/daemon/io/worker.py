@@ -3,8 +3,8 @@
 It is forked from the *brain*, the daemon's main process, and runs one job at a time: a plan, a
 status for a client, or a trial run for a proposed change. `planner.py` sends the jobs, and replaces
 the worker if it fails or hangs. The worker keeps a copy of the CIB and receives changes over a
-socket pair (`cib/planning_updates.py`). A status job brings its own CIB, because the user may not
-be allowed to read everything.
+socket pair (`cib/changes/planning_updates.py`). A status job brings its own CIB, because the user
+may not be allowed to read everything.
 
 If planning is slow in this cluster, the worker uses idle time to plan for the loss of each node
 (`loss_planning.py`).
@@ -29,17 +29,17 @@ from enum import IntEnum
 from typing import Final, NamedTuple, NoReturn
 
 from pcsx.cib import Cib
-from pcsx.cib.compression import CibCompressor
-from pcsx.cib.excerpts import Sections
-from pcsx.cib.planning_updates import CibMirror, NodeChanged
+from pcsx.cib.changes.compression import CibCompressor
+from pcsx.cib.changes.planning_updates import CibMirror, NodeChanged
+from pcsx.cib.resources.excerpts import Sections
 from pcsx.daemon.controller.past_decisions import packed
 from pcsx.daemon.io.loss_planning import LossPlanning, PlanResult
 from pcsx.daemon.state.crash_records import Crash
 from pcsx.pe import Transition
-from pcsx.pe.brief import brief
-from pcsx.pe.loss_plans import LossPlans
-from pcsx.pe.replan import Replanner
-from pcsx.pe.trial import try_plan
+from pcsx.pe.explain.brief import brief
+from pcsx.pe.incremental.loss_plans import LossPlans
+from pcsx.pe.incremental.replan import Replanner
+from pcsx.pe.simulation.trial import try_plan
 from pcsx.status.model import DaemonFacts, StateReply
 from pcsx.system.realtime import die_with_parent
 

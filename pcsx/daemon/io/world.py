@@ -28,7 +28,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
-from pcsx.cib.status import Situation
+from pcsx.cib.state.status import Situation
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
 from pcsx.daemon.io import faults, journal, late_address, remote, started, states

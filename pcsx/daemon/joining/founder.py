@@ -25,8 +25,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import field, replace
 from typing import Final
 
+from pcsx.cib.changes.replica import Replica
 from pcsx.cib.new_cluster import RESOURCE_DEFAULTS, first_document
-from pcsx.cib.replica import Replica
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import DiscardClusterState, Effect, ReadKey, StoreNewCluster
 from pcsx.daemon.events import (

@@ -17,8 +17,8 @@ from typing import Any
 
 from pcsx.agents import AgentDescription, Host
 from pcsx.cib import Cib
-from pcsx.cib.agents import agents_of, traced_of
-from pcsx.cib.transient import PRIVATE
+from pcsx.cib.resources.agents import agents_of, traced_of
+from pcsx.cib.state.transient import PRIVATE
 from pcsx.daemon.alerts.alert_delivery import AlertDelivery
 from pcsx.daemon.alerts.alert_events import AlertEvents
 from pcsx.daemon.alerts.incident_alerts import IncidentAlerts

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from pcsx.cib.transient import PRIVATE
+from pcsx.cib.state.transient import PRIVATE
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import Crashed
 from pcsx.daemon.executor.local_node import LocalNode

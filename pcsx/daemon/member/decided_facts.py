@@ -16,7 +16,7 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.replica import Change
+from pcsx.cib.changes.replica import Change
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports import controller as dc

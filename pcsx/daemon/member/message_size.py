@@ -12,7 +12,7 @@ from dataclasses import replace
 from itertools import starmap
 from typing import Final
 
-from pcsx.cib.transient import Update
+from pcsx.cib.state.transient import Update
 from pcsx.daemon.ports.member import require_sendable
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.messages import AttributesChanged, Orders, ViewMessage

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import field, replace
 
-from pcsx.cib.running_state import TransientKind, kind_of
-from pcsx.cib.saved_attributes import is_carried
+from pcsx.cib.changes.running_state import TransientKind, kind_of
+from pcsx.cib.state.saved_attributes import is_carried
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.member import MemberPort

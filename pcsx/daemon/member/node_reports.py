@@ -9,8 +9,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from pcsx.cib.status import placed
-from pcsx.cib.transient import PRIVATE
+from pcsx.cib.state.status import placed
+from pcsx.cib.state.transient import PRIVATE
 from pcsx.daemon.alerts.alert_events import AlertEvents
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.state_writer import Answer, StateWriter

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from pcsx.cib import Cib
-from pcsx.cib.left_alone import meta_values
-from pcsx.cib.start_failures import START_FAILURES
+from pcsx.cib.resources.left_alone import meta_values
+from pcsx.cib.state.start_failures import START_FAILURES
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor.port import AbortStart
 from pcsx.daemon.ports.member import MemberPort

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pcsx.cib.left_alone import nodes_left_alone
-from pcsx.cib.running_state import TransientKind, kind_of
+from pcsx.cib.changes.running_state import TransientKind, kind_of
+from pcsx.cib.resources.left_alone import nodes_left_alone
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
@@ -22,7 +22,7 @@ from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.node_states import PENDING
 from pcsx.daemon.state.records import STARTS, ActionOrder
-from pcsx.pe.reprobe_scopes import UNVERIFIED
+from pcsx.pe.probing.reprobe_scopes import UNVERIFIED
 from pcsx.ring import port
 from pcsx.values import Now, parse_bool
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pcsx.cib.remote import NodeKind
+from pcsx.cib.nodes.remote import NodeKind
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.member.state_writer import StateWriter

@@ -21,9 +21,9 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
-from pcsx.cib.left_alone import instances_of, left_alone, nodes_left_alone
-from pcsx.cib.stop_time import StopRules, needed_by, stop_rules_of, with_removed
+from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
+from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
+from pcsx.cib.resources.stop_time import StopRules, needed_by, stop_rules_of, with_removed
 from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, SendToHeart
 from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode

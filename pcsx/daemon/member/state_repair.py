@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.cib.replica import Diverged
+from pcsx.cib.changes.replica import Diverged
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports.member import MemberPort

@@ -10,9 +10,10 @@ from collections.abc import Iterator, Mapping
 from functools import cache, partial
 from typing import Final
 
-from pcsx.cib import required_stops, tickets
-from pcsx.cib.left_alone import configured_ids, nodes_left_alone
-from pcsx.cib.stop_time import stop_rules_of
+from pcsx.cib.resources import required_stops
+from pcsx.cib.resources.left_alone import configured_ids, nodes_left_alone
+from pcsx.cib.resources.stop_time import stop_rules_of
+from pcsx.cib.state import tickets
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.executor.own_stops import CHECK_MS, OwnStops, StopDeadline

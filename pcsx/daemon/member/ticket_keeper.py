@@ -1,7 +1,7 @@
 """Ends the leases of tickets, and keeps the ticket changes that could not be committed.
 
 Each member times a lease on its monotonic clock, so that a jump of the wall clock does not revoke a
-ticket. `cib/uncommitted_tickets.py` has the rules for the changes.
+ticket. `cib/state/uncommitted_tickets.py` has the rules for the changes.
 """
 
 from __future__ import annotations
@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from pcsx.cib.tickets import Lease, State, lease_of
-from pcsx.cib.uncommitted_tickets import (
+from pcsx.cib.state.tickets import Lease, State, lease_of
+from pcsx.cib.state.uncommitted_tickets import (
     UNCOMMITTED_TICKETS,
     UncommittedChange,
     changes_in,

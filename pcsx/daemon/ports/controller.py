@@ -12,7 +12,7 @@ from pcsx.daemon.events import Planned
 from pcsx.daemon.state.ledger import Fact
 from pcsx.daemon.state.messages import FenceResult, ViewMessage
 from pcsx.daemon.state.records import OpRecord
-from pcsx.pe.run import RunEvent, TransitionRun
+from pcsx.pe.transitions.run import RunEvent, TransitionRun
 from pcsx.ring.port import Note
 from pcsx.values import Tick
 

@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
-from pcsx.cib.fencing import Devices
+from pcsx.cib.nodes.fencing import Devices
 from pcsx.common.checksums import checksum_of
 from pcsx.daemon.effects import Effect, WriteFenceEvidence
 from pcsx.daemon.fencing.fencer import AskDevices, Fencer, FencerEvent

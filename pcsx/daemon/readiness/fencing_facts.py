@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
-from pcsx.cib.fencing import Device
+from pcsx.cib.nodes.fencing import Device
 from pcsx.daemon.fencing.known_devices import KnownDevices
 from pcsx.daemon.fencing.power_watch import cuts_power
 from pcsx.daemon.readiness.fence_evidence import fencing_checksum

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pcsx.cib.checks import PASSED_PREFIX, configured
 from pcsx.cib.document import Cib, by_sections
-from pcsx.cib.history_names import history_ids
+from pcsx.cib.resources.health_checks import PASSED_PREFIX, configured
+from pcsx.cib.state.history_names import history_ids
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.part import (
@@ -27,7 +27,7 @@ from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import UnprovenChecks
 from pcsx.daemon.state.messages import AttributesChanged, CleanupRequested
-from pcsx.pe.transition import REPORTED
+from pcsx.pe.transitions.transition import REPORTED
 from pcsx.values import Now
 
 

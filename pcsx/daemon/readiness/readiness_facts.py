@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.edit.procedures import failed_moves
-from pcsx.cib.remote import NodeKind
+from pcsx.cib.nodes.remote import NodeKind
 from pcsx.common.health import AgentHealth, HealthFields, ReplicaState
 from pcsx.daemon.fencing.known_devices import KnownDevices
 from pcsx.daemon.readiness.fencing_facts import fencing_facts

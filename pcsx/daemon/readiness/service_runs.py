@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.checks import FAILS, HOLDS, RESULT_PREFIX, configured
 from pcsx.cib.edit.procedures import RUNNING, turns
+from pcsx.cib.resources.health_checks import FAILS, HOLDS, RESULT_PREFIX, configured
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.state.node_states import PENDING, failed
 from pcsx.daemon.state.readiness_reports import REPORT_PREFIX

@@ -1,6 +1,7 @@
 """Notices when the readiness checks of a resource pass again after its start has failed here.
 
-The scheduler can then retry it at once, and need not wait for its pause (`pe/start_retries.py`).
+The scheduler can then retry it at once, and need not wait for its pause
+(`pe/recovery/start_retries.py`).
 """
 
 from __future__ import annotations
@@ -8,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from pcsx.cib.start_failures import START_FAILURES, StartFailures
+from pcsx.cib.state.start_failures import START_FAILURES, StartFailures
 from pcsx.readiness.model import StartReport
 
 RECHECK_MIN_MS: Final = 2000

@@ -17,7 +17,7 @@ from pcsx.agents import (
 )
 from pcsx.agents import Outcome as AgentOutcome
 from pcsx.agents.outcome import agent_reply
-from pcsx.cib.alerts import KINDS, AlertRecipient, alert_recipients
+from pcsx.cib.alerting.alerts import KINDS, AlertRecipient, alert_recipients
 from pcsx.daemon.alerts.incident_message import sample_message
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from pcsx.cib.subject import Subject
+from pcsx.cib.security.subject import Subject
 from pcsx.daemon.events import Caller
 from pcsx.system.acting_user import AS_USER
 

@@ -10,9 +10,9 @@ from functools import partial
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.access import uses_xpath
-from pcsx.cib.acl_checks import check_permissions
-from pcsx.cib.replica import Change, ChangeCommitted, Proposal
+from pcsx.cib.changes.replica import Change, ChangeCommitted, Proposal
+from pcsx.cib.security.access import uses_xpath
+from pcsx.cib.validation.acl_checks import check_permissions
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.member import NotLeading

@@ -12,10 +12,10 @@ from collections.abc import Mapping
 from functools import partial
 
 from pcsx.cib import Cib, Version
-from pcsx.cib.access import is_limited
-from pcsx.cib.change_rights import require_patch
-from pcsx.cib.replica import Change, ChangeCommitted, Proposal
-from pcsx.cib.subject import Subject
+from pcsx.cib.changes.replica import Change, ChangeCommitted, Proposal
+from pcsx.cib.security.access import is_limited
+from pcsx.cib.security.change_rights import require_patch
+from pcsx.cib.security.subject import Subject
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.changes.unconfirmed_changes import is_temporary, temporary_changes
 from pcsx.daemon.effects import ComputeStatus, Effect

@@ -15,8 +15,8 @@ from typing import Any, Final
 from pcsx.agents.outcome import REASON_MAX
 from pcsx.agents.types import Invocation
 from pcsx.cib import Cib
-from pcsx.cib.access import readable
-from pcsx.cib.history_names import histories_of
+from pcsx.cib.security.access import readable
+from pcsx.cib.state.history_names import histories_of
 from pcsx.common.history_model import DiaryReply
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.controller.past_decisions import Decision

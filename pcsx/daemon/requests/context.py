@@ -14,8 +14,8 @@ from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
 from pcsx.cib import Cib
-from pcsx.cib.access import readable, uses_xpath
-from pcsx.cib.subject import Subject
+from pcsx.cib.security.access import readable, uses_xpath
+from pcsx.cib.security.subject import Subject
 from pcsx.common.lean import dataclass
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.contacts.contacts import Contacts

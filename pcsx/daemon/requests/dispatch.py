@@ -18,8 +18,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from pcsx.cib.access import uses_xpath
-from pcsx.cib.subject import DAEMON, AskingNode, Subject
+from pcsx.cib.security.access import uses_xpath
+from pcsx.cib.security.subject import DAEMON, AskingNode, Subject
 from pcsx.common.group_wire import NO_ANSWER, Arrived, Placed
 from pcsx.daemon import events
 from pcsx.daemon.border import reading_input

@@ -7,7 +7,7 @@ from itertools import islice
 from typing import Any, Final
 
 from pcsx import protocol as ask
-from pcsx.cib.subject import DAEMON
+from pcsx.cib.security.subject import DAEMON
 from pcsx.common.history_model import EventKind, EventTask, HistoryPage
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.requests.context import RequestContext, reporting

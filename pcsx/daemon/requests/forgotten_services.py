@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from pcsx.cib.left_alone import nodes_left_alone
-from pcsx.cib.named_services import NAMING_AGENTS, find_replacements, service_ids
+from pcsx.cib.resources.left_alone import nodes_left_alone
+from pcsx.cib.resources.named_services import NAMING_AGENTS, find_replacements, service_ids
 from pcsx.common.applications import APP_AGENT
 from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.state.cluster_state import ClusterState

@@ -4,8 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.start_failures import MANUAL_ACTION, RETRIES_PAUSED, START_FAILURES, StartFailures
-from pcsx.cib.transient import Update
+from pcsx.cib.state.start_failures import (
+    MANUAL_ACTION,
+    RETRIES_PAUSED,
+    START_FAILURES,
+    StartFailures,
+)
+from pcsx.cib.state.transient import Update
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.protocol import RunAgent

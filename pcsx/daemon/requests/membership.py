@@ -13,7 +13,7 @@ from collections.abc import Callable
 
 from pcsx.cib import Cib
 from pcsx.cib.edit import nodes
-from pcsx.cib.virtual_ips import require_no_virtual_ip
+from pcsx.cib.resources.virtual_ips import require_no_virtual_ip
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.joining.moved_addresses import parse_probe_output, probe_command

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx import protocol as ask
-from pcsx.cib.subject import Subject
+from pcsx.cib.security.subject import Subject
 from pcsx.errors import NotAuthorised
 
 _ALLOWED_REQUESTS: Final = frozenset(

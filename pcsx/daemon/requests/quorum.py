@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import partial
 
-from pcsx.cib.quorum_options import quorum_findings
+from pcsx.cib.properties.quorum_options import quorum_findings
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests import witness

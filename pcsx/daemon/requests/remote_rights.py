@@ -11,9 +11,9 @@ from typing import Final
 
 from pcsx import protocol as ask
 from pcsx.cib import Cib
-from pcsx.cib.agent_rights import AgentRights
-from pcsx.cib.attributes import members
-from pcsx.cib.subject import AskingNode, Subject
+from pcsx.cib.properties.attributes import members
+from pcsx.cib.security.agent_rights import AgentRights
+from pcsx.cib.security.subject import AskingNode, Subject
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import NotAuthorised
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from pcsx.cib.remote import NodeKind
+from pcsx.cib.nodes.remote import NodeKind
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.remote.cluster_side.adopting import Adopted

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from pcsx.cib.subject import Subject
+from pcsx.cib.security.subject import Subject
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect, Search
 from pcsx.daemon.events import Searched

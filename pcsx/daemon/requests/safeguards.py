@@ -9,19 +9,19 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from pcsx.cib.access import has_write_permission, readable
-from pcsx.cib.authors import VERIFIED
-from pcsx.cib.change_rights import forbidden_places
-from pcsx.cib.checks import CHECKER, CHECKER_AGENT
+from pcsx.cib.changes.authors import VERIFIED
+from pcsx.cib.changes.replica import propose
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, read
 from pcsx.cib.edit.procedures import LOCKS
-from pcsx.cib.replica import propose
+from pcsx.cib.resources.health_checks import CHECKER, CHECKER_AGENT
 from pcsx.cib.sections import with_configuration
-from pcsx.cib.subject import Subject
+from pcsx.cib.security.access import has_write_permission, readable
+from pcsx.cib.security.change_rights import forbidden_places
+from pcsx.cib.security.subject import Subject
 from pcsx.daemon.changes.unconfirmed_changes import stopped_by_failures
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.pe.whatif import without_histories
+from pcsx.pe.simulation.whatif import without_histories
 from pcsx.protocol import CheckReadiness, Cleanup, LockAcquire, Request, RunAgent, RunMonitors
 from pcsx.readiness.endpoints import client_ports
 

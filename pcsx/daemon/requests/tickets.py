@@ -5,7 +5,7 @@ set of attributes, such as `granted=true`. This cluster cannot know whether anot
 ticket. The user or a ticket manager such as booth must make sure that only one does.
 
 A revocation, a standby or a renewal that cannot be committed still takes effect in this partition
-(`cib/uncommitted_tickets.py`).
+(`cib/state/uncommitted_tickets.py`).
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 
-from pcsx.cib.tickets import TicketChange, with_renewal_time
-from pcsx.cib.uncommitted_tickets import UncommittedChange, without_commit
+from pcsx.cib.state.tickets import TicketChange, with_renewal_time
+from pcsx.cib.state.uncommitted_tickets import UncommittedChange, without_commit
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.ports.member import ReplyCallback

@@ -16,12 +16,16 @@ from functools import cache
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.access import Mode, Rights, can, has_roles, is_limited, readable
-from pcsx.cib.agent_rights import AgentRights
-from pcsx.cib.attributes import primitives, transient_attributes, with_transient_attribute
-from pcsx.cib.status import placed
-from pcsx.cib.subject import Subject
-from pcsx.cib.transient import PRIVATE, Delay, Update
+from pcsx.cib.properties.attributes import (
+    primitives,
+    transient_attributes,
+    with_transient_attribute,
+)
+from pcsx.cib.security.access import Mode, Rights, can, has_roles, is_limited, readable
+from pcsx.cib.security.agent_rights import AgentRights
+from pcsx.cib.security.subject import Subject
+from pcsx.cib.state.status import placed
+from pcsx.cib.state.transient import PRIVATE, Delay, Update
 from pcsx.common.lean import dataclass
 from pcsx.daemon.executor.attributes import AttributeEvent
 from pcsx.errors import NotAuthorised

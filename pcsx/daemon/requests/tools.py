@@ -16,11 +16,11 @@ from functools import partial
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.authors import AGENT, is_agent
-from pcsx.cib.patch import diff
-from pcsx.cib.secrets import with_secrets
-from pcsx.cib.status import placed
-from pcsx.cib.transient import PRIVATE, Update
+from pcsx.cib.changes.authors import AGENT, is_agent
+from pcsx.cib.changes.patch import diff
+from pcsx.cib.security.secrets import with_secrets
+from pcsx.cib.state.status import placed
+from pcsx.cib.state.transient import PRIVATE, Update
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor.attributes import merged

@@ -13,7 +13,7 @@ from pcsx.daemon.events import PlanTried
 from pcsx.daemon.ports.member import NotLeading
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.errors import Failed, Finding, PcsxError, Refused
-from pcsx.pe.trial import needs_trial
+from pcsx.pe.simulation.trial import needs_trial
 from pcsx.values import Now
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pcsx.cib.virtual_ips import require_no_virtual_ip
+from pcsx.cib.resources.virtual_ips import require_no_virtual_ip
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext

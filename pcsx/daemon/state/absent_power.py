@@ -10,7 +10,7 @@ import json
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.cib.transient import PRIVATE
+from pcsx.cib.state.transient import PRIVATE
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.status.model import Power
 

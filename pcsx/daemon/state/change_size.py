@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.transient import PRIVATE
+from pcsx.cib.state.transient import PRIVATE
 from pcsx.daemon.state.compression import packed
 from pcsx.errors import Finding, Refused
 from pcsx.ring.ring import PAYLOAD_MAX

@@ -24,11 +24,9 @@ from dataclasses import field, replace
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.cluster_options import ClusterOptions, QuorumPolicy, cluster_options
-from pcsx.cib.duplicable import Declarations, read_declarations
 from pcsx.cib.edit.properties import set_properties
-from pcsx.cib.fencing import devices_of
-from pcsx.cib.remote import (
+from pcsx.cib.nodes.fencing import devices_of
+from pcsx.cib.nodes.remote import (
     ImpliedNode,
     NodeKind,
     containers_of,
@@ -38,7 +36,9 @@ from pcsx.cib.remote import (
     with_stopped,
     without_connections,
 )
-from pcsx.cib.status import (
+from pcsx.cib.properties.cluster_options import ClusterOptions, QuorumPolicy, cluster_options
+from pcsx.cib.resources.duplicable import Declarations, read_declarations
+from pcsx.cib.state.status import (
     HELD,
     HOLDS_QUORUM,
     NOT_CONNECTED,
@@ -50,8 +50,8 @@ from pcsx.cib.status import (
     Situation,
     left_alone,
 )
-from pcsx.cib.tickets import State
-from pcsx.cib.uncommitted_tickets import UncommittedChange, apply_changes, changes_in
+from pcsx.cib.state.tickets import State
+from pcsx.cib.state.uncommitted_tickets import UncommittedChange, apply_changes, changes_in
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.fence_limits import (
     causes_of,

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.cib.transient import PRIVATE
+from pcsx.cib.state.transient import PRIVATE
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.status.model import ExtraCopy
 from pcsx.text.json_input import json_object

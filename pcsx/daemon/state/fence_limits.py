@@ -2,8 +2,8 @@
 
 That is the case if the resource has already caused two fencings (`failure_fencings.py`), if the
 cluster would lose quorum without the node, or if it has only watchdogs. These facts are added to
-the scheduler's input as node attributes, which `pe/fence_limits.py` reads. The standbys that are
-kept out are added likewise.
+the scheduler's input as node attributes, which `pe/recovery/fence_limits.py` reads. The standbys
+that are kept out are added likewise.
 """
 
 from __future__ import annotations
@@ -12,14 +12,8 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 
 from pcsx.cib import Cib
-from pcsx.cib.start_failures import CAUSED_FENCING
-from pcsx.cib.status import (
-    FOUND_RUNNING,
-    KEPT_OFF,
-    KEPT_OUT,
-    PROBE_FAILED,
-    NodeStateRecord,
-)
+from pcsx.cib.state.start_failures import CAUSED_FENCING
+from pcsx.cib.state.status import FOUND_RUNNING, KEPT_OFF, KEPT_OUT, PROBE_FAILED, NodeStateRecord
 from pcsx.daemon.state.failure_fencings import FailureFencings
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.ring.config import WITNESS, RingConfig

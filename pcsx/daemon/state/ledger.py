@@ -20,12 +20,12 @@ from dataclasses import asdict, astuple, replace
 from typing import Any, Final
 
 from pcsx.cib import Cib, Version
-from pcsx.cib.history import ChangeHistory, Record
-from pcsx.cib.history_names import history_ids
-from pcsx.cib.leader_checks import CHECKS
-from pcsx.cib.replica import Change, Replica
-from pcsx.cib.replica import ReplicaSnapshot as StillReplica
-from pcsx.cib.tickets import TicketChange
+from pcsx.cib.changes.history import ChangeHistory, Record
+from pcsx.cib.changes.replica import Change, Replica
+from pcsx.cib.changes.replica import ReplicaSnapshot as StillReplica
+from pcsx.cib.state.history_names import history_ids
+from pcsx.cib.state.tickets import TicketChange
+from pcsx.cib.validation.leader_checks import CHECKS
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.boots import Boots
 from pcsx.daemon.state.broken_standbys import StandbyFailed, restore_failures

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from pcsx.cib.changes.replica import Replica
 from pcsx.cib.new_cluster import first_document
-from pcsx.cib.replica import Replica
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.ring.config import RingConfig
 from pcsx.ring.log.reconfiguration import LEFT, RESTORE

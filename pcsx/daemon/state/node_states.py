@@ -34,15 +34,15 @@ from pcsx.agents.outcome import (
     RUNNING_PROMOTED,
     UNKNOWN,
 )
-from pcsx.cib.status import NodeStateRecord, OperationRecord, ResourceHistory
-from pcsx.cib.transient import PRIVATE
+from pcsx.cib.state.status import NodeStateRecord, OperationRecord, ResourceHistory
+from pcsx.cib.state.transient import PRIVATE
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.left_running import LeftRunning
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.messages import LostNode, NodeStatus, Pairs
 from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord
 from pcsx.daemon.state.under_way import UNDER_WAY
-from pcsx.pe.transition import MOVES
+from pcsx.pe.transitions.transition import MOVES
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.text.released_texts import ExitFact, exit_fact
 from pcsx.values import NodeName, Now, parse_count

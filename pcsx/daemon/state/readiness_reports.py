@@ -15,7 +15,7 @@ from typing import Final, Generic, TypeVar
 
 from pcsx.cib import Cib
 from pcsx.cib.document import by_sections
-from pcsx.cib.transient import PRIVATE
+from pcsx.cib.state.transient import PRIVATE
 from pcsx.common.checksums import checksum_of
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.readiness import decoding

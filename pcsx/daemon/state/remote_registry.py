@@ -10,7 +10,7 @@ from dataclasses import field, replace
 from typing import Any, Final
 
 from pcsx.cib.document import Cib
-from pcsx.cib.remote import NodeKind, implied_nodes
+from pcsx.cib.nodes.remote import NodeKind, implied_nodes
 from pcsx.common.lean import dataclass
 
 REMOTES_FROM: Final = 1 << 20

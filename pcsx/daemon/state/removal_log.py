@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
 from pcsx.cib import Cib
-from pcsx.cib.removals import Removal, removal_of
-from pcsx.cib.replica import Change
+from pcsx.cib.changes.replica import Change
+from pcsx.cib.resources.removals import Removal, removal_of
 
 ENTRIES_MAX: Final = 1000
 BYTES_MAX: Final = 4 << 20

@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Container
 from dataclasses import replace
 
-from pcsx.cib.remote import containers_of
-from pcsx.cib.status import NodeStateRecord
+from pcsx.cib.nodes.remote import containers_of
+from pcsx.cib.state.status import NodeStateRecord
 from pcsx.daemon.state.remote_registry import RemoteRegistry
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Literal
 
 from pcsx.agents.outcome import RUNNING_PROMOTED, plain
-from pcsx.cib.status import REPLICA, NodeStateRecord
+from pcsx.cib.state.status import REPLICA, NodeStateRecord
 from pcsx.common.health import ReplicaState
 from pcsx.daemon.state.node_states import PENDING, NodeHistory, NodeStatusTable
 from pcsx.status.agent_health import is_for_line, stored_fields_in

@@ -9,7 +9,7 @@ from collections.abc import Collection
 
 from pcsx.cib import Cib
 from pcsx.cib.edit.nodes import with_core_node, with_node_id, with_node_renamed, without_core_node
-from pcsx.cib.members import members_of
+from pcsx.cib.nodes.members import members_of
 
 
 def with_ring_nodes(cib: Cib, ring: dict[str, str], former: Collection[str] = ()) -> Cib:

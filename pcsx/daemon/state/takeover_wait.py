@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from pcsx.cib.stop_time import StopRules, worst_of
+from pcsx.cib.resources.stop_time import StopRules, worst_of
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.node_states import WATCHDOG, NodeStatusTable
 from pcsx.ring.config import RingConfig

@@ -12,17 +12,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.cib.authors import is_holder
-from pcsx.cib.document import Cib
-from pcsx.cib.history import Record
-from pcsx.cib.patch import rebase
-from pcsx.cib.settings import (
+from pcsx.cib.changes.authors import is_holder
+from pcsx.cib.changes.history import Record
+from pcsx.cib.changes.patch import rebase
+from pcsx.cib.changes.written_settings import (
     WrittenSetting,
     reverted,
     revertible,
     temporary_settings,
     whole_change,
 )
+from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError

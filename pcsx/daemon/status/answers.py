@@ -11,9 +11,9 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 
-from pcsx.cib.fence_reach import is_configured_for
-from pcsx.cib.fencing import Device, Devices
-from pcsx.cib.remote import NodeKind
+from pcsx.cib.nodes.fence_reach import is_configured_for
+from pcsx.cib.nodes.fencing import Device, Devices
+from pcsx.cib.nodes.remote import NodeKind
 from pcsx.daemon.changes.unconfirmed_changes import pending_undos
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.held_actions import held_resources_of

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.fencing import Devices
+from pcsx.cib.nodes.fencing import Devices
 from pcsx.common.lean import dataclass
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.effects import Effect

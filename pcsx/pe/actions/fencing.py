@@ -6,7 +6,7 @@ reason given. `fencing_orders.py` makes the action required once all of the stat
 
 from __future__ import annotations
 
-from pcsx.cib.cluster_options import QuorumPolicy
+from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.actions.base import new_action
 from pcsx.pe.flags import OPTIONAL
 from pcsx.pe.model import Action, Node, WorkingSet

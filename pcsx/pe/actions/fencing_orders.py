@@ -10,7 +10,8 @@ from pcsx.pe.actions.base import actions_on_node, key_of, new_action, new_link, 
 from pcsx.pe.actions.fencing import can_fence, fence_action
 from pcsx.pe.actions.notify import notify_of_fencing
 from pcsx.pe.constraints.stored import order_actions
-from pcsx.pe.fence_limits import fencing_causes
+from pcsx.pe.explain.notes import note
+from pcsx.pe.explain.reasons import Why
 from pcsx.pe.flags import (
     FIRST_BLOCKS_THEN,
     FIRST_IMPLIES_THEN,
@@ -29,8 +30,7 @@ from pcsx.pe.model import (
     Requires,
     WorkingSet,
 )
-from pcsx.pe.notes import note
-from pcsx.pe.reasons import Why
+from pcsx.pe.recovery.fence_limits import fencing_causes
 
 
 def fence_and_shut_down(work: WorkingSet) -> None:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from pcsx.cib.remote import containers_of
+from pcsx.cib.nodes.remote import containers_of
 from pcsx.pe.actions import fencing
 from pcsx.pe.actions.base import actions_on_node, key_of
 from pcsx.pe.actions.connection import ConnectionState, connection_state
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.actions.unfencing import order_after_unfencing
+from pcsx.pe.constraints.dependencies import dependency_relations, transitive_dependencies
 from pcsx.pe.constraints.stored import order, order_after_action, order_before_action
-from pcsx.pe.dependencies import dependency_relations, transitive_dependencies
 from pcsx.pe.flags import (
     FIRST_BLOCKS_THEN,
     OPTIONAL,

@@ -8,15 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from pcsx.cib.status import WILL_FAIL
+from pcsx.cib.state.status import WILL_FAIL
 from pcsx.pe.assign.colocated import attribute_of, with_this
 from pcsx.pe.assign.network_checks import can_take
 from pcsx.pe.assign.nodes import is_usable, rank_nodes
 from pcsx.pe.assign.partners import Need, needs_of, present_nodes
 from pcsx.pe.assign.promotable import promotion_score, single_node
+from pcsx.pe.explain.notes import note
+from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Clone, Node, Primitive, Resource, Role, ScoreTable, WorkingSet
-from pcsx.pe.notes import note
-from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER
 
 

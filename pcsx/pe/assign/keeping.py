@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from pcsx.pe.assign.colocated import this_with, with_this
 from pcsx.pe.assign.partners import present_nodes
-from pcsx.pe.dependencies import Relation, transitive_dependencies
+from pcsx.pe.constraints.dependencies import Relation, transitive_dependencies
+from pcsx.pe.explain.notes import note
+from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import SINGLE_KINDS, Node, Primitive, Resource, ResourceKind, Role, WorkingSet
-from pcsx.pe.notes import note
-from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER, ban
 
 

@@ -9,14 +9,16 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.checks import CHECKER_CLONE, FAILS, HOLDS
 from pcsx.cib.objects import LocationConstraint
+from pcsx.cib.resources.health_checks import CHECKER_CLONE, FAILS, HOLDS
 from pcsx.pe.assign.initial_scores import apply_location
 from pcsx.pe.assign.partners import Need, needs_of, present_nodes
 from pcsx.pe.assign.promotable import promotion_score
 from pcsx.pe.constraints.location import check_attribute
 from pcsx.pe.constraints.names import resolve_names
 from pcsx.pe.constraints.stored import order
+from pcsx.pe.explain.notes import note
+from pcsx.pe.explain.reasons import Why
 from pcsx.pe.flags import ORDERED
 from pcsx.pe.model import (
     Clone,
@@ -27,9 +29,7 @@ from pcsx.pe.model import (
     Role,
     WorkingSet,
 )
-from pcsx.pe.notes import note
 from pcsx.pe.read.meta import role_of
-from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER, add_node_score, add_scores
 from pcsx.values import score_of
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.cib.cluster_options import QuorumPolicy
+from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.assign.colocated import this_with, with_this
 from pcsx.pe.assign.colocation_effects import apply_colocation
 from pcsx.pe.assign.dispatch import assign, assigns
@@ -12,6 +12,8 @@ from pcsx.pe.assign.keeping import kept_node
 from pcsx.pe.assign.nodes import assign_to_node, best_node, current_node, is_usable
 from pcsx.pe.assign.preferences import add_dependent
 from pcsx.pe.assign.utilization import forbid_full_nodes, table_copies
+from pcsx.pe.explain.notes import note
+from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import (
     Clone,
     Colocation,
@@ -22,8 +24,6 @@ from pcsx.pe.model import (
     Role,
     WorkingSet,
 )
-from pcsx.pe.notes import note
-from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, ban_everywhere, score_lines
 
 

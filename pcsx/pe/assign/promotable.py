@@ -7,15 +7,15 @@ instances with the highest priority are promoted; a negative priority forbids pr
 
 from __future__ import annotations
 
-from pcsx.cib.cluster_options import QuorumPolicy
+from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.assign.colocated import has_influence, this_with, with_this
 from pcsx.pe.assign.colocation_effects import apply_primary_to_dependent, nodes_of, planned_role
 from pcsx.pe.assign.instances import compare_instances
 from pcsx.pe.assign.nodes import current_node, host_is_chosen
 from pcsx.pe.assign.preferences import NESTED, NONNEGATIVE, merge_colocated_scores
+from pcsx.pe.explain.notes import note
+from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Clone, Location, Node, Resource, Role, WorkingSet
-from pcsx.pe.notes import note
-from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER, add_scores, ban_everywhere, factor_of, score_text
 from pcsx.pe.sorting import merge_sorted
 from pcsx.values import score_of

@@ -11,6 +11,8 @@ from collections import Counter
 from pcsx.pe.assign.colocated import role_resource, this_with, with_this
 from pcsx.pe.assign.nodes import compare_capacity, is_usable
 from pcsx.pe.assign.table_order import in_table_order
+from pcsx.pe.explain.notes import note
+from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import (
     SINGLE_KINDS,
     Bundle,
@@ -24,8 +26,6 @@ from pcsx.pe.model import (
     Role,
     WorkingSet,
 )
-from pcsx.pe.notes import note
-from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER
 from pcsx.values import INFINITY
 

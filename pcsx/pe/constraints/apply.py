@@ -18,9 +18,9 @@ from pcsx.pe.constraints.after_probes import order_after_probes
 from pcsx.pe.constraints.propagate import Propagation
 from pcsx.pe.constraints.stuck_stops import block_under_stuck_stops
 from pcsx.pe.flags import ABORT_STOP, FIRST_IMPLIES_THEN, FREES_CAPACITY, GUEST_ALLOWED
-from pcsx.pe.graph import is_input
 from pcsx.pe.model import Action, Ordering, OrderLink, Primitive, Resource, Role, WorkingSet
-from pcsx.pe.unseen_remotes import block_starts
+from pcsx.pe.probing.unseen_remotes import block_starts
+from pcsx.pe.transitions.graph import is_input
 
 
 def apply_orderings(work: WorkingSet) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pcsx.cib.new_cluster import DEFAULTS_PREFIX, RESOURCE_DEFAULTS
-from pcsx.cib.start_failures import START_FAILURES, StartFailures
+from pcsx.cib.state.start_failures import START_FAILURES, StartFailures
 from pcsx.pe.model import Node, Primitive, WorkingSet
 from pcsx.pe.read.meta import has_own_meta
 from pcsx.values import count_of

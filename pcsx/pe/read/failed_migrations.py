@@ -25,8 +25,8 @@ from pcsx.pe.model import (
 from pcsx.pe.read.active import block
 from pcsx.pe.read.index import PENDING
 from pcsx.pe.read.operations import on_fail
-from pcsx.pe.transition import MOVES
-from pcsx.pe.virtual_machines import is_protected
+from pcsx.pe.recovery.virtual_machines import is_protected
+from pcsx.pe.transitions.transition import MOVES
 
 _RUNNING: Final = (0, 190)
 _STOPPED: Final = 7

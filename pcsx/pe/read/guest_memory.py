@@ -11,7 +11,7 @@ from typing import Final
 
 from pcsx.pe.model import GuestMemory, HostMemory, Node, Primitive, WorkingSet
 from pcsx.pe.read.failed_migrations import last_operation, migration_ends
-from pcsx.pe.virtual_machines import is_guest
+from pcsx.pe.recovery.virtual_machines import is_guest
 from pcsx.values import parse_count
 
 GUEST_MEMORY: Final = "guest-memory"

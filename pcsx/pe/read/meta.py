@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.cib.evaluate import duration_ms_of, fill, period_ms_of, truth_of
+from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.model import (
     MultipleActive,
     Requires,

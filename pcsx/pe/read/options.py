@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
+from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
 from pcsx.pe.model import WorkingSet
 
 

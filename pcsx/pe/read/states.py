@@ -10,9 +10,9 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.cib.evaluate import RuleContext, fill, integer_of, seconds_of, truth_of
 from pcsx.cib.objects import NodeState
+from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.actions import fencing
 from pcsx.pe.model import Node, Ticket, WorkingSet
 from pcsx.values import INFINITY, parse_bool

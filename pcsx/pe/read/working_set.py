@@ -13,17 +13,17 @@ from pcsx.cib.objects import (
     OrderConstraint,
     TicketConstraint,
 )
-from pcsx.cib.status import AS_PACEMAKER
-from pcsx.cib.upgrade import upgraded
+from pcsx.cib.pacemaker.upgrade import upgraded
+from pcsx.cib.state.status import AS_PACEMAKER
 from pcsx.pe.constraints import colocation, location, ordering, tickets
 from pcsx.pe.model import WorkingSet
+from pcsx.pe.probing.unseen_remotes import read_unseen
 from pcsx.pe.read.guest_memory import read_guest_memory
 from pcsx.pe.read.history import read_histories
 from pcsx.pe.read.nodes import read_nodes
 from pcsx.pe.read.options import read_options
 from pcsx.pe.read.resources import read_resources
 from pcsx.pe.read.states import read_states, read_tickets
-from pcsx.pe.unseen_remotes import read_unseen
 
 
 def working_set(cib: Cib, wall: datetime, *, sanitized: bool = False) -> WorkingSet:

@@ -10,13 +10,13 @@ from collections.abc import Iterator
 from enum import Enum, auto
 from typing import NamedTuple
 
-from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.document import Cib
-from pcsx.cib.duplicable import duplicable_resources
-from pcsx.cib.fence_reach import is_configured_for
-from pcsx.cib.fencing import devices_of
-from pcsx.cib.members import members_of
-from pcsx.cib.stop_time import stop_rules_of
+from pcsx.cib.nodes.fence_reach import is_configured_for
+from pcsx.cib.nodes.fencing import devices_of
+from pcsx.cib.nodes.members import members_of
+from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
+from pcsx.cib.resources.duplicable import duplicable_resources
+from pcsx.cib.resources.stop_time import stop_rules_of
 from pcsx.readiness.assessment import Grade
 from pcsx.readiness.fence_readiness import FenceDeviceFacts
 from pcsx.readiness.forecast import plan_losses

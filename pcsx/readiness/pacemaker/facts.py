@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.cib.document import Cib
-from pcsx.cib.of_pacemaker import describe_fencing_doubt, pacemaker_version
+from pcsx.cib.pacemaker.of_pacemaker import describe_fencing_doubt, pacemaker_version
+from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.model import Node, WorkingSet
 from pcsx.readiness.assessment import Assessment, Grade
 from pcsx.readiness.decoding import EDITION

@@ -10,8 +10,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from pcsx.cib.fence_reach import configured_host_check, is_configured_for, static_names
-from pcsx.cib.fencing import WATCHDOG_AGENT, Device, devices_of
+from pcsx.cib.nodes.fence_reach import configured_host_check, is_configured_for, static_names
+from pcsx.cib.nodes.fencing import WATCHDOG_AGENT, Device, devices_of
 from pcsx.pe.model import Role, WorkingSet
 from pcsx.pe.read.parameters import params_of
 from pcsx.readiness.assessment import Assessment, Grade

@@ -11,14 +11,14 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.pe.injections import InjectedEvents
+from pcsx.pe.explain.why import is_start_blocked
 from pcsx.pe.model import Primitive, Role, WorkingSet
+from pcsx.pe.output.summary import changes
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
-from pcsx.pe.simulate import carry_out
-from pcsx.pe.summary import changes
-from pcsx.pe.whatif import inject_events
-from pcsx.pe.why import is_start_blocked
+from pcsx.pe.simulation.injections import InjectedEvents
+from pcsx.pe.simulation.simulate import carry_out
+from pcsx.pe.simulation.whatif import inject_events
 
 _TRANSITIONS_MAX: Final = 4
 _STATE_CHANGES: Final = ("start", "stop", "promote", "demote", "migrate_to", "stonith")

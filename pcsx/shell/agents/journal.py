@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TypedDict
 
 from pcsx.agents.invoke import unit_of_resource
-from pcsx.cib.secrets import secrets_of
+from pcsx.cib.security.secrets import secrets_of
 from pcsx.common.applications import APP_AGENT
 from pcsx.errors import Failed
 from pcsx.pe.model import Primitive

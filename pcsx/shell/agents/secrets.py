@@ -8,7 +8,7 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from pcsx.cib.edit.read import agents_everywhere
-from pcsx.cib.secrets import with_stars
+from pcsx.cib.security.secrets import with_stars
 from pcsx.text.plain_text import one_line
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from pcsx import protocol as ask
 from pcsx.cib.edit import read
-from pcsx.cib.quorum_options import quorum_findings
+from pcsx.cib.properties.quorum_options import quorum_findings
 from pcsx.client import NotSent
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError, Refused
 from pcsx.shell.core.run import Run

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from pcsx.change.facts import AgentCatalog, PendingChange, Precheck, T
 from pcsx.change.intent import Origin
-from pcsx.cib.authors import is_agent
+from pcsx.cib.changes.authors import is_agent
 from pcsx.cib.document import Cib
 from pcsx.errors import PcsxError
 from pcsx.shell.agents.secrets import private_in
@@ -79,7 +79,7 @@ class _RunFacts:
         return list(witness["addresses"]) if witness else []
 
     def names_written_by_agents(self, cib: Cib) -> Collection[str]:
-        from pcsx.cib.history import ChangeHistory
+        from pcsx.cib.changes.history import ChangeHistory
 
         return ChangeHistory(self._run.source.changes()).names_written_by_agents(cib)
 

@@ -28,7 +28,7 @@ def guard_operation(
     from pcsx.change.impact.findings import FindingRules
     from pcsx.change.impact.guard import check_operation
     from pcsx.change.review import Review
-    from pcsx.cib.patch import merge
+    from pcsx.cib.changes.patch import merge
     from pcsx.shell.change.facts import pending_change
 
     if not run.is_live:  # a dry run on a file lists the actions instead

@@ -10,7 +10,7 @@ from pcsx.change.facts import Precheck
 from pcsx.cib.document import Cib
 from pcsx.client import Client
 from pcsx.errors import Finding, PcsxError, TimedOut
-from pcsx.pe.whatif import without_histories
+from pcsx.pe.simulation.whatif import without_histories
 from pcsx.protocol import CheckReadiness, GetStatus
 from pcsx.readiness.decoding import decode_start_report
 from pcsx.readiness.model import StartReport

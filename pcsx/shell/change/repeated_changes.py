@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from pcsx.cib.changes.history import ChangeHistory
+from pcsx.cib.changes.patch import rebase
+from pcsx.cib.changes.replica import Change
+from pcsx.cib.changes.written_settings import reverted, whole_change
 from pcsx.cib.document import Cib
-from pcsx.cib.history import ChangeHistory
-from pcsx.cib.patch import rebase
-from pcsx.cib.replica import Change
-from pcsx.cib.settings import reverted, whole_change
 from pcsx.errors import Failed, NotAuthorised
 from pcsx.protocol import Changes, Confirm, MoveDeadline
 from pcsx.shell.core.run import Run

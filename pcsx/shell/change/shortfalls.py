@@ -12,12 +12,12 @@ from datetime import datetime
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
-from pcsx.cib import tickets
 from pcsx.cib.document import Cib, canonical
 from pcsx.cib.edit import read
 from pcsx.cib.edit.tree import Element
 from pcsx.cib.elements import RESOURCES
-from pcsx.cib.status import bare
+from pcsx.cib.state import tickets
+from pcsx.cib.state.status import bare
 from pcsx.common.problem_kinds import NO_DEVICE_HINT
 from pcsx.errors import Finding, Severity
 from pcsx.pe.actions.fencing_orders import describe_missing_fencing

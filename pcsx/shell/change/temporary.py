@@ -16,7 +16,12 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from pcsx.cib.settings import WrittenSetting, reverted, revertible, temporary_settings
+from pcsx.cib.changes.written_settings import (
+    WrittenSetting,
+    reverted,
+    revertible,
+    temporary_settings,
+)
 from pcsx.errors import Conflict, NoCluster, NoQuorum, NotAuthorised, PcsxError, Refused
 from pcsx.protocol import Confirm
 

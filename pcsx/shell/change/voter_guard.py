@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.document import Cib
+from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
 from pcsx.protocol import QuorumInfo
 from pcsx.shell.core.context import CommandContext
 from pcsx.text.listing import listed
@@ -53,8 +53,8 @@ def guard_voters(
 
 def _describe_loss(cib: Cib) -> str:
     """Return what stops working if the cluster of *cib* has only two voters, or ""."""
-    from pcsx.cib.duplicable import read_declarations
-    from pcsx.cib.fencing import devices_of
+    from pcsx.cib.nodes.fencing import devices_of
+    from pcsx.cib.resources.duplicable import read_declarations
 
     options = cluster_options(cib)
     if not options.fencing_enabled:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from pcsx.change.intent import Intent
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.edit import acls, properties
 from pcsx.cib.edit.acls import KINDS, SCOPES, TARGETS, Permission
+from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
@@ -243,8 +243,8 @@ def can(run: Run, words: list[str]) -> None:
     Example: check whether the user ann can change constraints
         pcsx acl can ann //constraints write
     """
-    from pcsx.cib.access import permissions_by_element
-    from pcsx.cib.subject import Subject
+    from pcsx.cib.security.access import permissions_by_element
+    from pcsx.cib.security.subject import Subject
 
     user = words[0]
     path = words[1]

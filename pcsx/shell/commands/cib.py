@@ -137,7 +137,7 @@ def commit(run: Run, words: list[str]) -> None:
     Example:
         pcsx cib commit plan --confirmed 5m
     """
-    from pcsx.cib.patch import merge
+    from pcsx.cib.changes.patch import merge
 
     name = _shadow_name(run, words)
     base, current = shadows.read(name)

@@ -227,7 +227,7 @@ class ConfigureLevel:
         return [to_xml(element) for element in elements if element is not None and wanted(element)]
 
     def _without_secrets(self, xml: str) -> str:
-        from pcsx.cib.secrets import xml_with_stars
+        from pcsx.cib.security.secrets import xml_with_stars
         from pcsx.shell.agents.secrets import private_in
 
         return xml_with_stars(xml, private_in(self.run, self.session.document()))
@@ -387,8 +387,8 @@ class ConfigureLevel:
 
     def get_property(self, words: list[str]) -> None:
         """Print the values of cluster properties, or their defaults."""
-        from pcsx.cib.attributes import property_of
-        from pcsx.cib.options import CLUSTER
+        from pcsx.cib.properties.attributes import property_of
+        from pcsx.cib.properties.options import CLUSTER
 
         names = [word for word in words if word not in ("-t", "--true")]
         if not names:

@@ -220,7 +220,7 @@ def _check_location(run: Run, program: str, files: list[installing.File]) -> Non
 
 def _add_accounts() -> None:
     """Create the group that may use the daemon's socket, and the account of the exporter."""
-    from pcsx.cib.subject import OBSERVER
+    from pcsx.cib.security.subject import OBSERVER
 
     if groupadd := shutil.which("groupadd"):
         subprocess.run([groupadd, "--system", "--force", "pcsx"], check=False)

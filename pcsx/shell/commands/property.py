@@ -12,10 +12,10 @@ from pcsx.change.rules.options import (
     WATCHDOG_TIMEOUT,
     is_watchdog_timeout_allowed,
 )
-from pcsx.cib import options
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import properties
-from pcsx.cib.property_sets import BOOTSTRAP, key_of, settings_under
+from pcsx.cib.properties import options
+from pcsx.cib.properties.property_sets import BOOTSTRAP, key_of, settings_under
 from pcsx.errors import Finding, did_you_mean
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from pcsx.change.intent import Intent
+from pcsx.cib.changes.equivalence import completed, is_like, replaced
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
-from pcsx.cib.equivalence import completed, is_like, replaced
 from pcsx.errors import Failed, Finding, Severity
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run

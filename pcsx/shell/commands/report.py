@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
-from pcsx.cib.secrets import secrets_of, with_stars
+from pcsx.cib.security.secrets import secrets_of, with_stars
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import (
     Diary,

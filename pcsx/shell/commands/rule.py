@@ -5,12 +5,12 @@ from __future__ import annotations
 from datetime import datetime
 
 from pcsx.change.intent import Intent
-from pcsx.cib.attributes import permanent_attributes, transient_attributes
 from pcsx.cib.edit import read, rules
 from pcsx.cib.evaluate import RuleContext, depends_on_node, moment_of, passes
-from pcsx.cib.next_rule_change import next_change
 from pcsx.cib.objects.document import Document
 from pcsx.cib.objects.rules import Rule
+from pcsx.cib.properties.attributes import permanent_attributes, transient_attributes
+from pcsx.cib.properties.next_rule_change import next_change
 from pcsx.errors import Failed, unknown
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run

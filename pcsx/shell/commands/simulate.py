@@ -18,11 +18,15 @@ import click
 from pcsx.change.intent import Intent
 from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.evaluate import integer_of, moment_of
-from pcsx.cib.of_pacemaker import describe_fencing_doubt, for_predictions, pacemaker_version
+from pcsx.cib.pacemaker.of_pacemaker import (
+    describe_fencing_doubt,
+    for_predictions,
+    pacemaker_version,
+)
 from pcsx.errors import Usage
-from pcsx.pe.emit import graph_xml
-from pcsx.pe.injections import InjectedEvents
-from pcsx.pe.transcript import ReplayPlan, ReplayResult, play
+from pcsx.pe.output.emit import graph_xml
+from pcsx.pe.output.transcript import ReplayPlan, ReplayResult, play
+from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.shell.core.compression import is_directory_or_packed
 from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.core.run import Run
@@ -334,7 +338,7 @@ def _save_outputs(run: Run, options: dict[str, Any], result: ReplayResult) -> No
 
 
 def _dot_graph(options: dict[str, Any], result: ReplayResult) -> bytes:
-    from pcsx.pe.dot_graph import render_graph
+    from pcsx.pe.output.dot_graph import render_graph
 
     assert result.work is not None
     return render_graph(result.work, every=options["all_actions"]).encode()

@@ -173,7 +173,7 @@ def _report_check(run: Run, value: Status) -> None:
     from pcsx.status.expected_resources import stopped_resources
 
     if run.pacemaker is not None and not value["observed"]:
-        from pcsx.cib.of_pacemaker import NO_STATUS, NO_STATUS_HINT
+        from pcsx.cib.pacemaker.of_pacemaker import NO_STATUS, NO_STATUS_HINT
 
         _report_unknown(run, NO_STATUS, NO_STATUS_HINT)
         return

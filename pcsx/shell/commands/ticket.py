@@ -10,8 +10,8 @@ import time
 from datetime import UTC, datetime
 
 from pcsx.change.intent import Intent
-from pcsx.cib import tickets
 from pcsx.cib.document import Cib
+from pcsx.cib.state import tickets
 from pcsx.errors import Failed, Finding, NoQuorum
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from pcsx.change.intent import Intent
-from pcsx.cib.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
+from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.errors import Failed
 from pcsx.shell.core.files import read_text
 from pcsx.shell.core.run import Run

@@ -79,7 +79,7 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
 
 def _masked_cib() -> Cib:
     """Return the configuration with its secrets masked."""
-    from pcsx.cib.secrets import with_stars
+    from pcsx.cib.security.secrets import with_stars
     from pcsx.shell.agents.secrets import private_in
 
     run = Run(["--json"])

@@ -15,7 +15,7 @@ import click
 from pcsx.change.intent import Intent
 from pcsx.cib import Cib
 from pcsx.cib.edit.properties import set_properties
-from pcsx.cib.of_pacemaker import require_status
+from pcsx.cib.pacemaker.of_pacemaker import require_status
 from pcsx.errors import Usage
 from pcsx.shell.core.run import Run
 from pcsx.shell.preview.explain import CibExplanation

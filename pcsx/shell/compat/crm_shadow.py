@@ -6,7 +6,7 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.new_cluster import SCHEMA
-from pcsx.cib.pacemaker_diff import difference, plain_tree, text_of
+from pcsx.cib.pacemaker.pacemaker_diff import difference, plain_tree, text_of
 from pcsx.shell.core.run import Run
 from pcsx.shell.sources import shadows
 from pcsx.tools.call import Program, ToolCall

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import click
 
-from pcsx.cib.options import CLUSTER, FENCING
+from pcsx.cib.properties.options import CLUSTER, FENCING
 from pcsx.common.lean import dataclass
 from pcsx.errors import Refused
 from pcsx.shell.completion.facts import CompletionFacts, KnownObject

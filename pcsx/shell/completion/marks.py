@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
 
-from pcsx.cib.options import FENCING
+from pcsx.cib.properties.options import FENCING
 from pcsx.common.lean import dataclass
 from pcsx.errors import Refused
 from pcsx.shell.completion.facts import CompletionFacts

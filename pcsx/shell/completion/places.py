@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
-from pcsx.cib.options import CLUSTER, FENCING, META, OPERATION, Kind
-from pcsx.cib.options import Option as CibOption
+from pcsx.cib.properties.options import CLUSTER, FENCING, META, OPERATION, Kind
+from pcsx.cib.properties.options import Option as CibOption
 from pcsx.common.lean import dataclass
 from pcsx.shell.completion.facts import CONSTRAINTS, RESOURCES, CompletionFacts
 from pcsx.shell.completion.usage import Reading, UsageItem

@@ -18,8 +18,8 @@ from pcsx.text.plain_text import command_line, printable
 from pcsx.text.redact import redacted, redacted_words
 
 if TYPE_CHECKING:
+    from pcsx.cib.changes.replica import Change
     from pcsx.cib.document import Cib, Version
-    from pcsx.cib.replica import Change
     from pcsx.protocol import ReplyT, Request
     from pcsx.replies import ProgressMessage
     from pcsx.shell.core.envelope_model import PacemakerOrigin
@@ -225,7 +225,7 @@ class CommandContext:
     @property
     def command(self) -> str:
         """Return the command line as it was typed, without passwords, for the history."""
-        from pcsx.cib.history import REMARK
+        from pcsx.cib.changes.history import REMARK
 
         remark = f"{REMARK}{self.remark}" if self.remark else ""
         return command_line(["pcsx", *redacted_words(self.argv, self.private)]) + remark

@@ -13,9 +13,9 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from pcsx.change.intent import Intent
+from pcsx.cib.changes.equivalence import added, completed, is_like, replaced, unwrapped, without
 from pcsx.cib.edit.placing import placed_like
 from pcsx.cib.edit.tree import by_id
-from pcsx.cib.equivalence import added, completed, is_like, replaced, unwrapped, without
 from pcsx.errors import Different, Failed, FailureCause, Finding, PcsxError, Refused, Severity
 from pcsx.shell.agents.lookup import private_names
 from pcsx.shell.core.run import Run

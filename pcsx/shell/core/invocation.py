@@ -169,7 +169,7 @@ def _run_and_finish(run: Run, work: Callable[[Run], object]) -> int:
 
 
 def _preview_failovers(run: Run, before: Cib) -> None:
-    from pcsx.cib.of_pacemaker import pacemaker_version
+    from pcsx.cib.pacemaker.of_pacemaker import pacemaker_version
 
     if run.is_read_only or pacemaker_version(before):
         from pcsx.shell.pacemaker.check import warn_of_new_risks

@@ -139,7 +139,7 @@ class Run(CommandContext):
         return new != base
 
     def _warn_of_missing_status(self, cib: Cib) -> None:
-        from pcsx.cib.of_pacemaker import NO_STATUS, has_status, pacemaker_version
+        from pcsx.cib.pacemaker.of_pacemaker import NO_STATUS, has_status, pacemaker_version
 
         if pacemaker_version(cib) and not has_status(cib):
             self.warn(f"{NO_STATUS}, and no actions can be shown", code="not-checked")
@@ -153,7 +153,7 @@ class Run(CommandContext):
         only on the configuration that was reviewed, and a newer one is reviewed again.
         """
         from pcsx.change.review import review_again
-        from pcsx.cib.authors import is_agent
+        from pcsx.cib.changes.authors import is_agent
 
         is_bound = exact or (self.source.live and not (self.force or is_agent(os.environ)))
         deadline = time.monotonic() + _REVIEWS_S

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import Element, to_xml, unseal
-from pcsx.cib.upgrade import read_document
+from pcsx.cib.pacemaker.upgrade import read_document
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.shell.crm.printing import show
 

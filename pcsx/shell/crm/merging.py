@@ -12,9 +12,9 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, TypeVar
 
+from pcsx.cib.changes.patch import ORDERED
 from pcsx.cib.editable import Element
 from pcsx.cib.elements import NAMED, RESOURCES
-from pcsx.cib.patch import ORDERED
 from pcsx.common.lean import dataclass
 from pcsx.shell.crm.workspace import name_of
 

@@ -14,8 +14,8 @@ from pcsx.shell.history.changes import format_record, history_of
 from pcsx.shell.preview import change
 
 if TYPE_CHECKING:
+    from pcsx.cib.changes.history import Record
     from pcsx.cib.document import Cib
-    from pcsx.cib.history import Record
     from pcsx.shell.crm.session import Session
 
 _LISTED_MAX: Final = 5

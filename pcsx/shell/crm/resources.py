@@ -13,7 +13,7 @@ import re
 from typing import Final
 
 from pcsx.cib.editable import Element
-from pcsx.cib.options import OPERATION
+from pcsx.cib.properties.options import OPERATION
 from pcsx.shell.crm.cursor import Cursor
 from pcsx.shell.crm.definition import Definition, FindAgent, MergeMode
 from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible, join_clauses

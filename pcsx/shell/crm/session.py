@@ -17,14 +17,14 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.change.facts import PendingChange
 from pcsx.change.intent import Intent, Origin
-from pcsx.cib import patch
+from pcsx.cib.changes import patch
 from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.edit.resources import set_meta, update
 from pcsx.cib.editable import Element, seal, unseal
 from pcsx.cib.elements import RESOURCES
-from pcsx.cib.options import META
-from pcsx.cib.status import bare
-from pcsx.cib.upgrade import read_document
+from pcsx.cib.pacemaker.upgrade import read_document
+from pcsx.cib.properties.options import META
+from pcsx.cib.state.status import bare
 from pcsx.errors import Different, Failed, Finding, Refused
 from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.change.facts import pending_change
@@ -287,7 +287,7 @@ class Session:
 
         If it differs, `--update` updates it; without that option, `Different` is raised.
         """
-        from pcsx.cib.equivalence import is_like
+        from pcsx.cib.changes.equivalence import is_like
         from pcsx.shell.preview import change
 
         if not self.workspace.has(definition):
@@ -619,7 +619,7 @@ class Session:
 
     def without_check_helpers(self) -> Callable[[Element], bool] | None:
         """Return a filter that omits what pcsx adds for health checks, and adds again at a load."""
-        from pcsx.cib.checks import CHECKER, CHECKER_CLONE
+        from pcsx.cib.resources.health_checks import CHECKER, CHECKER_CLONE
 
         if self.workspace.find(CHECKER_CLONE) is None:
             return None

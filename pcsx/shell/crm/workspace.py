@@ -1,8 +1,8 @@
 """A configuration that is being edited: apply definitions; delete, rename and regroup elements.
 
 A definition is one parsed line of crm syntax. The configuration is a tree of `Element`s that
-mirrors the CIB's XML. A method that fails changes nothing. `pcsx.cib.check` decides whether the
-result is valid.
+mirrors the CIB's XML. A method that fails changes nothing. `pcsx.cib.validation.configuration`
+decides whether the result is valid.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Final
 from pcsx.cib import SECTIONS as SECTION_ORDER
 from pcsx.cib.editable import COMMENTS, Element
 from pcsx.cib.elements import COLLECTIVES, ELEMENTS, NAMED, REFERENCES, RESOURCES
-from pcsx.cib.property_sets import key_of
+from pcsx.cib.properties.property_sets import key_of
 from pcsx.errors import Finding, Refused
 from pcsx.shell.crm.cluster import SECTIONS
 from pcsx.shell.crm.definition import Definition, MergeMode

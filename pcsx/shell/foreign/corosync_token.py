@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.cib.quorum_options import FAILURE_TIMEOUT, FAILURE_TIMEOUT_RANGE_MS
+from pcsx.cib.properties.quorum_options import FAILURE_TIMEOUT, FAILURE_TIMEOUT_RANGE_MS
 from pcsx.protocol import QuorumInfo, QuorumUpdate
 from pcsx.shell.core.run import Run
 from pcsx.shell.foreign.corosync_conf import Section

@@ -11,9 +11,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from pcsx.agents.bundled.vm.parameters import LOCAL_QEMU, is_true
-from pcsx.cib.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources, tree
+from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.errors import Failed, Finding
 from pcsx.readiness.machine.domain_xml import GuestDomain
 from pcsx.readiness.machine.facts import MachineFacts

@@ -13,9 +13,9 @@ from typing import Final
 from uuid import UUID, uuid5
 
 from pcsx.agents.bundled.vm.definition import memory_mib
-from pcsx.cib.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
+from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.errors import Failed, PcsxError
 from pcsx.readiness.machine.domain_xml import GuestDomain, compact_xml
 from pcsx.readiness.machine.facts import MachineFacts

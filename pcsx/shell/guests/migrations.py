@@ -10,8 +10,8 @@ from collections.abc import Collection
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
+from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.errors import Failed
 from pcsx.protocol import Cleanup
 from pcsx.shell.core.run import Run
@@ -72,8 +72,8 @@ def as_if_retried(cib: Cib, ids: Collection[str]) -> Cib:
     """Return *cib* for a preview in which the `stuck_guests` *ids* may migrate again."""
     if not ids:
         return cib
-    from pcsx.pe.injections import InjectedEvents
-    from pcsx.pe.whatif import inject_events
+    from pcsx.pe.simulation.injections import InjectedEvents
+    from pcsx.pe.simulation.whatif import inject_events
 
     return inject_events(
         cib, InjectedEvents(cleaned=tuple(ids)), datetime.now(UTC), start_is_fatal=True

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent, Origin
-from pcsx.cib.subject import DAEMON
+from pcsx.cib.security.subject import DAEMON
 from pcsx.errors import Failed, FailureCause, Finding
 from pcsx.shell.core import args
 from pcsx.shell.core.words import Command
@@ -22,8 +22,8 @@ from pcsx.shell.sources import shadows
 from pcsx.text.redact import redacted_command
 
 if TYPE_CHECKING:
+    from pcsx.cib.changes.history import ChangeHistory, Record
     from pcsx.cib.document import Cib
-    from pcsx.cib.history import ChangeHistory, Record
     from pcsx.shell.core.run import Run
 
 
@@ -116,7 +116,7 @@ def option_names(run: Run) -> dict[str, str]:
 
 def history_of(run: Run) -> ChangeHistory:
     """Return the history of the configuration that *run* works on."""
-    from pcsx.cib.history import ChangeHistory
+    from pcsx.cib.changes.history import ChangeHistory
 
     return ChangeHistory(run.source.changes())
 
@@ -296,7 +296,7 @@ def _limit(run: Run) -> int | None:
 
 def _difference_lines(run: Run, history: ChangeHistory, record: Record) -> Sequence[str]:
     """Return what *record* changed, in crm syntax if the previous state can be rebuilt."""
-    from pcsx.cib.patch import rebase
+    from pcsx.cib.changes.patch import rebase
     from pcsx.errors import Conflict, Refused
     from pcsx.shell.agents.lookup import private_names
     from pcsx.shell.preview import change
@@ -335,7 +335,7 @@ def compare(run: Run, words: list[str]) -> None:
     An argument is a file, a shadow configuration, `live`, or the number of a change (the state
     after it).
     """
-    from pcsx.cib.patch import rebase
+    from pcsx.cib.changes.patch import rebase
     from pcsx.shell.agents.lookup import private_names
     from pcsx.shell.preview import change
 

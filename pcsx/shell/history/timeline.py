@@ -15,13 +15,13 @@ from typing import Final
 
 from pcsx.agents.outcome import RC_TEXT
 from pcsx.agents.types import OperationStatus
+from pcsx.cib.changes.history import ChangeHistory, Record
 from pcsx.cib.evaluate import moment_of
-from pcsx.cib.history import ChangeHistory, Record
 from pcsx.common.history_model import EventJson, EventKind, HistoryPage
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, PcsxError
-from pcsx.pe import transition_lines
 from pcsx.pe.model import FailedOperation, WorkingSet
+from pcsx.pe.output import transition_lines
 from pcsx.pe.read.working_set import working_set
 from pcsx.shell.core.run import Run
 from pcsx.shell.history.recorded_events import read_events, time_of

@@ -12,8 +12,8 @@ from pcsx.agents.outcome import NOT_RUNNING, OK, plain
 from pcsx.cib.evaluate import duration_ms_of
 from pcsx.errors import PcsxError
 from pcsx.pe.model import Node, Primitive, Role, WorkingSet
+from pcsx.pe.probing.reprobes import history_name
 from pcsx.pe.read.parameters import params_of
-from pcsx.pe.reprobes import history_name
 from pcsx.protocol import GetStatus, QuorumInfo, RunAgent
 from pcsx.readiness.decoding import NO_FAULTS, decode_facts
 from pcsx.readiness.model import MemberFaults

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
-from pcsx.cib.checks import CHECKER, CHECKER_AGENT, ConfiguredCheck, configured
+from pcsx.cib.resources.health_checks import CHECKER, CHECKER_AGENT, ConfiguredCheck, configured
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, NotAuthorised, Refused
-from pcsx.pe.checks import instances_on
+from pcsx.pe.health.checks import instances_on
 from pcsx.pe.read.working_set import working_set
 from pcsx.protocol import RunAgent
 

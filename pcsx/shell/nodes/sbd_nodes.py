@@ -9,7 +9,7 @@ import time
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Final
 
-from pcsx.cib.unsupported_agents import reader_reports
+from pcsx.cib.validation.unsupported_agents import reader_reports
 from pcsx.client import Client
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import RunAgent

@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterable, Mapping, Sequence
 
 from pcsx.cib.objects.others import Alert, AlertSelect, Recipient
-from pcsx.cib.options import Option
+from pcsx.cib.properties.options import Option
 from pcsx.shell.output.pairs import pairs_of
 from pcsx.shell.output.resources import block_object
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pcsx.cib.edit import read
 from pcsx.errors import Failed
 from pcsx.pe.model import Resource, WorkingSet
-from pcsx.pe.report import is_active, resource_lines
+from pcsx.pe.output.report import is_active, resource_lines
 from pcsx.shell.core import args
 from pcsx.shell.output.running import read_now, resources_named
 from pcsx.status.build import resource_object

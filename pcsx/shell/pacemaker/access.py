@@ -6,7 +6,7 @@ import shlex
 from functools import partial
 
 from pcsx.change.intent import Intent
-from pcsx.cib.of_pacemaker import pacemaker_version, private_parameters
+from pcsx.cib.pacemaker.of_pacemaker import pacemaker_version, private_parameters
 from pcsx.shell.core.compression import is_directory_or_packed
 from pcsx.shell.core.context import CommandContext
 from pcsx.shell.pacemaker.advice import preferred_tool, reword

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from pcsx.cib.document import Cib
-from pcsx.cib.of_pacemaker import describe_fencing_doubt, has_status, require_status
+from pcsx.cib.pacemaker.of_pacemaker import describe_fencing_doubt, has_status, require_status
 from pcsx.common import problem_kinds as kinds
 from pcsx.readiness.forecast import NEEDS_FAILOVER, PlannedMove
 from pcsx.readiness.model import LossForecast, NodeLoss, Readiness

@@ -7,15 +7,15 @@ from datetime import UTC, datetime
 from functools import cached_property
 
 from pcsx.cib.document import Cib
-from pcsx.cib.members import members_of
-from pcsx.cib.of_pacemaker import (
+from pcsx.cib.nodes.members import members_of
+from pcsx.cib.pacemaker.of_pacemaker import (
     for_predictions,
     has_status,
     is_from_pcsx,
     pacemaker_version,
     without_unknown_options,
 )
-from pcsx.cib.triggers import exempt_triggers
+from pcsx.cib.state.triggers import exempt_triggers
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.readiness.forecast import NEEDS_FAILOVER

@@ -11,7 +11,7 @@ from functools import cached_property, lru_cache
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.cib.of_pacemaker import for_predictions, has_status
+from pcsx.cib.pacemaker.of_pacemaker import for_predictions, has_status
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.shell.core.context import CommandContext

@@ -9,9 +9,9 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
-from pcsx.cib.of_pacemaker import NO_STATUS, has_status, private_parameters
+from pcsx.cib.pacemaker.of_pacemaker import NO_STATUS, has_status, private_parameters
 from pcsx.common.history_model import EventKind
-from pcsx.pe.transition_lines import lines_of
+from pcsx.pe.output.transition_lines import lines_of
 from pcsx.shell.core.run import Run
 from pcsx.shell.history.timeline import (
     StateSnapshot,

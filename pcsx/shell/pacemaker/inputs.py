@@ -16,7 +16,7 @@ from functools import cached_property, lru_cache
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.cib.upgrade import upgrade_if_old
+from pcsx.cib.pacemaker.upgrade import upgrade_if_old
 from pcsx.errors import PcsxError
 from pcsx.shell.core.compression import decompressed
 from pcsx.shell.core.files import xml_of

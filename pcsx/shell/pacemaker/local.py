@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 from xml.etree import ElementTree
 
 from pcsx.cib.document import Cib
-from pcsx.cib.of_pacemaker import is_from_pcsx
-from pcsx.cib.upgrade import upgrade_if_old
+from pcsx.cib.pacemaker.of_pacemaker import is_from_pcsx
+from pcsx.cib.pacemaker.upgrade import upgrade_if_old
 from pcsx.errors import Failed, NoCluster
 from pcsx.sbd.settings import FILES as SBD_CONFIGS
 from pcsx.shell.pacemaker.evidence import Evidence, StoredFile

@@ -10,7 +10,7 @@ from typing import Final
 from pcsx.agents.find import InstalledAgents
 from pcsx.agents.invoke import Host, unit_of
 from pcsx.agents.names import AgentName
-from pcsx.cib.agents import ADDRESS_AGENTS
+from pcsx.cib.resources.agents import ADDRESS_AGENTS
 from pcsx.errors import PcsxError
 from pcsx.pe.model import WorkingSet
 from pcsx.readiness.check_results import classify_unmet, compared_files

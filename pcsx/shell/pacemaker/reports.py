@@ -16,7 +16,7 @@ from pathlib import PurePath
 from typing import BinaryIO, Final
 
 from pcsx.cib.document import MAX_BYTES, Cib
-from pcsx.cib.of_pacemaker import has_status, is_from_pcsx
+from pcsx.cib.pacemaker.of_pacemaker import has_status, is_from_pcsx
 from pcsx.errors import Failed, PcsxError
 from pcsx.shell.core.compression import HEAD_BYTES, decompressing, is_tar
 from pcsx.shell.core.files import read_bytes

@@ -10,7 +10,7 @@ from pcsx.errors import Failed
 from pcsx.shell.pacemaker.evidence import Evidence
 
 if TYPE_CHECKING:
-    from pcsx.cib.replica import Change
+    from pcsx.cib.changes.replica import Change
     from pcsx.protocol import ReplyT, Request
 
 _HINT: Final = "To see what a change would do, add --dry-run. To make it, use pcs or crm."

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from itertools import chain, islice, takewhile
 from typing import Final
 
-from pcsx.cib.of_pacemaker import require_status
+from pcsx.cib.pacemaker.of_pacemaker import require_status
 from pcsx.errors import Failed
 from pcsx.pe.model import Primitive, Role, WorkingSet
 from pcsx.shell.core.run import Run

@@ -14,10 +14,10 @@ from dataclasses import field
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
+from pcsx.cib.changes.patch import diff
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
-from pcsx.cib.of_pacemaker import for_predictions, pacemaker_version
-from pcsx.cib.patch import diff
+from pcsx.cib.pacemaker.of_pacemaker import for_predictions, pacemaker_version
 from pcsx.common.lean import dataclass
 from pcsx.shell.crm.printing import show
 
@@ -178,8 +178,8 @@ def plan(old: Cib, new: Cib, wall: datetime) -> list[PlanStep]:
 def plan_cleanup(cib: Cib, id: str, node: str, wall: datetime) -> list[PlanStep]:
     """Return the actions that follow a cleanup of the resource *id* on *node*; "" means all."""
     from pcsx.cib.edit.read import resource_ids
-    from pcsx.pe.injections import InjectedEvents
-    from pcsx.pe.whatif import inject_events
+    from pcsx.pe.simulation.injections import InjectedEvents
+    from pcsx.pe.simulation.whatif import inject_events
     from pcsx.shell.output.running import primitive_ids
 
     ids = primitive_ids(cib, id) if id else resource_ids(cib)
@@ -189,10 +189,10 @@ def plan_cleanup(cib: Cib, id: str, node: str, wall: datetime) -> list[PlanStep]
 
 def planned(cib: Cib, wall: datetime) -> list[PlanStep]:
     """Return all actions that the cluster takes for *cib*."""
+    from pcsx.pe.explain.why import intended_stop
+    from pcsx.pe.output.summary import changes, fencings
     from pcsx.pe.read.working_set import working_set
     from pcsx.pe.schedule import decide
-    from pcsx.pe.summary import changes, fencings
-    from pcsx.pe.why import intended_stop
 
     work = working_set(cib, wall)
     decide(work)

@@ -18,20 +18,27 @@ import click
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, PcsxError, unknown
-from pcsx.pe.model import Bundle, Clone, Primitive, Role, WorkingSet
-from pcsx.pe.read.working_set import working_set
-from pcsx.pe.remedies import (
+from pcsx.pe.explain.remedies import (
     Remedy,
     RemedyFinder,
     RemedyOutcome,
     compare_placements,
     planned_placement,
 )
+from pcsx.pe.explain.why import (
+    Explainer,
+    Explanation,
+    Statement,
+    StatementCode,
+    as_lines,
+    is_start_blocked,
+)
+from pcsx.pe.model import Bundle, Clone, Primitive, Role, WorkingSet
+from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
-from pcsx.pe.takeover_nodes import NODES_MAX, TakeoverFinder
-from pcsx.pe.transition import Transition
-from pcsx.pe.whatif import inject_events
-from pcsx.pe.why import Explainer, Explanation, Statement, StatementCode, as_lines, is_start_blocked
+from pcsx.pe.simulation.takeover_nodes import NODES_MAX, TakeoverFinder
+from pcsx.pe.simulation.whatif import inject_events
+from pcsx.pe.transitions.transition import Transition
 from pcsx.shell.core.run import Run
 from pcsx.shell.sources.memory import MemorySource
 from pcsx.status.fencing_status import fencing_explanation, fencing_hold_reason

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes
 from pcsx.common.checksums import checksum_of
-from pcsx.pe.checks import instances_on
+from pcsx.pe.health.checks import instances_on
 from pcsx.pe.read.working_set import working_set
 from pcsx.readiness.forecast import requires_failover
 from pcsx.shell.procedures.drill_plan import places_of, scores_for

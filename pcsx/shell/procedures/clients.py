@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from datetime import UTC, datetime
 
-from pcsx.cib.checks import Check, ConfiguredCheck
+from pcsx.cib.resources.health_checks import Check, ConfiguredCheck
 from pcsx.readiness.endpoints import ClientPort, client_ports
 from pcsx.shell.nodes.checks import CheckResult, try_on_node
 from pcsx.shell.procedures.blockers import Blocker

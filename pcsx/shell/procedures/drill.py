@@ -12,8 +12,8 @@ from contextlib import closing, contextmanager, suppress
 from math import inf
 from typing import TypedDict
 
-from pcsx.cib.checks import Check
 from pcsx.cib.edit.procedures import without_drill_scores
+from pcsx.cib.resources.health_checks import Check
 from pcsx.common.health import STABLE_S
 from pcsx.errors import Failed, PcsxError, TimedOut
 from pcsx.shell.change.temporary import RETRY_TIMEOUT_S, retry

@@ -15,8 +15,8 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit.procedures import with_drill_scores, without_drill_scores
 from pcsx.errors import Failed, unknown
 from pcsx.pe.model import Clone, Resource, Role
+from pcsx.pe.output.report import is_disabled
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.report import is_disabled
 from pcsx.readiness.forecast import requires_failover
 from pcsx.shell.preview.placement import settled
 from pcsx.text.listing import listed

@@ -14,13 +14,13 @@ from typing import Final
 
 from pcsx.change.impact.rehearsal import ServicePart
 from pcsx.change.impact.verification import Scope, find_missing_parts, find_scope
-from pcsx.cib.checks import HOLDS, ConfiguredCheck, configured
 from pcsx.cib.document import Cib
+from pcsx.cib.resources.health_checks import HOLDS, ConfiguredCheck, configured
 from pcsx.common.health import STABLE_S
 from pcsx.errors import Failed, NotAuthorised, Refused
-from pcsx.pe.checks import instances_on
+from pcsx.pe.health.checks import instances_on
 from pcsx.pe.model import Node
-from pcsx.pe.transition import REPORTED
+from pcsx.pe.transitions.transition import REPORTED
 from pcsx.protocol import RunMonitors
 from pcsx.shell.change.temporary import POLL_INTERVAL_S, RETRY_TIMEOUT_S, retry
 from pcsx.shell.nodes.checks import try_on_node

@@ -14,10 +14,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from pcsx.cib import patch
+from pcsx.cib.changes import patch
+from pcsx.cib.changes.written_settings import reverted, revertible, whole_change
 from pcsx.cib.document import Cib
-from pcsx.cib.settings import reverted, revertible, whole_change
-from pcsx.cib.status import bare
+from pcsx.cib.state.status import bare
 from pcsx.errors import Conflict, Failed, Finding, NotAuthorised, PcsxError, TimedOut
 from pcsx.protocol import Cleanup, Confirm
 from pcsx.shell.change.shortfalls import changed_ids

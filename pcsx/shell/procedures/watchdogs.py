@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
-from pcsx.cib.attributes import property_of
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.edit.properties import set_properties
-from pcsx.cib.fencing import devices_of
-from pcsx.cib.remote import NodeKind, implied_nodes
+from pcsx.cib.nodes.fencing import devices_of
+from pcsx.cib.nodes.remote import NodeKind, implied_nodes
+from pcsx.cib.properties.attributes import property_of
+from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.common.fencing_hardware import (
     ARM_WATCHDOG,
     ENABLE_COMMAND,

@@ -16,7 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from pcsx.cib.document import Cib
-from pcsx.cib.status import bare
+from pcsx.cib.state.status import bare
 from pcsx.errors import PcsxError
 from pcsx.shell.core import user_dirs
 

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.common.lean import dataclass
 from pcsx.errors import PcsxError
 from pcsx.shell.commands.resource.history import failures

@@ -17,7 +17,7 @@ from pcsx.shell.crm.workspace import Workspace
 from pcsx.shell.sources.memory import MemorySource
 
 if TYPE_CHECKING:
-    from pcsx.cib.replica import Change
+    from pcsx.cib.changes.replica import Change
     from pcsx.protocol import ReplyT, Request
     from pcsx.shell.core.context import CommandContext
     from pcsx.shell.crm.session import Session

@@ -20,7 +20,7 @@ from itertools import islice
 from typing import Any, Final, Self
 
 from pcsx.cib.document import MAX_BYTES, Cib
-from pcsx.cib.upgrade import read_document
+from pcsx.cib.pacemaker.upgrade import read_document
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.shell.core.run import Run
 from pcsx.shell.sources.lasting import without_temporary_changes
@@ -58,7 +58,7 @@ _ARCHIVE_ERRORS: Final = (
 def pack_backup(run: Run) -> bytes:
     """Return the archive of the configuration that *run* works on."""
     from pcsx.cib.edit import properties
-    from pcsx.cib.status import bare
+    from pcsx.cib.state.status import bare
 
     cib = bare(without_temporary_changes(run, run.cib()))
     manifest = {

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.document import MAX_BYTES, Cib, Version
-from pcsx.cib.upgrade import read_document, upgrade_if_old
+from pcsx.cib.pacemaker.upgrade import read_document, upgrade_if_old
 from pcsx.errors import Conflict, Failed, NoCluster
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.compression import is_packed
@@ -23,7 +23,7 @@ from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.sources.journal import Journal
 
 if TYPE_CHECKING:
-    from pcsx.cib.replica import Change
+    from pcsx.cib.changes.replica import Change
     from pcsx.protocol import ReplyT, Request
 
 
@@ -150,7 +150,7 @@ class FileSource:
 
     def _merge_with_disk(self, base: Cib, new: Cib, target: Path) -> tuple[Cib, Cib]:
         """Return the configuration before and after the commit, both with concurrent changes."""
-        from pcsx.cib import patch
+        from pcsx.cib.changes import patch
 
         if self._text_as_read is None or (text := target.read_bytes()) == self._text_as_read:
             # Rebase as the cluster does, so that both write attributes in the same order.

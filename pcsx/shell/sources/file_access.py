@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pcsx.cib.document import Cib, Version
-from pcsx.cib.subject import Subject
+from pcsx.cib.security.subject import Subject
 from pcsx.errors import NotAuthorised
 from pcsx.shell.sources.file import FileSource
 from pcsx.system.acting_user import ActingUser, acting_user
 
 if TYPE_CHECKING:
-    from pcsx.cib.replica import Change
+    from pcsx.cib.changes.replica import Change
 
 
 def open_file(path: str) -> FileSource:
@@ -28,7 +28,7 @@ class _RestrictedFile(FileSource):
         self._subject = Subject.of_account(user.name, user.groups)
 
     def cib(self) -> Cib:
-        from pcsx.cib.access import readable
+        from pcsx.cib.security.access import readable
 
         return readable(super().cib(), self._subject)
 
@@ -44,9 +44,9 @@ class _RestrictedFile(FileSource):
         confirm_s: float | None = None,
         exact: bool = False,
     ) -> Version:
-        from pcsx.cib import patch
-        from pcsx.cib.change_check import check_change
-        from pcsx.cib.change_rights import require_change, require_places
+        from pcsx.cib.changes import patch
+        from pcsx.cib.security.change_rights import require_change, require_places
+        from pcsx.cib.validation.change_check import check_change
         from pcsx.errors import Refused, Severity
 
         # Writing *new* itself would delete everything that the user may not read.

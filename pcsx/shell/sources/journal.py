@@ -19,8 +19,8 @@ from pcsx.common.checksums import checksum_of
 from pcsx.shell.core import user_dirs
 
 if TYPE_CHECKING:
+    from pcsx.cib.changes.replica import Change
     from pcsx.cib.document import Cib
-    from pcsx.cib.replica import Change
 
 FILES_MAX: Final = 200
 BYTES_MAX: Final = 4 << 20
@@ -49,7 +49,7 @@ class Journal:
 
     def read(self) -> list[Change]:
         """Return the changes, newest last, since the file was last replaced by another one."""
-        from pcsx.cib.replica import Change
+        from pcsx.cib.changes.replica import Change
 
         try:
             lines = self.path.read_bytes().splitlines()
@@ -79,8 +79,8 @@ class Journal:
 
 
 def _change(before: Cib, after: Cib, command: str, client: str) -> Change:
-    from pcsx.cib.patch import diff
-    from pcsx.cib.replica import Change
+    from pcsx.cib.changes.patch import diff
+    from pcsx.cib.changes.replica import Change
 
     try:
         user = pwd.getpwuid(os.getuid()).pw_name

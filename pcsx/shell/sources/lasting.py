@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pcsx.cib.changes.history import ChangeHistory
+from pcsx.cib.changes.patch import rebase
+from pcsx.cib.changes.replica import Change
+from pcsx.cib.changes.written_settings import reverted, revertible, temporary_settings
 from pcsx.cib.document import Cib, Version
-from pcsx.cib.history import ChangeHistory
-from pcsx.cib.patch import rebase
-from pcsx.cib.replica import Change
-from pcsx.cib.settings import reverted, revertible, temporary_settings
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import Changes
 

@@ -11,11 +11,11 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
-from pcsx.cib import patch
-from pcsx.cib.authors import AGENT, HOLDER, VERIFIED, is_agent, is_holder
+from pcsx.cib.changes import patch
+from pcsx.cib.changes.authors import AGENT, HOLDER, VERIFIED, is_agent, is_holder
+from pcsx.cib.changes.replica import Change
 from pcsx.cib.document import Cib, Version
-from pcsx.cib.replica import Change
-from pcsx.cib.status import bare
+from pcsx.cib.state.status import bare
 from pcsx.client import Client
 from pcsx.errors import Failed, NoCluster, NoQuorum, TimedOut
 from pcsx.protocol import (

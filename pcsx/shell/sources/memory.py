@@ -8,7 +8,7 @@ from pcsx.cib.document import Cib, Version
 from pcsx.errors import NoCluster
 
 if TYPE_CHECKING:
-    from pcsx.cib.replica import Change
+    from pcsx.cib.changes.replica import Change
     from pcsx.protocol import ReplyT, Request
 
 

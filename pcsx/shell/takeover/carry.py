@@ -1,4 +1,4 @@
-"""Carry the running state (`cib/running_state.py`) from one cluster manager to the other.
+"""Carry the running state (`cib/changes/running_state.py`) from one cluster manager to the other.
 
 Agents' records are part of the configuration, and travel with it. The rest is written with
 Pacemaker's tools, which pcsx provides too.
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from pcsx.cib.running_state import NodeValue, RunningState
+from pcsx.cib.changes.running_state import NodeValue, RunningState
 
 
 class ToolCommand(NamedTuple):

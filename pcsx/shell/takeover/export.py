@@ -6,15 +6,16 @@ from collections.abc import Collection, Iterator
 from typing import Final
 
 from pcsx.agents.bundled import FENCE_AGENTS
-from pcsx.cib import bundled_alerts, checks
-from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.alerting import bundled_alerts
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import procedures
-from pcsx.cib.handover import FACTS_OF_PCSX
-from pcsx.cib.members import members_of
-from pcsx.cib.options import CLUSTER, META
-from pcsx.cib.remote import NodeKind, implied_nodes
-from pcsx.cib.unsupported_agents import sbd_devices
+from pcsx.cib.nodes.members import members_of
+from pcsx.cib.nodes.remote import NodeKind, implied_nodes
+from pcsx.cib.pacemaker.handover import FACTS_OF_PCSX
+from pcsx.cib.properties.cluster_options import cluster_options
+from pcsx.cib.properties.options import CLUSTER, META
+from pcsx.cib.resources import health_checks as checks
+from pcsx.cib.validation.unsupported_agents import sbd_devices
 from pcsx.errors import Finding
 from pcsx.pe.model import Bundle
 from pcsx.shell.output.running import read_now

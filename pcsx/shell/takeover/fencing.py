@@ -11,13 +11,18 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from pcsx.cib.attributes import property_of
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
-from pcsx.cib.fencing import devices_of
-from pcsx.cib.members import members_of
-from pcsx.cib.takeover import TakeoverRow
-from pcsx.cib.unsupported_agents import NO_READER, reader_reports, sbd_devices, unusable_findings
+from pcsx.cib.nodes.fencing import devices_of
+from pcsx.cib.nodes.members import members_of
+from pcsx.cib.pacemaker.takeover import TakeoverRow
+from pcsx.cib.properties.attributes import property_of
+from pcsx.cib.properties.cluster_options import cluster_options
+from pcsx.cib.validation.unsupported_agents import (
+    NO_READER,
+    reader_reports,
+    sbd_devices,
+    unusable_findings,
+)
 from pcsx.errors import Finding
 from pcsx.shell.takeover import instructions
 

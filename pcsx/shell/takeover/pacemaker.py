@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 from xml.etree import ElementTree
 
 from pcsx.cib.document import Cib
-from pcsx.cib.members import members_of
-from pcsx.cib.upgrade import NEWEST
+from pcsx.cib.nodes.members import members_of
+from pcsx.cib.pacemaker.upgrade import NEWEST
 from pcsx.errors import Failed
 from pcsx.protocol import SetupNode
 from pcsx.shell.foreign.corosync_nodes import nodes_of, read_corosync_conf

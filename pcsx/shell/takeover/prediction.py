@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
-from pcsx.cib import running_state
+from pcsx.cib.changes import running_state
 from pcsx.cib.document import Cib
-from pcsx.cib.handover import ProbeResult, with_probes
+from pcsx.cib.pacemaker.handover import ProbeResult, with_probes
 from pcsx.pe.actions.changes import current_digest_parameters
 from pcsx.pe.digests import digest_of
 from pcsx.pe.model import Bundle, Node, Primitive, Role, WorkingSet
-from pcsx.pe.reprobes import history_name
+from pcsx.pe.probing.reprobes import history_name
 from pcsx.shell.output.running import read_now
 
 _RUNNING: Final = 0

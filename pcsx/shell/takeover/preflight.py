@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from pcsx.cib import takeover
-from pcsx.cib.change_check import check_change
-from pcsx.cib.clone_checks import check_promotable_agents
 from pcsx.cib.document import Cib
-from pcsx.cib.members import members_of
-from pcsx.cib.unsupported_agents import sbd_devices
-from pcsx.cib.virtual_ips import address_conflict, owners_by_address, virtual_ips
+from pcsx.cib.nodes.members import members_of
+from pcsx.cib.pacemaker import takeover
+from pcsx.cib.resources.virtual_ips import address_conflict, owners_by_address, virtual_ips
+from pcsx.cib.validation.change_check import check_change
+from pcsx.cib.validation.clone_checks import check_promotable_agents
+from pcsx.cib.validation.unsupported_agents import sbd_devices
 from pcsx.errors import Finding, Severity
 from pcsx.protocol import NodeInfo
 from pcsx.shell.agents.runs import run_without_daemon

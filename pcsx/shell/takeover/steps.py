@@ -11,8 +11,9 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from pcsx.cib import running_state, takeover
+from pcsx.cib.changes import running_state
 from pcsx.cib.document import Cib
+from pcsx.cib.pacemaker import takeover
 from pcsx.cib.sections import with_configuration
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, PcsxError

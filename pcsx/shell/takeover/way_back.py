@@ -13,9 +13,9 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from pcsx.cib import running_state
+from pcsx.cib.changes import running_state
 from pcsx.cib.document import Cib
-from pcsx.cib.handover import for_pacemaker
+from pcsx.cib.pacemaker.handover import for_pacemaker
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError
 from pcsx.protocol import Destroy, GetStatus, NodeInfo, QuorumInfo, WaitIdle
 from pcsx.shell.nodes import sbd_nodes

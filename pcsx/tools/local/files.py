@@ -6,15 +6,15 @@ import platform
 from collections.abc import Iterator
 from datetime import datetime
 
-from pcsx.cib.attributes import transient_attributes, with_transient_attribute
 from pcsx.cib.document import Cib
-from pcsx.cib.secrets import with_secrets
-from pcsx.cib.status import placed
-from pcsx.cib.tickets import TicketChange, changed
-from pcsx.cib.transient import Update
+from pcsx.cib.properties.attributes import transient_attributes, with_transient_attribute
+from pcsx.cib.security.secrets import with_secrets
+from pcsx.cib.state.status import placed
+from pcsx.cib.state.tickets import TicketChange, changed
+from pcsx.cib.state.transient import Update
 from pcsx.pe.model import Role, WorkingSet
+from pcsx.pe.output.report import shown_name
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.report import shown_name
 from pcsx.protocol import TicketSet
 from pcsx.tools.port import NodeFacts, Running, ToolFacts, ToolResult
 from pcsx.values import parse_count

@@ -7,8 +7,8 @@ from typing import Final
 from pcsx.cib.objects import HistoryOperation, ResourceOperations
 from pcsx.common.lean import dataclass
 from pcsx.pe.model import Node, Primitive, WorkingSet
+from pcsx.pe.output.report import shown_name
 from pcsx.pe.read.failures import fail_count, failures_of
-from pcsx.pe.report import shown_name
 from pcsx.values import INFINITY
 
 _NOT_RUNNING: Final = 7

@@ -9,7 +9,7 @@ from typing import Final
 
 from pcsx.pe.assign.nodes import current_node
 from pcsx.pe.model import Clone, Node, Primitive, Resource, ResourceGroup, WorkingSet
-from pcsx.pe.report import is_active, node_status, resource_lines
+from pcsx.pe.output.report import is_active, node_status, resource_lines
 from pcsx.tools.mon.selection import Selection
 
 _NODE_LIST: Final = re.compile(r"(.*)\[ (.*) \]")

@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from pcsx.cib.objects import HistoryOperation
-from pcsx.cib.tickets import is_granted, is_standby
+from pcsx.cib.state.tickets import is_granted, is_standby
 from pcsx.pe.model import FailedOperation, WorkingSet
-from pcsx.pe.report import health_of, instance_counts, node_status
-from pcsx.pe.status_details import RESULTS, STATES, shown_attributes
+from pcsx.pe.output.report import health_of, instance_counts, node_status
+from pcsx.pe.output.status_details import RESULTS, STATES, shown_attributes
 from pcsx.status.model import FencingCase
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import masked

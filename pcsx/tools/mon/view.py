@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from pcsx.cib.document import Cib
-from pcsx.cib.tickets import dependents_of, states_of
+from pcsx.cib.state.tickets import dependents_of, states_of
 from pcsx.common.lean import dataclass
 from pcsx.pe.model import Node, WorkingSet
 from pcsx.status.model import FencingCase

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from pcsx.pe.model import Bundle, Clone, FailedOperation, Node, Primitive, Resource, WorkingSet
-from pcsx.pe.report import (
+from pcsx.pe.output.report import (
     PENDING,
     health_of,
     instance_counts,
@@ -15,7 +15,7 @@ from pcsx.pe.report import (
     shown_name,
     shown_role,
 )
-from pcsx.pe.status_details import RESULTS, STATES, shown_attributes
+from pcsx.pe.output.status_details import RESULTS, STATES, shown_attributes
 from pcsx.tools.crm_ticket import ticket_values
 from pcsx.tools.fencings import event_xml
 from pcsx.tools.markup import element, joined, time_text

@@ -6,8 +6,8 @@ from typing import Final
 
 from pcsx.cib.evaluate import duration_ms_of
 from pcsx.pe.model import Bundle, Clone, Primitive
+from pcsx.pe.output.status_details import RESULTS, STATES
 from pcsx.pe.read.parameters import params_of
-from pcsx.pe.status_details import RESULTS, STATES
 from pcsx.protocol import RunAgent
 from pcsx.tools.call import ToolCall
 from pcsx.tools.exits import ERROR, NO_SUCH, UNSAFE, UNSUPPORTED, ToolError, failed

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.cib.attributes import has_resource
+from pcsx.cib.properties.attributes import has_resource
 from pcsx.pe.model import Node, Resource
 from pcsx.tools.call import ToolCall
 from pcsx.tools.exits import ToolError, not_found

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from pcsx.cib.attributes import resource_text
 from pcsx.cib.objects import HistoryOperation
+from pcsx.cib.properties.attributes import resource_text
 from pcsx.pe.model import Node, Primitive, Resource, Role, WorkingSet
+from pcsx.pe.output.report import health_of, resource_lines, shown_role
+from pcsx.pe.output.status_details import STATES
 from pcsx.pe.read.meta import role_of
-from pcsx.pe.report import health_of, resource_lines, shown_role
-from pcsx.pe.status_details import STATES
 from pcsx.tools.call import ToolCall
 from pcsx.tools.markup import element, item_list, joined, time_text
 from pcsx.tools.mon.xml import agent_name, resource_xml

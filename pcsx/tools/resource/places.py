@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pcsx.cib.attributes import members, outermost
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves
+from pcsx.cib.properties.attributes import members, outermost
 from pcsx.tools.call import ToolCall
 from pcsx.tools.exits import EXISTS, ToolError, failed, not_found
 from pcsx.tools.markup import element, joined, text_of

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from pcsx.cib.attributes import (
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.tree import CLONES, Element
+from pcsx.cib.elements import RESOURCES
+from pcsx.cib.properties.attributes import (
     clone_around,
     has_plain_values,
     inherited_meta_attributes,
@@ -13,9 +16,6 @@ from pcsx.cib.attributes import (
     with_attribute,
     with_new_pair_as,
 )
-from pcsx.cib.document import Cib
-from pcsx.cib.edit.tree import CLONES, Element
-from pcsx.cib.elements import RESOURCES
 from pcsx.pe.digests import compared_parameters, digest_of
 from pcsx.pe.read.parameters import params_of
 from pcsx.tools.call import ToolCall

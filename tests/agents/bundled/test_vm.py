@@ -14,7 +14,7 @@ import pytest
 from pcsx.agents import Call, Host, Invocation, Outcome, invocation_of, outcome_of
 from pcsx.agents.bundled.vm.disks import try_lock
 from pcsx.agents.bundled.vm.other_hosts import is_local_exit
-from pcsx.pe.checks import HOLD_PREFIX
+from pcsx.pe.health.checks import HOLD_PREFIX
 from tests.agents.running import run
 from tests.rigs.libvirt import FakeLibvirt
 from tests.waiting import until

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from pcsx.cib import Cib
-from pcsx.cib.replica import Replica
+from pcsx.cib.changes.replica import Replica
 from pcsx.daemon.controller.claim_evidence import ClaimEvidence
 from pcsx.daemon.controller.interlock import COMMIT_WAIT_MS, RETRY_MS, Clearance, Interlock
 from pcsx.daemon.executor.unprobed import probe

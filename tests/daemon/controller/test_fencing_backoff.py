@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.daemon.controller.fencing_backoff import FIRST_MS, GIVEN_UP_MS, LONGEST_MS, FencingBackoff
 from pcsx.values import Now
 from tests.pe.small import cluster

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
+from pcsx.cib.changes.replica import Replica
 from pcsx.cib.edit.properties import set_properties
-from pcsx.cib.replica import Replica
 from pcsx.daemon.controller.fencing_cases import FencingCases
 from pcsx.daemon.ports.controller import CommitFact
 from pcsx.daemon.state.ledger import FencedAlone, FenceIntent

@@ -7,7 +7,7 @@ from itertools import count
 
 from pcsx.agents import AgentDescription, Exit, Host
 from pcsx.cib import Cib
-from pcsx.cib.agents import agents_of
+from pcsx.cib.resources.agents import agents_of
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.agent_metadata import RETRY_MS, MetadataEffect, MetadataReader

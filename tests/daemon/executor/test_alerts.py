@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from itertools import count
 
 from pcsx.agents import Exit, Host
-from pcsx.cib.alerts import AlertRecipient
+from pcsx.cib.alerting.alerts import AlertRecipient
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.alerts import (

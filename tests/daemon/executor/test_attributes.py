@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.cib.transient import Delay, FlushAttributes, Update, apply_increment
+from pcsx.cib.state.transient import Delay, FlushAttributes, Update, apply_increment
 from pcsx.daemon.executor.attributes import Attributes, AttributesToSend, merged
 from pcsx.values import Now, Tick
 

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.cib.fence_reach import host_map, static_names
-from pcsx.cib.fencing import Device
+from pcsx.cib.nodes.fence_reach import host_map, static_names
+from pcsx.cib.nodes.fencing import Device
 from pcsx.daemon.fencing.device_params import delay_max_ms, drawn_delay_ms, names_in, plug_of
 
 

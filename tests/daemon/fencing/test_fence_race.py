@@ -8,7 +8,7 @@ from itertools import islice, pairwise, product
 
 import pytest
 
-from pcsx.cib.fencing import Device
+from pcsx.cib.nodes.fencing import Device
 from pcsx.daemon.fencing.fence_race import (
     DeviceTiming,
     FenceTurn,

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pcsx.agents import AgentDescription, Exit, Host, parse_metadata
-from pcsx.cib.fencing import Device, DeviceLevel, Devices
+from pcsx.cib.nodes.fencing import Device, DeviceLevel, Devices
 from pcsx.daemon.effects import Kill, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.fencer import (

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pcsx.cib.fencing import DeviceLevel
+from pcsx.cib.nodes.fencing import DeviceLevel
 from pcsx.daemon.effects import Kill, LoadAgent
 from pcsx.daemon.fencing.loaded_agents import AGENTS_MAX, WAIT_MS
 from pcsx.daemon.fencing.power_watch import LostNodes

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from pcsx.cib.fencing import Device
+from pcsx.cib.nodes.fencing import Device
 from pcsx.common.sbd_report import ATTRIBUTE, ReaderReport
 from pcsx.daemon.state.sbd_readers import SbdReaders
 from tests.daemon.fencing.test_fencer import Rig

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from pcsx.agents import parse_metadata
-from pcsx.cib.fencing import DeviceLevel
+from pcsx.cib.nodes.fencing import DeviceLevel
 from pcsx.daemon.fencing.fencer import RECHECK_MS
 from pcsx.daemon.fencing.unfencing import unfencers
 from pcsx.values import Tick

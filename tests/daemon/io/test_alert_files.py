@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.agents.bundled import alert_agent
-from pcsx.cib.alerts import AlertRecipient
+from pcsx.cib.alerting.alerts import AlertRecipient
 from pcsx.daemon.io.alert_files import SENDMAIL, find_missing_alert_files
 
 

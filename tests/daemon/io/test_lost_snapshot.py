@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.cib.access import is_enabled
+from pcsx.cib.security.access import is_enabled
 from pcsx.daemon.io import disk
 from pcsx.daemon.state.stored_cib import stored_cib
 from pcsx.errors import Failed

@@ -15,8 +15,8 @@ from typing import Any
 
 import pytest
 
-from pcsx.cib.planning_updates import NodeChanged
-from pcsx.cib.status import NodeStateRecord, OperationRecord, ResourceHistory, Situation
+from pcsx.cib.changes.planning_updates import NodeChanged
+from pcsx.cib.state.status import NodeStateRecord, OperationRecord, ResourceHistory, Situation
 from pcsx.daemon.effects import ComputeStatus, PlanTransition, PrepareLoss, TryPlan
 from pcsx.daemon.events import PlanTried, StatusComputed
 from pcsx.daemon.io import planner as brains_end
@@ -24,7 +24,7 @@ from pcsx.daemon.io import worker
 from pcsx.daemon.io.planner import STATUS_JOBS_MAX, TRIALS_MAX, Planner
 from pcsx.daemon.io.worker import WorkerProcess
 from pcsx.pe import Transition
-from pcsx.pe.loss_plans import LossPlans
+from pcsx.pe.incremental.loss_plans import LossPlans
 from pcsx.pe.read import working_set
 from pcsx.pe.schedule import schedule
 from pcsx.status.build import state_of

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib import Cib
-from pcsx.cib.replica import Replica
+from pcsx.cib.changes.replica import Replica
 from pcsx.daemon.joining.first_state import validate_state
 from pcsx.daemon.state.ledger import Ledger
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pcsx.cib import Cib
 from pcsx.cib.edit.nodes import attributes
-from pcsx.cib.members import members_of
+from pcsx.cib.nodes.members import members_of
 from pcsx.daemon.state.ring_nodes import with_ring_nodes
 
 TEXT = b"""<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">

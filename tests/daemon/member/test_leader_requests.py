@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.attributes import property_of
+from pcsx.cib.properties.attributes import property_of
 from pcsx.daemon.ports.member import MemberLost, NotLeading
 from pcsx.daemon.routing.leader_requests import LEADER_WAIT_MS, LeaderRequest, LeaderRequests
 from pcsx.protocol import ClusterRename, NodeStop

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from pcsx.cib.transient import Update
+from pcsx.cib.state.transient import Update
 from pcsx.daemon.member.message_size import (
     ATTRIBUTES_MAX,
     SMALL_ATTRIBUTES_EXTRA,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.attributes import property_of
-from pcsx.cib.replica import Replica
+from pcsx.cib.changes.replica import Replica
+from pcsx.cib.properties.attributes import property_of
 from pcsx.daemon.member.state_repair import ABSENT_WAIT_MS
 from pcsx.daemon.state.node_states import LOG
 from tests.sim.cluster import Cluster, set_property

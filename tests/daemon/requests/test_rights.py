@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.cib import Cib
 from pcsx.cib.edit.references import drop
-from pcsx.cib.subject import AskingNode, Subject
+from pcsx.cib.security.subject import AskingNode, Subject
 from pcsx.daemon.requests.table import TABLE
 from pcsx.daemon.rights import OPEN, require_right
 from pcsx.errors import NotAuthorised

@@ -9,8 +9,8 @@ from lxml import etree
 
 from pcsx import protocol as ask
 from pcsx.cib import Cib
-from pcsx.cib.attributes import with_attribute
-from pcsx.cib.patch import diff
+from pcsx.cib.changes.patch import diff
+from pcsx.cib.properties.attributes import with_attribute
 from pcsx.daemon.remote.wire_format import encode_message
 from pcsx.daemon.requests.remote_rights import SERVED, remote_node
 from pcsx.daemon.state import messages

@@ -9,7 +9,9 @@ import pytest
 from lxml import etree
 
 from pcsx import protocol as ask
-from pcsx.cib import access, acl_checks, fencing
+from pcsx.cib.nodes import fencing
+from pcsx.cib.security import access
+from pcsx.cib.validation import acl_checks
 from pcsx.daemon import effects, events
 from tests.daemon.requests.asking import ROOT, asked, code_of, user
 from tests.daemon.requests.test_rights_everywhere import CAROL, DENIED, enable_lists, tool

@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from pcsx.cib.changes.replica import Replica
 from pcsx.cib.new_cluster import first_document
-from pcsx.cib.replica import Replica
 from pcsx.daemon.state.boots import Boots
 from pcsx.daemon.state.ledger import Admitted, BootEnded, Ledger
 

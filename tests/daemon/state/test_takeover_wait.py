@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.cib.stop_time import StopRules
+from pcsx.cib.resources.stop_time import StopRules
 from pcsx.daemon.state.node_states import WATCHDOG, NodeHistory, NodeStatusTable
 from pcsx.daemon.state.records import OpRecord
 from pcsx.daemon.state.takeover_wait import Takeover, Wait, watchdog_wait_ms

@@ -9,8 +9,8 @@ from random import Random
 
 from lxml import etree
 
-from pcsx.cib.options import CLUSTER
-from pcsx.cib.patch import diff
+from pcsx.cib.changes.patch import diff
+from pcsx.cib.properties.options import CLUSTER
 from pcsx.daemon.io.listener import DEPTH_MAX
 from pcsx.errors import InternalError, PcsxError
 from pcsx.protocol import REQUESTS, Commit, Tool, pack

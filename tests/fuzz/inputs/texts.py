@@ -16,14 +16,14 @@ from pcsx.cib.edit import moves
 from pcsx.cib.edit import rules as rule_words
 from pcsx.cib.editable import unseal
 from pcsx.cib.evaluate import RuleContext, moment_of, passes
-from pcsx.cib.next_rule_change import next_change
 from pcsx.cib.objects import Document
 from pcsx.cib.objects.rules import Rule
-from pcsx.cib.xpaths import BadXPath, select
+from pcsx.cib.properties.next_rule_change import next_change
+from pcsx.cib.security.xpaths import BadXPath, select
 from pcsx.errors import PcsxError
 from pcsx.shell.crm import Workspace, read, show
 from pcsx.text.patterns import BadPattern, Pattern
-from tests.cib.test_xpaths import cib_of
+from tests.cib.security.test_xpaths import cib_of
 from tests.fuzz.inputs.odd import IN_XML, TEXTS, spoil_xml, spoiled_words
 from tests.fuzz.language import Language
 from tests.fuzz.test_input import CRM, NODES

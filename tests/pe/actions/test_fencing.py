@@ -1,7 +1,7 @@
 from dataclasses import replace
 from itertools import product
 
-from pcsx.cib.cluster_options import QuorumPolicy
+from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.actions.fencing import can_fence, fence_action, request
 from pcsx.pe.flags import OPTIONAL
 

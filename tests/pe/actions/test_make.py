@@ -1,6 +1,6 @@
 from dataclasses import replace
 
-from pcsx.cib.cluster_options import QuorumPolicy
+from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.actions.base import matching_actions, new_link
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.flags import FIRST_BLOCKS_THEN, FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, RUNNABLE

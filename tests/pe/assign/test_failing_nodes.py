@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.status import WILL_FAIL
-from pcsx.pe.injections import InjectedEvents
+from pcsx.cib.state.status import WILL_FAIL
+from pcsx.pe.explain.why import Explainer
+from pcsx.pe.incremental.replan import Replanner
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.replan import Replanner
 from pcsx.pe.schedule import decide, schedule
-from pcsx.pe.whatif import inject_events
-from pcsx.pe.why import Explainer
+from pcsx.pe.simulation.injections import InjectedEvents
+from pcsx.pe.simulation.whatif import inject_events
 from tests.pe.small import (
     NOON,
     clone,

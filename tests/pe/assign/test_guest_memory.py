@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.pe.explain.why import Explainer
 from pcsx.pe.read.working_set import working_set
-from pcsx.pe.run import Perform, RunBegins, TransitionRun
 from pcsx.pe.schedule import decide
-from pcsx.pe.why import Explainer
+from pcsx.pe.transitions.run import Perform, RunBegins, TransitionRun
 from pcsx.readiness.guest_memory import memory_warnings
 from pcsx.readiness.partial_forecast import update_forecast
 from pcsx.status.build import status_object

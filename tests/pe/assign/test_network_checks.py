@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.checks import parse
 from pcsx.cib.edit import checks
+from pcsx.cib.resources.health_checks import parse
 from pcsx.status.build import status_object
 from tests.pe.small import (
     NOON,

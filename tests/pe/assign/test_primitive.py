@@ -2,10 +2,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pcsx.cib.cluster_options import QuorumPolicy
+from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.assign.dispatch import assign
+from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Role
-from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER
 from pcsx.values import INFINITY
 from tests.pe.assign.build import (

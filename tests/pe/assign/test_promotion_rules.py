@@ -7,7 +7,7 @@ from itertools import product
 
 import pytest
 
-from pcsx.cib.cluster_options import QuorumPolicy
+from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.assign.promotable import (
     add_promotion_scores,
     choose_roles,
@@ -15,6 +15,7 @@ from pcsx.pe.assign.promotable import (
     promotion_score,
     rank_instances,
 )
+from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import (
     Location,
     Resource,
@@ -24,7 +25,6 @@ from pcsx.pe.model import (
     Ticket,
     TicketEffect,
 )
-from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER
 from tests.pe.assign.build import add_clone, add_primitive, cluster, colocate, node_of, scores_of
 

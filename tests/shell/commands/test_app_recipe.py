@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from pcsx.cib.checks import configured
+from pcsx.cib.resources.health_checks import configured
 from pcsx.common.applications import Application, unit_name
 from pcsx.text.redact import redacted_words
 from tests.shell.support import Shell

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.cib.checks import configured
 from pcsx.cib.edit.checks import helper_ids
+from pcsx.cib.resources.health_checks import configured
 from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]

@@ -10,8 +10,8 @@ from xml.sax.saxutils import quoteattr
 import pytest
 
 from pcsx.agents.bundled.facts import backing_file
-from pcsx.cib.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.document import Cib
+from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.errors import Failed, Severity
 from pcsx.readiness.machine import agents
 from pcsx.readiness.machine.domain_xml import compact_xml, indented_xml

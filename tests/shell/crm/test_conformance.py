@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from pcsx.cib import Cib
-from pcsx.cib.check import check
 from pcsx.cib.editable import Element, seal, unseal
+from pcsx.cib.validation.configuration import check
 from pcsx.errors import PcsxError, Severity
 from pcsx.shell.commands.configure import ConfigureLevel
 from pcsx.shell.core.run import Run

@@ -2,7 +2,7 @@
 
 import pytest
 
-from pcsx.cib.check import check
+from pcsx.cib.validation.configuration import check
 from pcsx.errors import Refused
 from pcsx.shell.crm import Workspace, read, show
 

@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from pcsx.cib.document import Cib
-from pcsx.pe.injections import InjectedEvents
-from pcsx.pe.transcript import ReplayPlan, play
+from pcsx.pe.output.transcript import ReplayPlan, play
+from pcsx.pe.simulation.injections import InjectedEvents
 
 NODES = ("n1", "n2", "n3")
 NOON_S = 1_700_000_000

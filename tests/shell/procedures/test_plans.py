@@ -11,8 +11,8 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, procedures
 from pcsx.cib.edit.procedures import Turn
 from pcsx.errors import Failed
-from pcsx.pe.injections import InjectedEvents
-from pcsx.pe.whatif import inject_events
+from pcsx.pe.simulation.injections import InjectedEvents
+from pcsx.pe.simulation.whatif import inject_events
 from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.preview.placement import settled
 from pcsx.shell.procedures import blockers, health, rolling_plan

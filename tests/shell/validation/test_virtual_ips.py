@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.virtual_ips import require_no_virtual_ip
+from pcsx.cib.resources.virtual_ips import require_no_virtual_ip
 from pcsx.errors import Failed, NotAuthorised, Refused
 from pcsx.readiness.machine.facts import MachineFacts
 from tests.shell.validation.support import LiveShell, live

@@ -7,7 +7,7 @@ from contextlib import nullcontext
 
 import pytest
 
-from pcsx.cib.transient import PRIVATE
+from pcsx.cib.state.transient import PRIVATE
 from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.procedures import clients, health, machine, rolling, rolling_plan
 from tests.sim.commands.test_rollback import DATABASE, RESOURCES, Site

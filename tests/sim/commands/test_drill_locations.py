@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.cib.changes.patch import diff
 from pcsx.cib.edit import nodes, procedures
-from pcsx.cib.patch import diff
 from pcsx.protocol import Commit, GetStatus
 from tests.sim.reporting.test_event_history import Outside, answer, started, state
 

@@ -7,7 +7,7 @@ from math import inf
 
 import pytest
 
-from pcsx.cib.checks import Check
+from pcsx.cib.resources.health_checks import Check
 from pcsx.errors import Failed
 from pcsx.shell.core.run import Run
 from pcsx.shell.nodes.checks import CheckResult

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.checks import HOLDS, configured
+from pcsx.cib.resources.health_checks import HOLDS, configured
 from pcsx.errors import Failed
 from pcsx.shell.commands.cluster import members
 from pcsx.shell.nodes.checks import CheckResult

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from pcsx.cib.access import HIDDEN_DIGEST
+from pcsx.cib.security.access import HIDDEN_DIGEST
 from pcsx.protocol import CheckReadiness
 from pcsx.readiness.reports import empty_report
 from pcsx.readiness.start_checks import RoundResult, start_checks

@@ -8,8 +8,8 @@ import time
 import pytest
 
 from pcsx.change.impact.verification import Scope, find_scope
-from pcsx.cib.checks import HOLDS, configured
 from pcsx.cib.edit.resources import disable, enable
+from pcsx.cib.resources.health_checks import HOLDS, configured
 from pcsx.daemon.state.timers import LEASE_MS
 from pcsx.protocol import Tool
 from pcsx.shell.nodes.checks import CheckResult

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.cib import attributes
 from pcsx.cib.document import Cib
+from pcsx.cib.properties import attributes
 from pcsx.protocol import Tool
 from tests.sim.cluster import Cluster
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from pcsx.cib.subject import Subject
+from pcsx.cib.security.subject import Subject
 from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.state import messages

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.saved_attributes import SavedAttributes
+from pcsx.cib.state.saved_attributes import SavedAttributes
 from pcsx.daemon import events
 from pcsx.daemon.executor.carryover import FRESH_MS
 from pcsx.protocol import ConfirmFence, Tool

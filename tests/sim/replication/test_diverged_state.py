@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.attributes import property_of
+from pcsx.cib.properties.attributes import property_of
 from pcsx.daemon.state.node_states import LOG
 from pcsx.protocol import GetCib
 from tests.sim.chaos import RESOURCES

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from pcsx.cib import Cib
-from pcsx.cib.attributes import property_of
+from pcsx.cib.properties.attributes import property_of
 from pcsx.protocol import GetCib, WaitIdle
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Call, Cluster, set_property

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.checks import PASSED_PREFIX, configured
+from pcsx.cib.resources.health_checks import PASSED_PREFIX, configured
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.protocol import FailResource, Tool
 from tests.sim.planning import POWER, Planning, started

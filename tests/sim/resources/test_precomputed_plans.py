@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.planning_updates import UpdateWriter
+from pcsx.cib.changes.planning_updates import UpdateWriter
 from pcsx.daemon.controller import loss_planner as succession
 from pcsx.daemon.effects import PlanTransition
-from pcsx.pe.loss_plans import LossPlans
+from pcsx.pe.incremental.loss_plans import LossPlans
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
 from tests.sim.replication.test_diverged_state import leader_of

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from lxml import etree
 
-from pcsx.cib.replica import Replica
+from pcsx.cib.changes.replica import Replica
 from pcsx.daemon.state.ledger import Ledger
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster

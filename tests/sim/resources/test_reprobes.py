@@ -8,8 +8,8 @@ import pytest
 from lxml import etree
 
 from pcsx.agents.types import Exit
-from pcsx.cib.transient import Update
-from pcsx.pe.reprobe_scopes import UNVERIFIED
+from pcsx.cib.state.transient import Update
+from pcsx.pe.probing.reprobe_scopes import UNVERIFIED
 from pcsx.protocol import Cleanup
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster, set_property

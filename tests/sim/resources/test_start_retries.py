@@ -11,7 +11,7 @@ import pytest
 from pcsx.agents import Exit
 from pcsx.change.impact.rehearsal import Rehearsal
 from pcsx.cib.new_cluster import DEFAULTS_PREFIX, RESOURCE_DEFAULTS
-from pcsx.cib.start_failures import PAUSES_S, StartFailures
+from pcsx.cib.state.start_failures import PAUSES_S, StartFailures
 from pcsx.pe.schedule import schedule
 from pcsx.protocol import Cleanup, RunAgent
 from tests.sim.planning import POWER, WEB, Planning

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib import Cib
-from pcsx.cib.left_alone import instances_of, left_alone
+from pcsx.cib.resources.left_alone import instances_of, left_alone
 from pcsx.daemon import events
 from tests.sim.resources.test_left_running import made_of, maintain, prefer, shown
 

@@ -6,7 +6,7 @@ import pytest
 from lxml import etree
 
 from pcsx.agents.types import Invocation
-from pcsx.cib.members import members_of
+from pcsx.cib.nodes.members import members_of
 from pcsx.daemon.state.messages import Orders
 from pcsx.protocol import NodeRename
 from tests.sim.chaos import EXCLUSIVE, RESOURCES

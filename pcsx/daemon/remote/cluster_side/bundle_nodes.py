@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.remote import ImpliedNode, NodeKind
+from pcsx.cib.nodes.remote import ImpliedNode, NodeKind
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.controller import ReplanNeeded
 from pcsx.daemon.ports.member import MemberPort

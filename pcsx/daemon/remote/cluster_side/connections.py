@@ -24,11 +24,11 @@ from functools import partial
 from typing import Final
 
 from pcsx.agents.types import Exit
-from pcsx.cib.access import is_enabled
-from pcsx.cib.agents import agents_of, traced_of
-from pcsx.cib.left_alone import left_alone, nodes_left_alone
-from pcsx.cib.remote import CONNECTION, NodeKind
-from pcsx.cib.stop_time import stop_rules_of
+from pcsx.cib.nodes.remote import CONNECTION, NodeKind
+from pcsx.cib.resources.agents import agents_of, traced_of
+from pcsx.cib.resources.left_alone import left_alone, nodes_left_alone
+from pcsx.cib.resources.stop_time import stop_rules_of
+from pcsx.cib.security.access import is_enabled
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect, RemoteRequest
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from itertools import count
 
-from pcsx.cib.remote import containers_of
+from pcsx.cib.nodes.remote import containers_of
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import CloseStream, Effect, Kill, Spawn
 from pcsx.daemon.events import ChildExited

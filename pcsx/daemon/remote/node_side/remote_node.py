@@ -25,8 +25,8 @@ from itertools import count
 from typing import Final
 
 from pcsx.agents import AgentDescription, Host
-from pcsx.cib.left_alone import instances_of
-from pcsx.cib.subject import Subject
+from pcsx.cib.resources.left_alone import instances_of
+from pcsx.cib.security.subject import Subject
 from pcsx.common.lean import dataclass
 from pcsx.daemon import events
 from pcsx.daemon.effects import (

@@ -6,9 +6,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 from pcsx.change.intent import Intent, Origin
-from pcsx.cib import patch, sections, upgrade
-from pcsx.cib.change_check import check_cib
+from pcsx.cib import sections
+from pcsx.cib.changes import patch
 from pcsx.cib.document import MAX_BYTES, SECTIONS, Cib
+from pcsx.cib.pacemaker import upgrade
+from pcsx.cib.validation.change_check import check_cib
 from pcsx.errors import Failed
 from pcsx.shell.core import args, editor
 from pcsx.shell.core.args import wrong_words

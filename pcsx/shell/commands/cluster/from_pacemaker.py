@@ -107,8 +107,8 @@ def _go_forward(run: Run, progress: TakeoverProgress) -> None:
 
 def _check(run: Run, progress: TakeoverProgress, *, shows_report: bool) -> Context:
     """Check the running Pacemaker, and record what the way back needs; return the context."""
-    from pcsx.cib import takeover
-    from pcsx.cib.members import members_of
+    from pcsx.cib.nodes.members import members_of
+    from pcsx.cib.pacemaker import takeover
     from pcsx.shell.commands.cluster.takeover import (
         installed_agents,
         missing_agents,
@@ -189,7 +189,7 @@ def _go_back(run: Run, progress: TakeoverProgress) -> None:
 
 def _finished_takeover(run: Run, progress: TakeoverProgress) -> Context:
     """Fill in *progress* for a cluster that pcsx manages, as if all steps had just been done."""
-    from pcsx.cib.unsupported_agents import sbd_devices
+    from pcsx.cib.validation.unsupported_agents import sbd_devices
     from pcsx.protocol import NodeInfo
     from pcsx.shell.takeover import compare, pacemaker, steps
 
@@ -219,7 +219,7 @@ def _finished_takeover(run: Run, progress: TakeoverProgress) -> Context:
 
 def _context(run: Run, progress: TakeoverProgress, cib: Cib) -> Context:
     """Return the context for the steps. Pacemaker's *cib* has the names of the nodes."""
-    from pcsx.cib.members import members_of
+    from pcsx.cib.nodes.members import members_of
     from pcsx.shell.takeover import pacemaker
     from pcsx.shell.takeover.context import Context
 

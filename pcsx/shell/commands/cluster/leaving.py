@@ -10,10 +10,10 @@ from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from typing import Final
 
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
-from pcsx.cib.left_alone import instances_of, left_alone
-from pcsx.cib.stop_time import needed_by
+from pcsx.cib.properties.cluster_options import cluster_options
+from pcsx.cib.resources.left_alone import instances_of, left_alone
+from pcsx.cib.resources.stop_time import needed_by
 from pcsx.client import Client
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError
 from pcsx.protocol import FenceHistory, GetStatus, QuorumInfo

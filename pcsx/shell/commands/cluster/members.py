@@ -392,7 +392,7 @@ def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:
 def _check_unmanaged(status: StatusReply, name: str) -> Iterator[Finding]:
     """Yield an error if *name* would leave services running, for which it would later be fenced."""
     from pcsx.cib.document import Cib
-    from pcsx.cib.left_alone import instances_of, left_alone, nodes_left_alone
+    from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
     from pcsx.shell.output.running import running_on
 
     cib = Cib.from_bytes(status["cib"].encode())
@@ -701,7 +701,7 @@ def check(run: Run, words: list[str]) -> None:
         if cluster := find_pacemaker(run, is_assumed=True):
             check_failovers(run, cluster)
             return
-    from pcsx.cib.unsupported_agents import unusable_findings
+    from pcsx.cib.validation.unsupported_agents import unusable_findings
     from pcsx.shell.nodes.extra_copies import find_extra_copies
     from pcsx.shell.nodes.readiness import check_start_readiness, failover_findings
 

@@ -13,7 +13,7 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import delete, read, resources
 from pcsx.cib.edit.operations import complete
-from pcsx.cib.remote import REMOTE as REMOTE_NODES
+from pcsx.cib.nodes.remote import REMOTE as REMOTE_NODES
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError, Refused, TimedOut, unknown
 from pcsx.protocol import RemoteAdd, RemoteRemove
 from pcsx.shell.commands.resource.create import parse_operations

@@ -95,7 +95,7 @@ def setup(run: Run, words: list[str]) -> None:
 
 def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     """Have the daemons create the cluster, and then apply its other options."""
-    from pcsx.cib.quorum_options import FAILURE_TIMEOUT, quorum_findings
+    from pcsx.cib.properties.quorum_options import FAILURE_TIMEOUT, quorum_findings
     from pcsx.client import Client
     from pcsx.protocol import PROFILES, QuorumUpdate, SetupNode
     from pcsx.shell.commands import cluster_live

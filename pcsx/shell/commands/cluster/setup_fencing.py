@@ -34,7 +34,7 @@ def requested_search(run: Run) -> WatchdogSearch:
 
 def current_method(run: Run) -> str:
     """Return the value of `--fencing` that describes the cluster, or "" if there is none."""
-    from pcsx.cib.cluster_options import cluster_options
+    from pcsx.cib.properties.cluster_options import cluster_options
 
     run.reread()
     options = cluster_options(run.cib())

@@ -17,7 +17,7 @@ from pcsx.shell.core.words import CommandGroup
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
-    from pcsx.cib.takeover import TakeoverRow
+    from pcsx.cib.pacemaker.takeover import TakeoverRow
 
 # For each key of corosync.conf, what replaces it in pcsx; "" if there is nothing to report.
 _TOTEM: Final = {
@@ -68,8 +68,8 @@ def take_over(run: Run, words: list[str]) -> None:
     Example: only show the summary
         pcsx --dry-run cluster import --corosync_conf /etc/corosync/corosync.conf cib.xml
     """
-    from pcsx.cib import takeover
-    from pcsx.cib.members import members_of
+    from pcsx.cib.nodes.members import members_of
+    from pcsx.cib.pacemaker import takeover
     from pcsx.shell.foreign.corosync_nodes import read_corosync_conf
     from pcsx.shell.foreign.corosync_token import carry_over_timeout, file_timeout_ms
     from pcsx.shell.sources.file import FileSource
@@ -158,8 +158,8 @@ def installed_agents(run: Run) -> set[str]:
 
 def missing_agents(converted: Cib, installed: set[str]) -> list[TakeoverRow]:
     """Return a row for each agent that could run here, but is not *installed*."""
-    from pcsx.cib.takeover import KEPT, UNSUPPORTED, TakeoverRow
-    from pcsx.cib.unsupported_agents import is_sbd_device, unusable_devices
+    from pcsx.cib.pacemaker.takeover import KEPT, UNSUPPORTED, TakeoverRow
+    from pcsx.cib.validation.unsupported_agents import is_sbd_device, unusable_devices
     from pcsx.common.fence_kinds import is_plugin
 
     rows = []
@@ -192,7 +192,7 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
 
     *names* maps Pacemaker's node ids to names.
     """
-    from pcsx.cib.takeover import CHANGED, UNSUPPORTED, TakeoverRow
+    from pcsx.cib.pacemaker.takeover import CHANGED, UNSUPPORTED, TakeoverRow
     from pcsx.shell.foreign.corosync_nodes import nodes_of, read_corosync_conf
     from pcsx.shell.foreign.corosync_token import TOKEN_KEYS, file_timeout_ms, format_timeout
 

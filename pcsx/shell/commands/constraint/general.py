@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from pcsx.change.intent import Intent
+from pcsx.cib.changes.equivalence import repeats_sibling
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import constraints, references
 from pcsx.cib.edit.tree import configuration
-from pcsx.cib.equivalence import repeats_sibling
 from pcsx.shell.commands.constraint.location import rule_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup

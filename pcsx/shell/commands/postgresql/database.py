@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from pcsx.cib.attributes import outermost
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
+from pcsx.cib.properties.attributes import outermost
 from pcsx.common.health import AgentHealth
 from pcsx.errors import Failed, unknown
 from pcsx.protocol import GetStatus

@@ -17,9 +17,9 @@ from typing import Final
 from pcsx.agents.bundled.postgresql.election import ForcePreview, parse_preview
 from pcsx.agents.bundled.postgresql.rules import DatabaseRecord, record_of
 from pcsx.agents.bundled.postgresql.wal import WalPoint, format_lsn, format_size
-from pcsx.cib.attributes import permanent_attributes, property_of, transient_attributes
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, read
+from pcsx.cib.properties.attributes import permanent_attributes, property_of, transient_attributes
 from pcsx.common.health import Condition
 from pcsx.errors import Failed, TimedOut, unknown
 from pcsx.shell.commands.postgresql.database import (

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from pcsx.agents.bundled.postgresql.replica import SCORE
-from pcsx.cib.attributes import outermost, transient_attributes
 from pcsx.cib.edit import read
+from pcsx.cib.properties.attributes import outermost, transient_attributes
 from pcsx.errors import Failed
 from pcsx.shell.commands.postgresql.database import AGENT, Database, ServerStatus, read_servers
 from pcsx.shell.core.run import Run

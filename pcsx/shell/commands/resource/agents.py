@@ -223,7 +223,7 @@ def _device_parameters(parameters: Sequence[Parameter]) -> Iterator[Parameter]:
 
 
 def _common_fence_parameters(*, full: bool) -> Iterator[Parameter]:
-    from pcsx.cib.options import FENCING
+    from pcsx.cib.properties.options import FENCING
 
     for option in FENCING.values():
         is_common = not option.name.endswith(("_action", "_timeout", "_retries", "_argument"))

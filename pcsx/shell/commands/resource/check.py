@@ -7,9 +7,9 @@ from datetime import UTC, datetime
 from typing import Final
 
 from pcsx.change.intent import Intent
-from pcsx.cib.agents import VIRTUAL_DOMAIN, VM_AGENT
-from pcsx.cib.checks import PREFIX, Check, ConfiguredCheck, configured, from_words
 from pcsx.cib.edit import checks, read
+from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
+from pcsx.cib.resources.health_checks import PREFIX, Check, ConfiguredCheck, configured, from_words
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -124,7 +124,7 @@ def _require_update(run: Run, existing: ConfiguredCheck, check: Check) -> None:
 
 def _warn_of_guest_reboots(run: Run, added: ConfiguredCheck) -> None:
     """Warn if the check would take a reboot from inside a virtual machine for a failure."""
-    from pcsx.pe.virtual_machines import REBOOT_TIME, reboot_time_ms
+    from pcsx.pe.recovery.virtual_machines import REBOOT_TIME, reboot_time_ms
 
     id = added.resource
     check = added.check

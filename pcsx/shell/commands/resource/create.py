@@ -14,7 +14,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import delete as deletion
 from pcsx.cib.edit import operations, read, resources
 from pcsx.cib.edit.operations import complete
-from pcsx.cib.unsupported_agents import limitation_of_agent
+from pcsx.cib.validation.unsupported_agents import limitation_of_agent
 from pcsx.errors import Finding
 from pcsx.shell.agents.lookup import (
     Agents,

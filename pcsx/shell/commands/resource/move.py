@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 from math import ceil
 
 from pcsx.change.intent import Intent
+from pcsx.cib.changes.written_settings import reverted, temporary_settings
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read
-from pcsx.cib.settings import reverted, temporary_settings
 from pcsx.errors import Failed, unknown
 from pcsx.shell.change.temporary import temporary_change
 from pcsx.shell.core import args

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from pcsx.change.intent import Intent
+from pcsx.cib.changes.equivalence import is_like
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import operations, resources
 from pcsx.cib.edit.tree import by_id
-from pcsx.cib.equivalence import is_like
 from pcsx.errors import PcsxError, Refused
 from pcsx.shell.commands.resource import defaults
 from pcsx.shell.commands.resource.update import validate_operation_names

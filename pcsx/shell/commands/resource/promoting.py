@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from pcsx.cib.attributes import is_promotable, outermost
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
+from pcsx.cib.properties.attributes import is_promotable, outermost
 from pcsx.errors import Finding, Refused
 from pcsx.shell.core import args
 from pcsx.shell.core.called import is_called

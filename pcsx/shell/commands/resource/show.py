@@ -69,7 +69,7 @@ def relations(run: Run, words: list[str]) -> None:
     """
     from dataclasses import asdict
 
-    from pcsx.cib.relations import relations as relations_of
+    from pcsx.cib.resources.relations import relations as relations_of
 
     full = run.flag("full")
     seen: dict[str, list[dict[str, object]]] = {}

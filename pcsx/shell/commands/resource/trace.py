@@ -11,11 +11,11 @@ from datetime import UTC, datetime
 from typing import Final, NotRequired
 
 from pcsx.change.intent import Intent
-from pcsx.cib.agents import ALL, TRACE
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources, traces
+from pcsx.cib.resources.agents import ALL, TRACE
 from pcsx.common.history_model import EventKind, OperationOutput
-from pcsx.pe.transition import REPORTED
+from pcsx.pe.transitions.transition import REPORTED
 from pcsx.shell.commands.resource.history import diaries
 from pcsx.shell.core import args
 from pcsx.shell.core.called import is_called

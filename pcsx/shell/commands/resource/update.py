@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from pcsx.agents.names import parse_agent
 from pcsx.change.intent import Intent
 from pcsx.change.rules.parameters import check_changed_parameters, check_unique_parameters
-from pcsx.cib.attributes import with_attribute
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
+from pcsx.cib.properties.attributes import with_attribute
 from pcsx.errors import Finding, Refused
 from pcsx.shell.agents.lookup import Agents
 from pcsx.shell.commands.resource.create import refuse_guest_meta, validate_with_agent

@@ -44,7 +44,7 @@ def fence(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith fence n2 --off
     """
-    from pcsx.cib.unsupported_agents import reader_reports
+    from pcsx.cib.validation.unsupported_agents import reader_reports
     from pcsx.protocol import Fence
     from pcsx.shell.change.outage_guard import guard_departure
 

@@ -10,8 +10,8 @@ from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import levels, read
 from pcsx.cib.edit.levels import LevelTarget
-from pcsx.cib.fence_reach import is_configured_for
-from pcsx.cib.fencing import DeviceLevel, devices_of
+from pcsx.cib.nodes.fence_reach import is_configured_for
+from pcsx.cib.nodes.fencing import DeviceLevel, devices_of
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words

@@ -158,9 +158,9 @@ def disable(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith sbd disable
     """
-    from pcsx.cib.attributes import property_of
-    from pcsx.cib.cluster_options import cluster_options
-    from pcsx.cib.unsupported_agents import reader_reports, sbd_devices
+    from pcsx.cib.properties.attributes import property_of
+    from pcsx.cib.properties.cluster_options import cluster_options
+    from pcsx.cib.validation.unsupported_agents import reader_reports, sbd_devices
     from pcsx.shell.nodes import sbd_nodes
 
     if run.is_live and any(reader_reports(run.cib()).values()):
@@ -198,7 +198,7 @@ def status(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith sbd status
     """
-    from pcsx.cib.unsupported_agents import reader_reports, sbd_devices
+    from pcsx.cib.validation.unsupported_agents import reader_reports, sbd_devices
     from pcsx.protocol import GetStatus
 
     run.live_only("it queries the nodes")
@@ -233,8 +233,8 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith sbd config
     """
-    from pcsx.cib.attributes import property_of
-    from pcsx.cib.unsupported_agents import reader_reports
+    from pcsx.cib.properties.attributes import property_of
+    from pcsx.cib.validation.unsupported_agents import reader_reports
 
     value = property_of(run.cib(), "stonith-watchdog-timeout") or "0"
     run.print(f"stonith-watchdog-timeout={value}")

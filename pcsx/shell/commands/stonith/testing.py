@@ -6,8 +6,8 @@ from typing import Final
 
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import read
-from pcsx.cib.remote import NodeKind, implied_nodes
-from pcsx.cib.unsupported_agents import unusable_findings
+from pcsx.cib.nodes.remote import NodeKind, implied_nodes
+from pcsx.cib.validation.unsupported_agents import unusable_findings
 from pcsx.errors import Failed, FailureCause, NoCluster, PcsxError, unknown
 from pcsx.replies import DeviceProbe
 from pcsx.shell.commands.stonith import levels

@@ -65,7 +65,7 @@ def status(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith watchdog status
     """
-    from pcsx.cib.cluster_options import cluster_options
+    from pcsx.cib.properties.cluster_options import cluster_options
     from pcsx.protocol import GetStatus
     from pcsx.shell.procedures.watchdogs import read_hardware
 

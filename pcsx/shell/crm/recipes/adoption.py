@@ -16,13 +16,13 @@ from typing import Final
 from pcsx.agents.bundled.handover import ExistingServer, constraint_of, no_server, records_of
 from pcsx.agents.bundled.postgresql.parameters import NOT_INSTALLED, UNKNOWN_ACTION
 from pcsx.agents.bundled.postgresql.settings import encode_settings
-from pcsx.cib import patch
-from pcsx.cib.checks import Check, ConfiguredCheck
+from pcsx.cib.changes import patch
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import constraints, resources
 from pcsx.cib.edit.delete import delete
 from pcsx.cib.edit.properties import properties
 from pcsx.cib.edit.tree import by_id
+from pcsx.cib.resources.health_checks import Check, ConfiguredCheck
 from pcsx.errors import Failed, Finding, PcsxError
 from pcsx.protocol import Cleanup, Confirm, MoveDeadline
 from pcsx.shell.change.temporary import (

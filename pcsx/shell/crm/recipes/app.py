@@ -8,13 +8,13 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
-from pcsx.cib import checks
-from pcsx.cib.agents import virtual_ip_in
+from pcsx.cib.changes.equivalence import without
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import tree
 from pcsx.cib.edit.delete import delete
 from pcsx.cib.edit.read import agent_of, every_parameter
-from pcsx.cib.equivalence import without
+from pcsx.cib.resources import health_checks as checks
+from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.common.applications import APP_AGENT, PARAMETERS, STOP_TIMEOUT, Application
 from pcsx.errors import Finding, PcsxError, Refused
 from pcsx.readiness.machine import needs, unit_stops

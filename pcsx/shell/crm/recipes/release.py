@@ -10,11 +10,11 @@ from typing import Final
 
 from pcsx.agents.bundled.postgresql.parameters import UNKNOWN_ACTION
 from pcsx.agents.bundled.postgresql.tools import is_with_primary
-from pcsx.cib.agents import ADDRESS_AGENTS, virtual_ip_in
-from pcsx.cib.attributes import outermost
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.cib.objects.base import attributes_of
+from pcsx.cib.properties.attributes import outermost
+from pcsx.cib.resources.agents import ADDRESS_AGENTS, virtual_ip_in
 from pcsx.errors import Failed, unknown
 from pcsx.pe.read.parameters import params_of
 from pcsx.shell.change.temporary import commit_step, outliving_terminal

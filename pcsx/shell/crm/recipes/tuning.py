@@ -10,10 +10,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
-from pcsx.cib import checks
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import tree
 from pcsx.cib.edit.read import agent_of, every_parameter
+from pcsx.cib.resources import health_checks as checks
 from pcsx.errors import Refused
 from pcsx.values import parse_duration_ms
 

@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from pcsx.cib.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
+from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.errors import Finding
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts

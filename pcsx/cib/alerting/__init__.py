@@ -1,0 +1,1 @@
+"""The configured alerts, and the options of the bundled alert agents."""

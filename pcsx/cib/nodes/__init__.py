@@ -1,0 +1,1 @@
+"""The configured nodes, remote nodes and guests, and how they are fenced."""

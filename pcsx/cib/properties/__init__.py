@@ -1,0 +1,1 @@
+"""The options and attributes that the CIB stores as name-value pairs."""

@@ -1,0 +1,1 @@
+"""Questions about the configured resources, such as which must run only once and how they stop."""

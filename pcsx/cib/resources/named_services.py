@@ -1,0 +1,45 @@
+"""The agents that find their service by the resource's id, and so lose it in a rename."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Set
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.read import agent_of, every_parameter
+from pcsx.cib.state.history_names import bundle_replica_ids
+from pcsx.common.applications import APP_AGENT
+
+_HEARTBEAT_AGENTS: Final = {
+    "AoEtarget": "pid", "anything": "pidfile", "azure-lb": "", "docker": "name", "gcp-ilb": "",
+    "jboss": "resource_name", "kamailio": "pidfile", "mysql-proxy": "pidfile", "podman": "name",
+    "pound": "name", "Pure-FTPd": "pidfile", "rkt": "name", "varnish": "name",
+}  # fmt: skip
+NAMING_AGENTS: Final[dict[tuple[str, str, str], str]] = {
+    APP_AGENT: "",
+    **{("ocf", "heartbeat", type_): name for type_, name in _HEARTBEAT_AGENTS.items()},
+}
+"""Each such agent, with the parameter that it uses instead of the id; empty if it has none."""
+
+
+def service_ids(cib: Cib) -> set[str]:
+    """Return the ids of the primitives of *cib*, including those that bundles imply."""
+    primitives = cib.tree.iterfind("configuration/resources//primitive")
+    bundles = cib.tree.iterfind("configuration/resources/bundle")
+    return {primitive.get("id", "") for primitive in primitives}.union(
+        *map(bundle_replica_ids, bundles)
+    )
+
+
+def find_replacements(cib: Cib, agent: tuple[str, str, str], new_ids: Set[str]) -> Iterator[str]:
+    """Yield the resources among *new_ids* that could start a service of *agent* a second time."""
+    if agent not in NAMING_AGENTS:
+        return
+    for primitive in cib.tree.iterfind("configuration/resources//primitive"):
+        id = primitive.get("id", "")
+        is_candidate = id in new_ids and agent_of(cib, id) == agent
+        if is_candidate and not every_parameter(cib, id).get(NAMING_AGENTS[agent]):
+            yield id
+    for bundle in cib.tree.iterfind(f"configuration/resources/bundle[{agent[2]}]"):
+        if set(bundle_replica_ids(bundle)) <= new_ids:
+            yield bundle.get("id", "")

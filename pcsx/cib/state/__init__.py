@@ -1,0 +1,1 @@
+"""The CIB's status section: operation histories, transient attributes and tickets."""

@@ -1,0 +1,1 @@
+"""Why the scheduler has decided as it did, and what would change its decision."""

@@ -1,0 +1,1 @@
+"""Health checks and the state of replicas, as the scheduler sees them."""

@@ -1,0 +1,1 @@
+"""Ways to avoid a full scheduler run: schedule only what changed, or plan in advance."""

@@ -1,0 +1,1 @@
+"""A working set or a transition as text, XML or a graph."""

@@ -1,0 +1,1 @@
+"""Recovery from failed starts, stops, probes and live migrations."""

@@ -1,0 +1,83 @@
+"""A health check that fails on every node leaves its service running."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.cib.edit import checks
+from pcsx.cib.resources.health_checks import configured, parse
+from pcsx.pe.health.check_recovery import can_recovery_help, exhausted_nodes
+from pcsx.pe.read.working_set import working_set
+from pcsx.status.build import status_object
+from tests.pe.small import NOON, clone, cluster, decided, primitive, started
+
+HEALTH = parse("http://127.0.0.1/health")
+WEB = primitive("web", meta="migration-threshold=3")
+RESULT = "#check-of-web.1"
+
+
+def failures(count: int, task: str = "asyncmon_0") -> str:
+    return f"fail-count-web#{task}={count}"
+
+
+def checked(attributes, resources=WEB, running="a", **given):
+    histories = dict.fromkeys(running, started("web"))
+    cib = cluster(resources, histories=histories, attributes=attributes, **given)
+    return checks.add(cib, "web", HEALTH)
+
+
+def is_recovered(cib, *, has_passed=False, exhausted=()) -> bool:
+    work = working_set(cib, NOON)
+    (check,) = configured(cib)
+    node = work.node_of("a")
+    known = {*exhausted, *exhausted_nodes(work, check, node)}
+    return can_recovery_help(cib, work, check, node, has_passed=has_passed, exhausted=known)
+
+
+def actions(cib) -> list[str]:
+    return [name for name in decided(cib) if "pcsx-checker" not in name]
+
+
+def test_service_is_recovered_while_an_untried_node_is_left():
+    assert is_recovered(checked({"a": failures(2)}))
+    assert is_recovered(checked({"b": failures(3)})), "it has not been restarted here yet"
+
+
+def test_service_on_its_last_node_is_left_running():
+    assert not is_recovered(checked({"a": failures(1), "b": failures(3)}))
+    assert not is_recovered(checked({"a": failures(1), "b": "standby=on"}))
+    assert not is_recovered(checked({}), exhausted="ab"), "the fail counts have expired"
+
+
+def test_service_that_hangs_after_passing_is_restarted_on_its_last_node():
+    assert is_recovered(checked({"a": failures(2), "b": failures(3)}), has_passed=True)
+
+
+def test_service_without_a_threshold_is_not_restarted_for_ever():
+    assert is_recovered(checked({"a": failures(2)}, primitive("web")))
+    assert not is_recovered(checked({"a": failures(3)}, primitive("web")))
+
+
+@pytest.mark.parametrize(("peer", "wanted"), [("holds", True), ("unsure", False), ("fails", False)])
+def test_clone_instance_is_recovered_only_if_another_one_passes(peer, wanted):
+    cib = checked({"b": f"{RESULT}={peer}"}, clone("all", WEB), running="ab")
+    assert is_recovered(cib, has_passed=True) == wanted
+
+
+def test_failed_checks_ban_a_node_only_while_another_one_is_left():
+    assert actions(checked({"a": failures(3)})) == ["start web b", "stop web a"]
+    assert actions(checked({"a": failures(3), "b": failures(3)})) == []
+    assert actions(checked({"a": failures(3), "b": "standby=on"}, running="")) == ["start web a"]
+
+
+def test_other_failures_still_ban_the_last_node():
+    both = f"{failures(1)} {failures(3, 'monitor_1000')}"
+    assert actions(checked({"a": both, "b": "standby=on"})) == ["stop web a"]
+    unchecked = cluster(WEB, attributes={"a": failures(3), "b": failures(3)})
+    assert actions(unchecked) == []
+
+
+def test_status_warns_of_a_service_that_is_left_running():
+    problems = status_object(checked({"a": f"{RESULT}=fails"}), None, NOON)[0]["problems"]
+    (problem,) = [problem for problem in problems if "health check" in problem["text"]]
+    assert problem["severity"] == "warning" and "web is still running" in problem["text"]
