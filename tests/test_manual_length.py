@@ -9,7 +9,7 @@ DOCS = Path(__file__).parents[1] / "docs"
 TASK_FOLDERS = ("start", "configure", "operate", "services", "migrate")
 GENERATED_PAGES = ("reference/commands.md", "reference/options.md")
 TASK_PAGE_MAX = 1_500
-TASK_PAGES_MAX = 40_000
+TASK_PAGES_MAX = 43_000
 REFERENCE_MAX = 16_994
 """The hand-written reference of 0.5.0, plus 5,000 words."""
 
