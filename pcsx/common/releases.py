@@ -4,11 +4,5 @@ from __future__ import annotations
 
 from typing import Final
 
-OLDEST_LEVEL: Final = 5
+OLDEST_LEVEL: Final = 6
 """The feature level of the oldest such release. Release 0.N has the level N."""
-
-VIRTUAL_IP_AGENT: Final = 6
-"""From this level on, all nodes have the agent `ocf:pcsx:virtual-ip`."""
-
-WATCHDOG_SEARCH: Final = 6
-"""From this level on, all nodes find and arm their watchdogs as `arm-watchdog` says."""

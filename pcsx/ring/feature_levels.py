@@ -21,20 +21,8 @@ Range = tuple[int, int]
 """The lowest and the highest level that a release supports."""
 
 
-FEATURES: Final[Range] = (OLDEST_LEVEL, 6)
+FEATURES: Final[Range] = (OLDEST_LEVEL, 7)
 """The levels that this release speaks."""
-
-OWNERSHIP: Final = 6
-"""From this level on, the log records the node of each resource that must run only once."""
-
-DUPLICABLE_RESOURCES: Final = 6
-"""From this level on, a resource with `requires=nothing` starts without quorum or a wait."""
-
-FAILURE_TIMEOUTS: Final = 6
-"""From this level on, the failure timeout can differ from that of the timing profile."""
-
-PROBLEM_KINDS: Final = 6
-"""From this level on, the event history identifies a problem by its code and subject."""
 
 
 def speaks(features: Range, level: int) -> bool:

@@ -23,7 +23,7 @@ class Alarm(NamedTuple):
     """Its kind, and all of its nodes and resources."""
     services: tuple[str, ...] = ()
     released_subject: str = ""
-    """The subject under which release 0.5 records it, if that differs."""
+    """The subject under which releases up to 0.5 have recorded it, if that differs."""
 
 
 def alarms_of(status: Status) -> Iterator[Alarm]:

@@ -22,7 +22,7 @@ from tests.loopback.conftest import Town
 
 GOOD = """
 ring status | Log: | role
-ring status | Feature level: 6 (this version of pcsx supports 5 to 6) | feature
+ring status | Feature level: 7 (this version of pcsx supports 6 to 7) | feature
 ring status | link 0: sent | received_bytes
 ring links | both ways | -
 ring stats | received: | drop

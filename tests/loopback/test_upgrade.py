@@ -156,7 +156,7 @@ def test_rolling_upgrade_restarts_no_service(town: Releases, tmp_path: Path):
     old = unpacked(tmp_path)
     services = start_services(town, old)
     level = town.feature()["level"]
-    assert town.feature()["speaks"] == [1, level] and level < FEATURES[1]
+    assert town.feature()["speaks"] == [level - 1, level] and level < FEATURES[1]
 
     town.replace_witness(HERE)
     town.upgrade("n1")
@@ -190,14 +190,14 @@ def test_maintenance_of_a_killed_upgrade_ends_under_an_old_leader(
 @pytest.mark.slow
 def test_node_that_skips_the_last_release_is_refused(town: Releases, tmp_path: Path):
     names = ("n1", "n2", "n3")
-    town.start_from(unpacked(tmp_path, "0.4.0"), *names)
+    town.start_from(unpacked(tmp_path, "0.5.0"), *names)
     town.must(f"cluster setup web {' '.join(town.words(*names))} --profile=vm")
     town["n3"].daemon.terminate()
     town["n3"].daemon.wait(60)
     town.start_from(HERE, "n3")
-    until(lambda: "requires feature level 5" in town.run("n3", "status").stderr, town.logs)
+    until(lambda: "requires feature level 6" in town.run("n3", "status").stderr, town.logs)
     town.must("property set batch-limit=7")
-    assert town.feature()["level"] == 4
+    assert town.feature()["level"] == 5
 
 
 @pytest.mark.parametrize("founder", ["n1", "n2"], ids=["old founder", "new founder"])

@@ -27,6 +27,7 @@ from pcsx.cib.changes.replica import Replica
 from pcsx.cib.new_cluster import first_document
 from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch
 from pcsx.common.group_wire import pack_reply, read_reply
+from pcsx.common.releases import OLDEST_LEVEL
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
 from pcsx.daemon.controller.past_decisions import packed
@@ -91,8 +92,8 @@ OPERATOR_MS: Final = 5_000
 Take = Callable[[Machine, Any], None]
 NEW: Final[Range] = FEATURES
 """The feature levels of this version."""
-RELEASE_0_5: Final[Range] = (1, 5)
-"""The feature levels of release 0.5."""
+PREVIOUS: Final[Range] = (OLDEST_LEVEL - 1, OLDEST_LEVEL)
+"""The feature levels of the last release."""
 HOST: Final = Host(ocf_root="/nowhere", python="python3")
 
 
@@ -353,7 +354,7 @@ class Cluster(Provisioning):
             self._later_start(machine, 1000)
             return
         if self.upgrading is not None and machine.id not in self.credentials:
-            releases = (RELEASE_0_5, NEW)
+            releases = (PREVIOUS, NEW)
             machine.features = self.upgrading.choice(releases)
         machine.hung_ms.clear()
         machine.children.clear()

@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from pcsx.daemon import events
+from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.protocol import Fence, GroupJoin, GroupSend, KeyRotate, LockAcquire
 from pcsx.ring.port import Damage
@@ -226,7 +227,8 @@ def test_recovery_without_fencing_is_caught(law: str, monkeypatch: pytest.Monkey
     """A rule broken on purpose: whoever is away counts as off. Nothing is over, then two run."""
     if law == "S1":
         monkeypatch.setattr(Judge, "_is_recovered_in_time", lambda *_: None)
-    monkeypatch.setattr("pcsx.daemon.controller.controller.OWNERSHIP", 99)  # it would prevent both
+    # The ownership record would prevent both.
+    monkeypatch.setattr(Controller, "_take_evidence", lambda *_: None)
     honest = ClusterState.is_clean_down
 
     def careless(cluster_state: ClusterState, id: int) -> bool:

@@ -40,7 +40,6 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.event_history import HistoryEvent
 from pcsx.errors import PcsxError
 from pcsx.ring import port
-from pcsx.ring.feature_levels import PROBLEM_KINDS
 from pcsx.status.alarms import Alarm, alarms_of, undecided_subjects
 from pcsx.status.model import DaemonFacts, Status
 from pcsx.values import Now
@@ -215,7 +214,7 @@ class ProblemEvents(MemberPart):
     def _problem_id(self, alarm: Alarm, open_events: Mapping[int, HistoryEvent]) -> int:
         # If its id changed during an upgrade, an open problem would be reported as resolved.
         released_id = _checksum(alarm.released_subject or alarm.subject)
-        if released_id in open_events or self._cluster_state.config.level < PROBLEM_KINDS:
+        if released_id in open_events:
             return released_id
         return _checksum(alarm.subject)
 

@@ -62,7 +62,6 @@ from pcsx.pe.explain.brief import needs_next_plan
 from pcsx.pe.output import transition_lines
 from pcsx.pe.probing.unknown import with_safe_orders
 from pcsx.pe.transitions.run import busy_with
-from pcsx.ring.feature_levels import OWNERSHIP
 from pcsx.ring.port import Note, Priority
 from pcsx.status.dc_waits import describe_waits, fencing_wait, plain_wait
 from pcsx.status.model import DcWait
@@ -234,7 +233,7 @@ class Controller:
         state = self.cluster_state
         runs = self.runs
         # Without quorum nothing can be committed, and only `unsafe-two-node` allows a start.
-        if runs.interlock is None and state.quorum.quorate and state.config.level >= OWNERSHIP:
+        if runs.interlock is None and state.quorum.quorate:
             runs.interlock = Interlock(state, runs.is_running, now)
         if runs.interlock is not None:
             runs.interlock.observe(event, now)

@@ -90,7 +90,7 @@ class Runs:
         self.fencing = FencingActions(cluster_state, self._has_postponed)
         self.leaving = LeavingNodes(cluster_state, admissions)
         self.interlock: Interlock | None = None
-        """None without quorum, and while a node of release 0.5 may become the DC."""
+        """None without quorum."""
 
     def __len__(self) -> int:
         """Return the number of runs."""

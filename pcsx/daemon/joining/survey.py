@@ -14,7 +14,6 @@ from typing import Final
 
 from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch
 from pcsx.common.lean import dataclass
-from pcsx.common.releases import WATCHDOG_SEARCH
 from pcsx.daemon.joining.managers import refusal
 from pcsx.daemon.joining.outcomes import VERSION
 from pcsx.daemon.ports.dialogue import LocalEndpoint
@@ -218,11 +217,7 @@ def check_watchdogs(request: ClusterSetup, surveys: Mapping[str, Survey]) -> Ite
         return
     search = WatchdogSearch.SOFTDOG if request.allows_softdog else WatchdogSearch.HARDWARE
     for name, survey in sorted(surveys.items()):
-        if survey.features[1] < WATCHDOG_SEARCH:
-            text = f"{name} is running pcsx {survey.version}, which cannot find its watchdog"
-            yield Finding.error("version", name, text, hint="Upgrade pcsx on that node.")
-        else:
-            yield from check_watchdog(name, survey.hardware or {}, search, "--fencing softdog")
+        yield from check_watchdog(name, survey.hardware or {}, search, "--fencing softdog")
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,11 +19,10 @@ from pcsx.daemon.requests.newest import unchanged
 from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.state import messages
 from pcsx.daemon.status.quorum_messages import explain_quorum, predict_quorum, require_quorum
-from pcsx.errors import Failed, Finding, NoQuorum, Refused, Severity
+from pcsx.errors import Finding, NoQuorum, Refused, Severity
 from pcsx.protocol import PROFILES, QuorumExpect, QuorumInfo, QuorumUnblock, QuorumUpdate
 from pcsx.replies import QuorumReply
-from pcsx.ring.config import FAILURE_TIMEOUT, RingConfig
-from pcsx.ring.feature_levels import FAILURE_TIMEOUTS
+from pcsx.ring.config import RingConfig
 from pcsx.ring.log.reconfiguration import without_vote
 from pcsx.ring.port import Proposed
 from pcsx.values import Now
@@ -79,12 +78,6 @@ def _validate_options(member: Member, pairs: dict[str, str]) -> None:
     findings = list(quorum_findings(pairs, PROFILES))
     if any(finding.severity is Severity.ERROR for finding in findings):
         raise Refused(findings)
-    # An older node would ignore the option, and take over services before their node stops them.
-    if pairs.get(FAILURE_TIMEOUT) and member.cluster_state.config.level < FAILURE_TIMEOUTS:
-        raise Failed(
-            "the failure timeout cannot be set until all nodes are running pcsx 0.6.0 or later",
-            "To see which nodes are left, run: pcsx ring status",
-        )
 
 
 def _with_options(config: RingConfig, pairs: dict[str, str]) -> RingConfig:

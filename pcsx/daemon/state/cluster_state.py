@@ -73,7 +73,6 @@ from pcsx.daemon.state.ring_nodes import with_ring_nodes
 from pcsx.daemon.state.solo_status import SoloStatus
 from pcsx.readiness.known_faults import KnownFaults, with_known_faults
 from pcsx.ring.config import Address, RingConfig
-from pcsx.ring.feature_levels import DUPLICABLE_RESOURCES
 from pcsx.ring.port import PeerReach, Quorum, View
 from pcsx.ring.transport.frames import Boot, Reach, ReachReason
 from pcsx.values import NodeName
@@ -208,8 +207,6 @@ class ClusterState:
     @property
     def declarations(self) -> Declarations:
         """Return which resources fail over without quorum, fencing or a wait."""
-        if self.config.level < DUPLICABLE_RESOURCES:
-            return Declarations()
         return read_declarations(self.ledger.replica.cib)
 
     def is_duplicable(self, resource: str) -> bool:

@@ -15,7 +15,6 @@ from pcsx.cib.resources.stop_time import StopRules, worst_of
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.node_states import WATCHDOG, NodeStatusTable
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import FAILURE_TIMEOUTS
 from pcsx.ring.quorum import longest_keep_ms
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import parse_count
@@ -72,8 +71,8 @@ class Takeover:
         self._keep_ms_by_node = {
             node: max(keep_ms, previous_ms) for node, previous_ms in self._keep_ms_by_node.items()
         }
-        if config.level >= FAILURE_TIMEOUTS:  # the configuration covers all but the remote nodes
-            self._keep_ms_by_node |= {node.id: keep_ms for node in config.nodes}
+        # The configuration covers all but the remote nodes.
+        self._keep_ms_by_node |= {node.id: keep_ms for node in config.nodes}
 
     def record_status(self, node: int, *, up_to_date: bool) -> None:
         """Record that *node* has sent its status, and whether it has the newest configuration."""

@@ -10,7 +10,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from pcsx.ring.config import FORMER_TIMEOUT, RingConfig
-from pcsx.ring.feature_levels import FAILURE_TIMEOUTS
 from pcsx.ring.log.state import Leading, RaftState
 from pcsx.ring.quorum import longest_keep_ms, option
 from pcsx.values import Now
@@ -24,7 +23,7 @@ def without_former_timeout(config: RingConfig) -> RingConfig:
 def with_former_timeout(new: RingConfig, current: RingConfig) -> RingConfig:
     """Return *new* with the longest timeout of *current* recorded, if that exceeds its own."""
     new = without_former_timeout(new)
-    if current.level < FAILURE_TIMEOUTS or current.longest_down_ms <= new.timers.down_ms:
+    if current.longest_down_ms <= new.timers.down_ms:
         return new
     former = (FORMER_TIMEOUT, f"{current.longest_down_ms}ms")
     return replace(new, options=tuple(sorted((*new.options, former))))

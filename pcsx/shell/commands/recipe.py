@@ -22,6 +22,7 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.crm.recipes.catalog import EXPERIMENTAL, RECIPES, recipe_named
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, defined_in, nodes_in
+from pcsx.shell.crm.recipes.virtual_ip import choose_agents
 from pcsx.shell.crm.workspace import Workspace
 
 if TYPE_CHECKING:
@@ -178,7 +179,7 @@ def run_recipe(run: Run, words: list[str]) -> None:
     gathered, gather_findings = survey.gather(values, session.base)
     values = recipe.template_variables({**values, **gathered})
     findings = findings + gather_findings
-    text = _choose_agents(run, recipe.render(values), session.base)
+    text = choose_agents(recipe.render(values), session.base)
     names = defined_in(text)
     existing = [name for name in names if session.workspace.find(name)]
     if existing and not run.flag("idempotent"):
@@ -253,18 +254,6 @@ def _parse_arguments(words: list[str]) -> Values:
     if words and "=" not in words[0]:
         words = [f"id={words[0]}", *words[1:]]
     return args.pairs(words)
-
-
-def _choose_agents(run: Run, text: str, cib: Cib) -> str:
-    """Return *text* with agents for its virtual IPs that all nodes have."""
-    from pcsx.common.releases import VIRTUAL_IP_AGENT
-    from pcsx.protocol import RingStatus
-    from pcsx.shell.crm.recipes import virtual_ip
-
-    is_bundled = True
-    if run.is_live and virtual_ip.AGENT in text:
-        is_bundled = run.source.call(RingStatus())["feature"]["level"] >= VIRTUAL_IP_AGENT
-    return virtual_ip.choose_agents(text, cib, is_bundled_everywhere=is_bundled)
 
 
 @command.verb("release", usage="ID", intent=Intent.WAITS_ITSELF)

@@ -24,9 +24,8 @@ from pcsx.common.fencing_hardware import (
     FencingHardware,
     WatchdogSearch,
 )
-from pcsx.common.releases import WATCHDOG_SEARCH
 from pcsx.errors import Failed, Finding, PcsxError
-from pcsx.protocol import GetHardware, GetStatus, RingStatus
+from pcsx.protocol import GetHardware, GetStatus
 from pcsx.readiness.watchdogs import check_watchdog
 from pcsx.shell.change.temporary import commit_step, interruptible, retry
 from pcsx.text.listing import listed
@@ -51,9 +50,6 @@ NEEDS_WITNESS: Final = Finding.error(
 
 def read_hardware(run: Run, nodes: Iterable[DaemonNode]) -> dict[str, FencingHardware]:
     """Ask those of *nodes* that are online what they have for fencing."""
-    if run.source.call(RingStatus())["feature"]["level"] < WATCHDOG_SEARCH:
-        text = "some nodes are running a release that cannot find its watchdog"
-        raise Failed(text, "Upgrade pcsx on all nodes first.")
     names = [node["name"] for node in nodes if node["online"]]
     return {name: run.source.call(GetHardware(name)) for name in names}
 

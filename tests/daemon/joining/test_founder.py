@@ -346,7 +346,7 @@ def test_a_node_that_never_comes_into_the_ring_undoes_all():
 
 
 @pytest.mark.parametrize(
-    ("founder", "last", "level"), [((5, 6), (5, 6), 6), ((5, 6), (1, 5), 5), ((1, 5), (5, 6), 5)]
+    ("founder", "last", "level"), [((6, 7), (6, 7), 7), ((6, 7), (5, 6), 6), ((5, 6), (6, 7), 6)]
 )
 def test_a_cluster_is_founded_at_the_highest_level_that_all_speak(founder, last, level):
     made = town()
@@ -368,13 +368,13 @@ def test_ring_that_no_node_reached_is_told_as_a_whole():
 
 
 @pytest.mark.parametrize(
-    ("old", "message"), [("n1", "upgrade all nodes to pcsx 0.5 first"), ("n2", "not compatible")]
+    ("old", "message"), [("n1", "upgrade all nodes to pcsx 0.6 first"), ("n2", "not compatible")]
 )
 def test_setup_with_a_node_before_the_last_release_is_refused(old, message, monkeypatch):
     made = town()
     own = made.houses[old].own
-    own.me = replace(own.me, features=(1, 4))
+    own.me = replace(own.me, features=(1, 5))
     if old == "n1":  # an old founder has no objection to its own release
-        monkeypatch.setattr("pcsx.daemon.joining.survey.FEATURES", (1, 4))
+        monkeypatch.setattr("pcsx.daemon.joining.survey.FEATURES", (1, 5))
     made.found()
     assert message in str(made.error.to_json()) and made.as_it_was()

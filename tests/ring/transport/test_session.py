@@ -458,13 +458,13 @@ def test_a_session_that_is_not_renewed_expires_on_both_ends() -> None:
 @pytest.mark.parametrize(
     ("level", "peer_level", "peer_features", "refused"),
     [
-        (4, 4, (1, 4), "this"),
-        (4, 4, (1, 5), "this"),
+        (5, 5, (1, 5), "this"),
+        (5, 5, (5, 6), "this"),
         (1, 1, FEATURES, ""),
-        (4, 5, (1, 5), ""),
-        (5, 4, (1, 5), ""),
-        (5, 4, FEATURES, ""),
-        (5, 4, (1, 4), "peer"),
+        (5, 6, (5, 6), ""),
+        (6, 5, (5, 6), ""),
+        (6, 5, FEATURES, ""),
+        (6, 5, (1, 5), "peer"),
     ],
 )
 def test_only_the_node_that_does_not_fit_the_cluster_is_refused(

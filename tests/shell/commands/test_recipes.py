@@ -300,18 +300,11 @@ def test_redis_keeps_the_stock_agent_until_the_user_switches(shell: Shell):
 
 
 @pytest.mark.parametrize(
-    ("existing", "is_bundled", "agent"),
-    [
-        ("other", True, "ocf:pcsx:virtual-ip"),
-        ("other", False, "ocf:heartbeat:IPaddr2"),
-        ("vip", True, "ocf:heartbeat:IPaddr2"),
-    ],
+    ("existing", "agent"), [("other", "ocf:pcsx:virtual-ip"), ("vip", "ocf:heartbeat:IPaddr2")]
 )
-def test_only_a_new_virtual_ip_on_upgraded_nodes_gets_the_bundled_agent(
-    existing, is_bundled, agent
-):
+def test_only_a_new_virtual_ip_gets_the_bundled_agent(existing, agent):
     cib = cluster(f'<primitive id="{existing}" class="ocf" provider="heartbeat" type="IPaddr2"/>')
     recipe = RECIPES["virtual-ip"]
     text = recipe.render(recipe.with_defaults({"id": "vip", "ip": "192.0.2.9"}))
-    chosen = virtual_ip.choose_agents(text, cib, is_bundled_everywhere=is_bundled)
+    chosen = virtual_ip.choose_agents(text, cib)
     assert chosen.startswith(f"primitive vip {agent} params ip=192.0.2.9")

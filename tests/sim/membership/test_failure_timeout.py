@@ -8,7 +8,7 @@ from pcsx.protocol import QuorumUpdate
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 from tests.sim.fencing.test_watchdog import cut_off, place_of, watched
-from tests.sim.membership.test_feature_levels import member_of, old_cluster
+from tests.sim.membership.test_feature_levels import member_of
 from tests.sim.remotes.test_remotes import served
 from tests.sim.trouble import _hang
 
@@ -169,11 +169,6 @@ def test_remote_node_can_pause_for_as_long_as_a_cluster_node():
     cluster.pause(4, 16_000)
     cluster.run(20_000)
     assert not cluster.judge.fencings and cluster.active("db") == ["n4"]
-
-
-def test_timeout_is_refused_beside_the_last_release(typed):
-    ran = typed(old_cluster(), 1, "quorum update failure_timeout=30s")
-    assert ran.status == 1 and "until all nodes are running pcsx 0.6.0" in ran.err
 
 
 def test_invalid_timeout_is_refused_even_with_force(typed):

@@ -7,13 +7,15 @@ from itertools import takewhile
 
 import pytest
 
+from pcsx.common.releases import OLDEST_LEVEL
 from pcsx.daemon.member.member import Member
 from pcsx.protocol import GetStatus, RingStatus
 from pcsx.ring.feature_levels import Range
-from tests.sim.cluster import NEW, RELEASE_0_5, Cluster, set_property
+from tests.sim.cluster import NEW, PREVIOUS, Cluster, set_property
 from tests.sim.faults import Faults
 
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
+TOO_OLD = f"it only supports feature levels up to {NEW[0]}, but the cluster is at level {NEW[1]}"
 
 
 def old_cluster(seed: int = 1, count: int = 3) -> Cluster:
@@ -22,7 +24,7 @@ def old_cluster(seed: int = 1, count: int = 3) -> Cluster:
         seed, count, profile="fast", faults=Faults(loss=0.02), properties=off, resources=POWER
     )
     for machine in made.machines.values():
-        machine.features = RELEASE_0_5
+        machine.features = PREVIOUS
     made.boot()
     made.until(made.at_rest, 20_000)
     return made
@@ -56,7 +58,7 @@ def write(made: Cluster, id: int, value: str) -> None:
 def test_all_step_up_once_the_last_node_is_upgraded_and_not_before(seed: int) -> None:
     made = old_cluster(seed)
     for id in made.machines:
-        assert levels(made) == {5}
+        assert levels(made) == {OLDEST_LEVEL}
         install(made, id, NEW)
         made.until(made.at_rest, 20_000)
         write(made, id, f"after {id}")
@@ -69,13 +71,13 @@ def test_steps_are_made_one_at_a_time() -> None:
     made = old_cluster()
     seen: list[int] = []
     for id in made.machines:
-        install(made, id, (5, 7))
+        install(made, id, (NEW[0], NEW[1] + 1))
         made.until(made.at_rest, 20_000)
-    made.until(lambda: levels(made) == {7}, 5000)
+    made.until(lambda: levels(made) == {NEW[1] + 1}, 5000)
     for machine in made.members():
         entries = member_of(made, machine.id).ring.log.entries
         seen += [voters.newest.level for voters in entries.voters_after(1)]
-    assert seen.index(6) < seen.index(7)
+    assert seen.index(NEW[1]) < seen.index(NEW[1] + 1)
 
 
 def test_before_the_step_a_node_goes_back_to_the_old_program() -> None:
@@ -83,10 +85,10 @@ def test_before_the_step_a_node_goes_back_to_the_old_program() -> None:
     for id in (1, 2):
         install(made, id, NEW)
         made.until(made.at_rest, 20_000)
-    install(made, 1, RELEASE_0_5)
+    install(made, 1, PREVIOUS)
     made.until(made.at_rest, 20_000)
     write(made, 1, "gone back")
-    assert levels(made) == {5}
+    assert levels(made) == {OLDEST_LEVEL}
 
 
 def upgraded() -> Cluster:
@@ -100,13 +102,11 @@ def upgraded() -> Cluster:
 
 def test_who_goes_back_after_the_step_is_refused_and_comes_back_when_it_is_upgraded() -> None:
     made = upgraded()
-    install(made, 3, RELEASE_0_5)
+    install(made, 3, PREVIOUS)
     made.until(lambda: _is_reported(made, 3), 20_000)
     call = made.ask(3, GetStatus())
     made.run(500)
-    assert "it only supports feature levels up to 5, but the cluster is at level " in str(
-        call.replies[-1]
-    )
+    assert TOO_OLD in str(call.replies[-1])
     write(made, 1, "without it")
     assert levels(made) == {NEW[1]}
     install(made, 3, NEW)
@@ -120,17 +120,17 @@ def test_who_is_away_or_old_keeps_the_others_from_the_step_and_they_tell_who_it_
     for id in (1, 2):
         install(made, id, NEW)
         made.run(5000)
-    assert levels(made) == {5}
+    assert levels(made) == {OLDEST_LEVEL}
     call = made.ask(1, RingStatus())
     made.run(500)
     assert call.ok is not None
-    assert call.ok["feature"] == {"level": 5, "speaks": NEW, "held_back": {"n3": "is offline"}}
+    assert call.ok["feature"] == {"level": NEW[0], "speaks": NEW, "held_back": {"n3": "is offline"}}
     made.boot(3)
     made.until(made.at_rest, 30_000)
     call = made.ask(1, RingStatus())
     made.run(500)
     assert call.ok is not None
-    assert call.ok["feature"]["held_back"] == {"n3": "only supports levels up to 5"}
+    assert call.ok["feature"]["held_back"] == {"n3": f"only supports levels up to {NEW[0]}"}
 
 
 def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
@@ -138,13 +138,14 @@ def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
     disk = made.machines[3].disk
     made.kill(3)
     # It has missed the step: the log on its disk ends before it.
-    disk.entries = [*takewhile(lambda entry: b'"level":6' not in entry.payload, disk.entries)]
-    made.machines[3].features = RELEASE_0_5
+    step = f'"level":{NEW[1]}'.encode()
+    disk.entries = [*takewhile(lambda entry: step not in entry.payload, disk.entries)]
+    made.machines[3].features = PREVIOUS
     made.boot(3)
     made.until(lambda: _is_reported(made, 3), 20_000)
     made.run(5000)
     held_out = [member_of(made, id).ring.held_out.get(3, "") for id in (1, 2)]
-    text = f"refused: it only supports feature levels up to 5, but the cluster is at level {NEW[1]}"
+    text = f"refused: {TOO_OLD}"
     assert any(each.startswith(text) for each in held_out)
     assert f"n3 is {text}" in made.tail(60)
 
@@ -162,29 +163,30 @@ def stored_at(level: int) -> Cluster:
     return cluster
 
 
-@pytest.mark.parametrize("level", [1, 4])
+@pytest.mark.parametrize("level", [1, OLDEST_LEVEL - 1])
 def test_cluster_stored_at_an_old_level_starts_without_its_last_node(level: int) -> None:
     cluster = stored_at(level)
-    cluster.machines[3].features = (1, 4)
+    cluster.machines[3].features = (1, OLDEST_LEVEL - 1)
     cluster.boot(1)
     cluster.boot(2)
-    cluster.until(lambda: levels(cluster) == {5}, 10_000)
+    cluster.until(lambda: levels(cluster) == {OLDEST_LEVEL}, 10_000)
     cluster.boot(3)
     cluster.until(lambda: _is_reported(cluster, 3), 20_000)
     write(cluster, 1, "without the old node")
     install(cluster, 3, NEW)
-    cluster.until(lambda: levels(cluster) == {6} and cluster.at_rest(), 30_000)
+    cluster.until(lambda: levels(cluster) == {NEW[1]} and cluster.at_rest(), 30_000)
 
 
 @pytest.mark.parametrize("id", [1, 3])
 def test_node_that_skips_a_release_stays_out_and_stops_no_other(id: int) -> None:
-    cluster = stored_at(4)
+    cluster = stored_at(OLDEST_LEVEL - 1)
     for machine in cluster.machines.values():
-        machine.features = (1, 4)
+        machine.features = (1, OLDEST_LEVEL - 1)
     cluster.boot()
     cluster.until(cluster.at_rest, 20_000)
     install(cluster, id, NEW)
     cluster.until(lambda: _is_reported(cluster, id), 20_000)
     write(cluster, 2, "without the new node")
     cluster.run(2000)
-    assert levels(cluster) == {4} and len(member_of(cluster, 2).cluster_state.members) == 2
+    assert levels(cluster) == {OLDEST_LEVEL - 1}
+    assert len(member_of(cluster, 2).cluster_state.members) == 2

@@ -6,7 +6,9 @@ import pytest
 from lxml import etree
 
 from pcsx.agents import Exit
+from pcsx.daemon.alerts import problem_events
 from pcsx.daemon.executor.alerts import DEFERRED, REFUSED, REJECTED
+from pcsx.status.alarms import alarms_of
 from tests.sim.outages import problems_on
 from tests.sim.reporting.test_event_history import Outside, lines, started, state, texts
 
@@ -42,12 +44,16 @@ def test_critical_status_is_reported_once_and_again_with_its_downtime(outside: O
     assert sum("web is not running" in text for text in texts(cluster, home)) == 2
 
 
+def alarms_with_former_subjects(status):
+    return [alarm._replace(subject=alarm.released_subject) for alarm in alarms_of(status)]
+
+
 def test_problem_that_is_open_during_an_upgrade_is_not_resolved(outside: Outside, monkeypatch):
     cluster, home = started()
     bans = [f'<rsc_location id="b{n}" rsc="web" node="n{n}" score="-INFINITY"/>' for n in (1, 2, 3)]
     path = "configuration/constraints"
     with monkeypatch.context() as before_upgrade:
-        before_upgrade.setattr("pcsx.daemon.alerts.problem_events.PROBLEM_KINDS", 99)
+        before_upgrade.setattr(problem_events, "alarms_of", alarms_with_former_subjects)
         cluster.commit(home, lambda root: root.find(path).extend(map(etree.fromstring, bans)))
         cluster.until(lambda: bool(outside.messages), 30_000)
     cluster.commit(home, lambda root: root.find(path)[0].set("id", "renamed"), seq=2)

@@ -13,7 +13,7 @@ from pcsx.daemon.state.node_states import NodeHistory
 from pcsx.daemon.state.ownership import Claim, ClaimsChanged
 from pcsx.ring.port import EntryKind
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
-from tests.sim.cluster import NEW, RELEASE_0_5, Cluster
+from tests.sim.cluster import Cluster
 from tests.sim.judge import Violation
 from tests.sim.remotes.world import append_to
 from tests.sim.reporting.test_recovery_status import state
@@ -21,10 +21,8 @@ from tests.sim.resources.test_left_running import set_meta
 from tests.sim.roles import RoleCluster
 
 
-def started(kind=Cluster, features=NEW, count=3, **more) -> Cluster:
+def started(kind=Cluster, count=3, **more) -> Cluster:
     made = kind(1, count, resources=RESOURCES, **more)
-    for machine in made.machines.values():
-        machine.features = features
     made.judge.exclusive = set(EXCLUSIVE)
     made.boot()
     made.until(made.at_rest, 20_000)
@@ -106,6 +104,10 @@ def test_forgotten_service_is_held_until_a_probe_finds_it_stopped(monkeypatch):
     assert holds(made) == []
 
 
+def turn_record_off(monkeypatch) -> None:
+    monkeypatch.setattr(controller.Controller, "_take_evidence", lambda *_: None)
+
+
 def test_forgotten_primary_gets_no_rival(monkeypatch):
     made, home = move_forgotten_primary(monkeypatch)
     assert made.promoted() == [home] and made.at_rest()
@@ -114,7 +116,7 @@ def test_forgotten_primary_gets_no_rival(monkeypatch):
 
 @pytest.mark.parametrize("scenario", [move_forgotten_service, move_forgotten_primary])
 def test_judge_fails_if_the_scheduler_forgets_and_the_record_is_off(monkeypatch, scenario):
-    monkeypatch.setattr(controller, "OWNERSHIP", 99)
+    turn_record_off(monkeypatch)
     with pytest.raises(Violation, match=r"^S[17] "):
         scenario(monkeypatch)
 
@@ -192,12 +194,14 @@ def test_failed_service_moves_although_state_disks_fail(fault, count):
     made.until(lambda: made.active("web") not in ([], [home.name]), 6000 + COMMIT_WAIT_MS)
 
 
-def test_running_services_get_their_claims_after_the_upgrade():
-    made = started(RoleCluster, RELEASE_0_5)
+def test_running_services_get_their_claims_if_the_stored_state_has_none(monkeypatch):
+    with monkeypatch.context() as earlier_release:
+        turn_record_off(earlier_release)
+        made = started(RoleCluster)
+    assert entries(made) == []
+
     known = len(made.story)
     for machine in made.machines.values():
-        assert entries(made) == []
-        machine.features = NEW
         made.kill(machine.id)
         made.boot(machine.id)
         made.run(500)

@@ -32,14 +32,13 @@ RECIPE: Final = Recipe(
 )
 
 
-def choose_agents(text: str, cib: Cib, *, is_bundled_everywhere: bool) -> str:
-    """Return a recipe's *text* with the stock agent where the bundled one must not be used."""
+def choose_agents(text: str, cib: Cib) -> str:
+    """Return a recipe's *text* with the stock agent for the virtual IPs that already have it."""
     existing = dict(agents_everywhere(cib))
-    default = AGENT if is_bundled_everywhere else _STOCK_AGENT
 
     def choose(line: re.Match[str]) -> str:
         # A change of the agent would restart the virtual IP, and the services that follow it.
-        is_stock = existing.get(line[1], default) == _STOCK_AGENT
+        is_stock = existing.get(line[1]) == _STOCK_AGENT
         return f"primitive {line[1]} {_STOCK_AGENT if is_stock else AGENT}"
 
     return re.sub(rf"^primitive (\S+) {AGENT}", choose, text, flags=re.MULTILINE)
