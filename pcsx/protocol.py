@@ -150,7 +150,7 @@ class Commit(Request[dict[str, object]], do="commit"):
     the codes of findings to accept. With *confirm_ms*, the cluster undoes the change after that
     time unless `Confirm` is sent. Answers `version`, `digest` and `changed` once a quorum has
     stored the change on disk and this node has applied it. With *exact*, any other change since
-    *base* is a conflict; release 0.2.0 ignores that.
+    *base* is a conflict.
     """
 
     base: tuple[int, int, int]
@@ -483,7 +483,7 @@ class CheckReadiness(Request["StartReport"], do="check-readiness"):
 
     *cib* is a configuration as XML. If it is empty, the committed one is checked, and the result
     updates the failover readiness. `decode_start_report` adds the keys that older nodes lack.
-    *resources* selects primitives of *cib* for a precheck; releases before 0.5 ignore that.
+    *resources* selects primitives of *cib* for a precheck.
     """
 
     node: str = ""

@@ -19,8 +19,6 @@ from pcsx.readiness.model import (
 )
 from pcsx.text.typed_json import decode
 
-EDITION: Final = 2
-"""The version of the forecasts and start checks. Release 0.5 distrusts lower ones."""
 NO_FAULTS: Final = OwnFaults(links=[], narrow=[], lossy=[], witness=False, disk="")
 NO_FORECAST: Final = LossForecast(
     down={},
@@ -42,7 +40,6 @@ _Defaults = Mapping[str, object]
 """The values of the keys that an older release does not send."""
 _START_REPORT: Final[_Defaults] = {
     "basis": "",
-    "edition": 0,
     "fault": "",
     "needs": {},
     "severities": {},
@@ -50,7 +47,6 @@ _START_REPORT: Final[_Defaults] = {
     "tested": {},
     "alerts": {},
 }
-_FORECAST: Final[_Defaults] = {**NO_FORECAST, "edition": 0}
 _NODE: Final[_Defaults] = {"is_unfenceable": False, "doubts": [], "fencing": None}
 _FACTS: Final[_Defaults] = {
     "health": {},
@@ -73,7 +69,7 @@ def decode_start_report(value: object) -> StartReport | None:
 
 
 def decode_forecast(value: object) -> ForecastReport | None:
-    return _decode(ForecastReport, value, _FORECAST)
+    return _decode(ForecastReport, value, NO_FORECAST)
 
 
 def decode_own_faults(value: object) -> OwnFaults | None:
@@ -94,7 +90,7 @@ def decode_facts(value: object) -> ReadinessFacts | None:
         nodes = [{**_NODE, **node} for node in value["nodes"]]
         faults = {name: NO_FAULTS | own for name, own in value["faults"].items()}
         reports = {name: _START_REPORT | report for name, report in value["readiness"].items()}
-        forecast = (_FORECAST | value["forecast"]) if value["forecast"] else value["forecast"]
+        forecast = (NO_FORECAST | value["forecast"]) if value["forecast"] else value["forecast"]
     except (AttributeError, KeyError, TypeError):  # a part is missing, or has the wrong type
         return None
     parts = {"nodes": nodes, "faults": faults, "readiness": reports, "forecast": forecast}

@@ -68,8 +68,6 @@ class StartReport(TypedDict):
 
     basis: str
     """A checksum of the configuration that was checked."""
-    edition: int
-    """The version of the checks."""
     fault: str
     """Why the checks did not finish; empty if they did."""
     faults: dict[str, str]
@@ -242,8 +240,6 @@ class ForecastReport(LossForecast):
 
     basis: str
     """A checksum of the state that it was computed for."""
-    edition: int
-    """The version of the simulation."""
     fault: str
     """Why the simulation failed; empty if it did not."""
 

@@ -83,7 +83,6 @@ class Redactor:
         readable = self._readable
         redacted: StartReport = {
             **empty_report(fault=report["fault"] and _HIDDEN),
-            "edition": report["edition"],
             "files": {
                 id: {file.partition("=")[0]: checksum for file, checksum in files.items()}
                 for id, files in report["files"].items()
@@ -116,7 +115,6 @@ class Redactor:
 
         return {
             "basis": forecast["basis"],
-            "edition": forecast["edition"],
             "fault": forecast["fault"],
             "skips_faults": forecast["skips_faults"],
             "unknown_memory": forecast["unknown_memory"],

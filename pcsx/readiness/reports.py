@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final, Literal, NamedTuple
 
-from pcsx.readiness.decoding import EDITION
 from pcsx.readiness.drift import find_defects
 from pcsx.readiness.model import RemarkKind, StartReport
 from pcsx.text.listing import listed
@@ -58,7 +57,6 @@ def empty_report(fault: str = "") -> StartReport:
     """Return a report without results. *fault* says why the checks did not finish."""
     return StartReport(
         basis="",
-        edition=EDITION,
         fault=fault,
         faults={},
         risks={},

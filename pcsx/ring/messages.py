@@ -336,7 +336,7 @@ class DiskHealth(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class DiskReport:
-    """The state of the sender's disk. Releases before 0.3.0 drop this message."""
+    """The state of the sender's disk."""
 
     health: DiskHealth
 

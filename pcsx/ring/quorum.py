@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Final
 
 from pcsx.common.lean import dataclass
-from pcsx.ring.config import PROFILES, WITNESS, Profile, RingConfig, RingNode
+from pcsx.ring.config import WITNESS, Profile, RingConfig, RingNode
 from pcsx.values import parse_bool
 
 KEEP_MS_MIN: Final = 5000
@@ -223,8 +223,7 @@ def keep_ms(timers: Profile) -> int:
 
 def longest_keep_ms(config: RingConfig) -> int:
     """Return how long another node may keep quorum. A wait for a lost node must outlast this."""
-    # A remote node of release 0.5 knows only the profile.
-    return max(2 * config.longest_down_ms, keep_ms(PROFILES[config.profile]))
+    return max(2 * config.longest_down_ms, KEEP_MS_MIN)
 
 
 def is_voters_change(old: RingConfig, new: RingConfig) -> bool:

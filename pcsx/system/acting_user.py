@@ -10,8 +10,8 @@ VARIABLE: Final = "CIB_user"
 AS_USER: Final = "as-user"
 """The name of the message that wraps a request.
 
-A daemon of release 0.3 rejects it. A new field would instead be ignored, and the request would run
-with root's rights.
+A daemon that does not know it rejects it. A field would instead be ignored, and the request would
+run with root's rights.
 """
 
 

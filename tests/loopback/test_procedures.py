@@ -106,18 +106,12 @@ def test_an_ended_drill_leaves_no_constraint_and_a_second_one_is_refused(cluster
     until(lambda: not has_scores(cluster), 150, "the cluster removes the constraints", 3)
 
 
-def test_either_lock_of_release_0_5_excludes_every_disruption(cluster: Town):
+def test_lock_of_the_last_release_excludes_every_disruption(cluster: Town):
     serving(cluster)
-    for name in ("pcsx-upkeep", "pcsx-node-departure"):
-        with Lock(name, cluster["n2"].socket, 60):
-            for line in (
-                "node drain n3",
-                "cluster stop n3",
-                "cluster node remove n3",
-                "drill --yes",
-            ):
-                assert "update is running on n2" in refused(cluster, f"{line} --wait=2"), line
-            assert "update is running on n2" in refused(cluster, "node rolling --wait=1 -- true")
+    with Lock("pcsx-upkeep", cluster["n2"].socket, 60):
+        for line in ("node drain n3", "cluster stop n3", "cluster node remove n3", "drill --yes"):
+            assert "update is running on n2" in refused(cluster, f"{line} --wait=2"), line
+        assert "update is running on n2" in refused(cluster, "node rolling --wait=1 -- true")
     done(cluster, "node drain n3 --wait=60")
 
 

@@ -34,7 +34,7 @@ def facts_of(reports=None, *, forecast=None, losses=None, **more) -> ReadinessFa
     """
     report = empty_report() | {"validated": ["web", "db", "ip"]}
     loss = {"remote": False, "obstacle": None, "fence_ways": [], "faulty_devices": []}
-    simulation = NO_FORECAST | {"basis": "", "edition": 1, "fault": "", "takeovers": [takeover()]}
+    simulation = NO_FORECAST | {"basis": "", "fault": "", "takeovers": [takeover()]}
     facts = {
         "nodes": [loss | {"name": name} | (losses or {}).get(name, {}) for name in NODES],
         "faults": {},

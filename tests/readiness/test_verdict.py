@@ -40,7 +40,7 @@ def verdict(b=None, c=None, resources=STICKY, health=None, facts=None, **more) -
                 "readiness": reports,
                 "checked": [*reports],
                 "forecast": forecast(cib, NOON, find_failing_starts(reports))
-                | {"edition": 1, "basis": "", "fault": ""},
+                | {"basis": "", "fault": ""},
                 "health": health or {},
             }
             | (facts or {})

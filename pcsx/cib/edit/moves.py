@@ -86,8 +86,8 @@ def _put_constraint(
         rule_id, expr_id, end_id = (f"{name}-{word}" for word in ("rule", "expr", "lifetime"))
     rule = etree.SubElement(constraint, "rule", id=rule_id, score=score)
     rule.set("boolean-op", "and")
-    # A DC of release 0.4 or older reads the role from the rule only. Without it there, a ban of the
-    # promoted role would also stop the replica.
+    # Pacemaker reads the role from the rule only. If this configuration were given to it, a ban of
+    # the promoted role would otherwise also stop the replica.
     if role != "Started":
         rule.set("role", role)
     etree.SubElement(

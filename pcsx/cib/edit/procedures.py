@@ -20,8 +20,9 @@ from pcsx.cib.edit.tree import Element, edited, free_id, section
 if TYPE_CHECKING:
     from pcsx.status.model import FailedDrill, PassedDrill
 
-LOCKS: Final = ("pcsx-upkeep", "pcsx-node-departure")
-"""Held together as one lock. Release 0.5 takes the first for drills, and the second for drains."""
+DISRUPTION_LOCK: Final = "pcsx-upkeep"
+LOCKS: Final = (DISRUPTION_LOCK, "pcsx-node-departure")
+"""The locks that a disruption may take. The commands of release 0.6 take both."""
 TURN: Final = "pcsx-rolling"
 LAST_DRILL: Final = "pcsx-drill-passed"
 FAILED_DRILL: Final = "pcsx-drill-failed"

@@ -71,10 +71,7 @@ class Subject:
         return self.node is not None and self.node.is_container
 
     def to_text(self) -> str:
-        """Serialize the subject for another member.
-
-        Release 0.2.0 reads the node as additional groups, which have no roles.
-        """
+        """Serialize the subject for another member."""
         text = f"{self.user}:{','.join(self.groups)}"
         node = self.node
         if node is None:

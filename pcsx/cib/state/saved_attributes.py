@@ -30,7 +30,7 @@ DAEMON_REPORTS: Final = frozenset(
         "fence-faults",
         "left-out",
         "pcsx-crash",
-        "pcsx-large-changes",
+        "pcsx-large-changes",  # set by release 0.6
         "scheduler-fault",
         "under-way",
     )

@@ -969,9 +969,8 @@ class Executor:
         untracked = self.untrack(order.resource)
         started = self._started.get(order.resource)
         is_handed_over = started is not None and is_successor(order.agent, started.agent)
-        # Keep the start record if the resource may still be running. A DC of release 0.2.0 deletes
-        # the history without probing first, and a replacement agent is probed only after the
-        # deletion.
+        # Keep the start record if the resource may still be running. Its probe needs the record,
+        # and a replacement agent is probed only after the deletion.
         if order.resource not in self.unprobed and not is_handed_over:
             self._started.pop(order.resource, None)
         if not resource.queue:

@@ -87,7 +87,6 @@ from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
 from pcsx.daemon.routing.forwards import Forwards
 from pcsx.daemon.services.services import Services
 from pcsx.daemon.state import messages
-from pcsx.daemon.state.change_size import LARGE
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.daemon.status.answers import cluster_of, nodes_of, own_waits
@@ -148,7 +147,6 @@ class MemberComponents:
         )
         parts.add_machine(own_executor, self.member_port.run)
         self.local = LocalNode(self.me, own_executor, lambda: state.options.start_failure_is_fatal)
-        self.local.set((LARGE,))
         alerts = Alerts(
             host, children=job_ids(lambda e, now: self.alert_events.on_agent_exit(e, now))
         )

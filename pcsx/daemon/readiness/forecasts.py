@@ -26,7 +26,7 @@ from pcsx.daemon.state.readiness_reports import (
     readiness_of,
 )
 from pcsx.errors import PcsxError
-from pcsx.readiness.decoding import EDITION, NO_FORECAST
+from pcsx.readiness.decoding import NO_FORECAST
 from pcsx.readiness.model import ForecastReport
 from pcsx.readiness.partial_forecast import ForecastResult
 from pcsx.readiness.reports import find_failing_starts
@@ -123,5 +123,5 @@ class Forecasts(MemberPart):
             self._last_result = event.result
             forecast = event.result.forecast
             fault = ""
-        report = ForecastReport(**forecast, basis=self._basis, edition=EDITION, fault=fault)
+        report = ForecastReport(**forecast, basis=self._basis, fault=fault)
         return self._own_report.send({FORECAST: encoded(report)}, now)

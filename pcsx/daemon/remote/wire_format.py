@@ -7,7 +7,7 @@ several members connect, the remote node obeys the highest `Claim`. The requests
     ping     answered with `pong`, which a member with quorum follows with a `lease`
     lease    the leader's lease, without which nothing is started or promoted
     orders   run operations; their results follow as `told`
-    abort    kill a start that is running; release 0.5 ignores it
+    abort    kill a start that is running
     tell     apply an attribute change or a cleanup
     anew     the view has changed: drop the orders that have not begun, and send the full status
     answer   the reply to `asks`
@@ -67,7 +67,7 @@ class ToRemote(TypedDict, total=False):
     left_ms: int  # the lease ends at `stamp + left_ms`, so a delay in transit cannot extend it
     stamp: int  # the remote node's own time, echoed from `pong` or from the reply to `attend`
     # lease, deadlines
-    deadlines: list[StopDeadline]  # they replace all earlier ones; release 0.5 ignores them
+    deadlines: list[StopDeadline]  # they replace all earlier ones
     # orders, tell
     orders: str  # an encoded `Orders`
     message: str  # the encoded message of a `tell`

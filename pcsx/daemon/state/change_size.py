@@ -8,14 +8,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.state.transient import PRIVATE
 from pcsx.daemon.state.compression import packed
 from pcsx.errors import Finding, Refused
 from pcsx.ring.ring import PAYLOAD_MAX
-
-LARGE: Final = (f"{PRIVATE}pcsx-large-changes", "1")
-"""An attribute of each member. Without it, a leader of release 0.5 refuses changes over 512 KiB."""
-
 
 TEXT_MAX: Final = 32 << 20
 """The largest change in bytes before compression. Compressing more would block the daemon."""

@@ -11,7 +11,6 @@ from pcsx.cib.pacemaker.of_pacemaker import describe_fencing_doubt, pacemaker_ve
 from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.model import Node, WorkingSet
 from pcsx.readiness.assessment import Assessment, Grade
-from pcsx.readiness.decoding import EDITION
 from pcsx.readiness.forecast import DetailedForecast, plan_losses
 from pcsx.readiness.model import LossFacts, Obstacle, Readiness, ReadinessFacts, StartReport
 from pcsx.readiness.pacemaker.fencing import PacemakerFencing, SbdDaemonConfig
@@ -71,7 +70,7 @@ def predict_failovers(cib: Cib, wall: datetime, stack: StackFacts) -> PacemakerF
         nodes=[analysis.analyse(node) for node in hosts],
         readiness={name: stack.reports.get(name) or empty_report() for name in analysis.online},
         checked=analysis.online,
-        forecast={**plans.forecast, "basis": "", "edition": EDITION, "fault": ""},
+        forecast={**plans.forecast, "basis": "", "fault": ""},
         faults={},
         health={},
         health_fields={},

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
-from pcsx.cib.edit.procedures import LOCKS
+from pcsx.cib.edit.procedures import DISRUPTION_LOCK
 from pcsx.client import Lock
 from pcsx.errors import NoCluster, PcsxError, TimedOut
 from pcsx.protocol import LockList
@@ -18,34 +18,34 @@ from pcsx.shell.core.run import Run
 
 
 class DisruptionLock:
-    """Holds all of `LOCKS`, always taken in the same order, so that there is no deadlock."""
+    """One command's hold on `DISRUPTION_LOCK`."""
 
     def __init__(self, run: Run) -> None:
         self._run = run
-        self._held = list[Lock]()
+        self._held: Lock | None = None
 
     def acquire(self, wait_s: float) -> None:
         """Take the lock, or retake it if it was lost with quorum, as when the DC is fenced."""
-        if self._held and not any(lock.lost() for lock in self._held):
+        if self._held is not None and not self._held.lost():
             return
         self.close()
         try:
-            for name in LOCKS:
-                self._held.append(Lock(name))
-                self._held[-1].acquire(wait_s)
+            self._held = Lock(DISRUPTION_LOCK)
+            self._held.acquire(wait_s)
         except PcsxError:
             self.close()
             raise
 
     def close(self) -> None:
         """Release the lock, if it is held."""
-        while self._held:
-            self._held.pop().close()
+        if self._held is not None:
+            self._held.close()
+            self._held = None
 
     def describe_holder(self) -> str:
         """Return a sentence about the command that has the lock, or "" if none has."""
         for lock in self._run.source.call(LockList())["locks"]:
-            if lock["name"] in LOCKS and (holder := lock["holder"]):
+            if lock["name"] == DISRUPTION_LOCK and (holder := lock["holder"]):
                 where = f"on {holder['node']} as process {holder['pid']}"
                 return f"another drain, stop, drill or update is running {where}"
         return ""
