@@ -19,10 +19,11 @@ import click
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Finding, PcsxError, Refused, Severity
-from pcsx.shell.core.invocation import BUG, run_words
 from pcsx.shell.core.overview import SUMMARY, all_commands, first_screen
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import GLOBAL, WordsCommand, split_leading, take_common
+from pcsx.shell.invocation.result import BUG
+from pcsx.shell.invocation.runner import run_words
 
 COMMANDS: Final = Path(__file__).parent / "shell" / "commands"
 PACKAGE: Final = "pcsx.shell.commands"

@@ -17,7 +17,7 @@ import click
 import pytest
 
 from pcsx import cli
-from pcsx.shell.prompt.tree import Tree
+from pcsx.shell.core.tree import Tree
 from tests.generate import ROOT, files
 
 COMMANDS = [(path, command) for path, command in Tree(cli.root).walk()]

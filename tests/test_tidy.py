@@ -98,6 +98,24 @@ FLOORS = (
     ("main",),
 )  # fmt: skip
 """The folders and modules of the daemon, from the lowest. Each imports only lower floors."""
+SHELL_FLOORS = (
+    ("base",),
+    ("sources",),
+    ("context",),
+    ("agents",),
+    ("core",),
+    ("crm", "output", "foreign", "nodes", "install", "locked_command"),
+    ("preview", "guests"),
+    ("change", "history"),
+    ("editing", "procedures", "pacemaker"),
+    ("takeover", "demo", "crm.recipes"),
+    ("invocation",),
+    ("monitor",),
+    ("completion", "compat"),
+    ("prompt",),
+    ("commands",),
+)
+"""The same for the shell."""
 IMPURE = {
     "asyncio",
     "socket",
@@ -323,11 +341,12 @@ def test_imports_form_no_cycle():
 
 
 def place_of(module: str) -> tuple[int, str]:
-    """Return the floor of a *module* of the daemon, and its folder there."""
-    path = module.removeprefix("pcsx.daemon.") + "."
+    """Return the floor of a *module* of the daemon or the shell, and its folder there."""
+    _, package, path = f"{module}.".split(".", 2)
+    floors = SHELL_FLOORS if package == "shell" else FLOORS
     fits = [
         (at, name)
-        for at, names in enumerate(FLOORS)
+        for at, names in enumerate(floors)
         for name in names
         if path.startswith(name + ".")
     ]
@@ -335,10 +354,11 @@ def place_of(module: str) -> tuple[int, str]:
     return max(fits, key=lambda place: len(place[1]))
 
 
-def test_folders_of_the_daemon_import_only_lower_floors():
-    """So they form no cycle, and no part can know another part, `Member` or `Brain`."""
+@pytest.mark.parametrize("package", ["pcsx.daemon.", "pcsx.shell."])
+def test_folders_import_only_lower_floors(package: str):
+    """So they form no cycle, and no part of the daemon knows another, `Member` or `Brain`."""
     for module, name in every_import():
-        if module.startswith("pcsx.daemon.") and name.startswith("pcsx.daemon."):
+        if module.startswith(package) and name.startswith(package):
             here = place_of(module)
             there = place_of(name)
             assert there == here or there[0] < here[0], f"{module} imports {name}"
@@ -413,7 +433,7 @@ def test_no_decision_reads_the_name_of_a_command():
     assert count_by_module(re.compile(r"(?<!len\()(?<!join\()run\.path\b(?!(, \S+)? = )")) == {}
     readers = count_by_module(re.compile(r"\.(argv|command_path)\b|run\.(command|words)\b"))
     assert [
-        name for name in readers if name.startswith(("pcsx.change", "pcsx.shell.change.facts"))
+        name for name in readers if name.startswith(("pcsx.change", "pcsx.shell.core.review_facts"))
     ] == []
 
 

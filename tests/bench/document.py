@@ -20,8 +20,8 @@ from pcsx.shell.completion.complete import LineAdviser
 from pcsx.shell.completion.facts import CompletionFacts
 from pcsx.shell.completion.marks import Marker
 from pcsx.shell.core.run import Run
+from pcsx.shell.core.tree import Tree
 from pcsx.shell.crm import show
-from pcsx.shell.prompt.tree import Tree
 from tests.bench.figures import median
 
 LINES = (

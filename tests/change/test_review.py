@@ -14,7 +14,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.resources.left_alone import left_alone, nodes_left_alone
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import Changes
-from pcsx.shell.change.facts import pending_change
+from pcsx.shell.core.review_facts import pending_change
 from pcsx.shell.core.run import Run
 from tests.change.test_verdicts import BMC, CASES, EXPORT, GROUP, UPDATE, A, vip
 from tests.change.ways import WAYS, Case, RunningCluster, Trial, edited

@@ -22,7 +22,7 @@ from pcsx.pe.digests import digest_of
 from pcsx.protocol import GetStatus, RingStatus
 from pcsx.shell.core.run import Run
 from pcsx.shell.crm import Workspace, read, show
-from pcsx.shell.crm.session import Session
+from pcsx.shell.editing.session import Session
 from pcsx.shell.sources import shadows
 from tests.pe import small
 from tests.shell.support import EMPTY
@@ -157,7 +157,7 @@ class Trial:
             return finish(run, error)
 
         patch.setattr(Run, "finish", record)
-        patch.setattr("pcsx.shell.change.precheck.check_starts", lambda *_: self.precheck)
+        patch.setattr("pcsx.shell.agents.precheck.check_starts", lambda *_: self.precheck)
 
     def verdict(self, way: str) -> str:
         """Return R (refused), W (warning), a dot (silent) or E (another error); - if impossible."""

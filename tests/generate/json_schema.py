@@ -12,7 +12,7 @@ from itertools import pairwise
 from types import NoneType, UnionType
 from typing import Any, Literal, Union, get_args, get_origin, is_typeddict
 
-from pcsx.shell.core.envelope_model import Envelope
+from pcsx.shell.base.envelope_model import Envelope
 from pcsx.status.model import Status
 from pcsx.text.typed_json import keys_of
 

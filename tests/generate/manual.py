@@ -16,10 +16,10 @@ from pcsx import __version__
 from pcsx.cib.properties.options import CLUSTER, FENCING, META, OPERATION, QUORUM
 from pcsx.cib.properties.options import Option as CibOption
 from pcsx.errors import ErrorJson, FindingJson
-from pcsx.shell.core.envelope_model import Envelope
+from pcsx.shell.base.envelope_model import Envelope
+from pcsx.shell.core.tree import Path, Tree, options_of, summary
 from pcsx.shell.core.words import GLOBAL
 from pcsx.shell.crm.synopsis import DEFINITIONS
-from pcsx.shell.prompt.tree import Path, Tree, options_of, summary
 from pcsx.text.typed_json import keys_of
 from tests.generate.json_schema import key_descriptions
 

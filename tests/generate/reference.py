@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator
 import click
 
 from pcsx.daemon.settings import Settings
+from pcsx.shell.core.tree import Path, Tree, options_of
 from pcsx.shell.core.words import GLOBAL
-from pcsx.shell.prompt.tree import Path, Tree, options_of
 from tests.generate.manual import OPTION_TABLES, describe_options
 
 NODE_SETTINGS = {

@@ -13,9 +13,9 @@ import pytest
 
 from pcsx import cli
 from pcsx.errors import PcsxError
-from pcsx.shell.completion.usage import argument_error
+from pcsx.shell.core.tree import Tree
+from pcsx.shell.core.usage import argument_error
 from pcsx.shell.core.words import EVERYWHERE, Command, CommandGroup, split
-from pcsx.shell.prompt.tree import Tree
 
 ROOT = Path(__file__).parents[2] / "pcsx"
 VERBS = (

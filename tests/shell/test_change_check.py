@@ -14,7 +14,7 @@ from pcsx.cib.validation.leader_checks import CHECKS
 from pcsx.errors import Refused
 from pcsx.protocol import GetStatus, Request
 from pcsx.shell.core.run import Run
-from pcsx.shell.crm.session import Session
+from pcsx.shell.editing.session import Session
 from pcsx.shell.sources.memory import MemorySource
 from tests.shell.support import EMPTY, Shell, shell
 

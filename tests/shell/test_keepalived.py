@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.shell.foreign.keepalived import refuse_keepalived_conf
+from pcsx.shell.base.keepalived import refuse_keepalived_conf
 from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]

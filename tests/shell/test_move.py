@@ -8,6 +8,7 @@ from pcsx.cib.document import Cib
 from pcsx.errors import Failed, PcsxError, TimedOut
 from pcsx.shell.commands.resource import move, restart
 from pcsx.shell.core.run import Run
+from pcsx.shell.invocation.result import finish
 from pcsx.shell.sources.memory import MemorySource
 from tests.shell.support import Shell, shell
 
@@ -107,7 +108,7 @@ def test_a_dry_run_says_what_would_happen(ready: Shell, body, capsys: pytest.Cap
     run = Run(["resource", "x"], source=source)
     run.take({"dry-run": True})
     body(run, ["web"] if body is restart.restart else ["web", "n2"])
-    assert run.finish(None) == 0
+    assert finish(run, None) == 0
     assert "Resulting actions" in capsys.readouterr().out
     assert source.cib() == before and source.seen == []
 
@@ -124,5 +125,5 @@ def test_a_move_to_where_a_resource_runs_changes_nothing(ready: Shell, capsys):
     run = Run(["resource", "move"], source=source)
     move.move(run, ["web", "n1"])
     assert run.changed is False and not source.seen
-    run.finish(None)
+    finish(run, None)
     assert "'web' is already running on n1." in capsys.readouterr().out

@@ -188,6 +188,6 @@ def test_takeover_stops_if_systemd_does_not_report_sbd(monkeypatch: pytest.Monke
         raise Failed("systemctl did not respond within 60 s")
 
     monkeypatch.setattr(pacemaker, "_SYSTEMD_DIR", str(tmp_path))
-    monkeypatch.setattr(pacemaker, "_run", time_out)
+    monkeypatch.setattr(pacemaker, "call", time_out)
     with pytest.raises(Failed, match="did not respond"):
         pacemaker.runs_sbd()

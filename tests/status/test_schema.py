@@ -12,7 +12,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import procedures
 from pcsx.daemon import events
 from pcsx.protocol import GetState, GetStatus
-from pcsx.shell.core.envelope import add_result, new_envelope
+from pcsx.shell.base.envelope import add_result, new_envelope
 from pcsx.status.build import status_object
 from pcsx.status.model import Status, StatusReply
 from pcsx.text.typed_json import decode

@@ -11,7 +11,7 @@ from pcsx.errors import Failed
 from pcsx.pe.model import Primitive
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.shell.agents.secrets import private_in
-from pcsx.shell.core.run import Run
+from pcsx.shell.context import CommandContext
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import redacted, without_values
 
@@ -25,7 +25,9 @@ class ServiceJournal(TypedDict):
     lines: list[str]
 
 
-def read_journal(run: Run, primitive: Primitive, node: str, facts: MachineFacts) -> ServiceJournal:
+def read_journal(
+    run: CommandContext, primitive: Primitive, node: str, facts: MachineFacts
+) -> ServiceJournal:
     """Return the journal of *primitive* from the *facts* of *node*, or raise a `PcsxError`."""
     agent = primitive.agent[2]
     if unit := unit_of_resource(primitive.agent, primitive.base_id):

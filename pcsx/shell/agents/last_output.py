@@ -15,8 +15,8 @@ from pcsx.agents.invoke import unit_of_resource
 from pcsx.errors import PcsxError
 from pcsx.pe.model import WorkingSet
 from pcsx.shell.agents.journal import read_journal
-from pcsx.shell.core.run import Run
-from pcsx.shell.crm.recipes.survey import facts_of
+from pcsx.shell.agents.machine_facts import facts_of
+from pcsx.shell.context import CommandContext
 
 SERVICES_MAX: Final = 3
 TIMEOUT_MS: Final = 3000
@@ -25,7 +25,7 @@ _ENTRY: Final = re.compile(r"\d{4}-\S+ \S+ (?!systemd\[1\]:)\S+: +(\S.*)")
 """An entry in journalctl's format `short-iso` that is not from the service manager."""
 
 
-def last_output_lines(run: Run, work: WorkingSet, ids: Iterable[str]) -> list[str]:
+def last_output_lines(run: CommandContext, work: WorkingSet, ids: Iterable[str]) -> list[str]:
     """Return a line for each of the units *ids* that has failed and is running nowhere."""
     down = {
         id for id in ids if all(rsc.failed or not rsc.active for rsc in work.by_base_id.get(id, ()))
@@ -33,7 +33,7 @@ def last_output_lines(run: Run, work: WorkingSet, ids: Iterable[str]) -> list[st
     return output_of_failed(run, work, down)
 
 
-def output_of_failed(run: Run, work: WorkingSet, ids: Collection[str]) -> list[str]:
+def output_of_failed(run: CommandContext, work: WorkingSet, ids: Collection[str]) -> list[str]:
     """Return a line for each of the units *ids* that has failed, from where it failed last."""
     newest = {
         failure.rsc.base_id: failure

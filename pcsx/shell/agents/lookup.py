@@ -1,7 +1,7 @@
 """Look up agents by name, and read their metadata.
 
 Metadata comes from the file that `PCSX_AGENT_METADATA` names, or else from the local daemon, or
-else from running the agent, whose output is cached (`completion/metadata_cache.py`). The error
+else from running the agent, whose output is cached (`agents/metadata_cache.py`). The error
 messages match those of `pcs`, because scripts search for them.
 """
 
@@ -19,14 +19,14 @@ from pcsx.agents.metadata import AdvisedAction, AgentDescription, metadata_from_
 from pcsx.agents.names import AgentName, parse_agent
 from pcsx.change.rules.parameters import TARGET_REFUSED, is_systemd_target
 from pcsx.errors import Failed, Finding, PcsxError, Refused, did_you_mean
-from pcsx.shell.completion.metadata_cache import load_cached, store_cached
+from pcsx.shell.agents.metadata_cache import load_cached, store_cached
 from pcsx.values import RoleName, count_of
 
 if TYPE_CHECKING:
     from pcsx.agents.find import InstalledAgents
     from pcsx.cib.document import Cib
-    from pcsx.shell.completion.metadata_cache import Fingerprint
-    from pcsx.shell.core.context import CommandContext
+    from pcsx.shell.agents.metadata_cache import Fingerprint
+    from pcsx.shell.context import CommandContext
 
 ENVIRONMENT: Final = "PCSX_AGENT_METADATA"
 _PACKAGES: Final = {

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from pcsx.agents.names import AgentName
     from pcsx.protocol import RunAgent
     from pcsx.replies import AgentReply
-    from pcsx.shell.core.context import CommandContext
+    from pcsx.shell.context import CommandContext
 
 
 def validate(

@@ -13,7 +13,7 @@ from pcsx.text.plain_text import one_line
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
-    from pcsx.shell.core.context import CommandContext
+    from pcsx.shell.context import CommandContext
 
 
 def private_in(

@@ -1,1 +1,1 @@
-"""The way of a change through the shell: gather facts, commit it, and wait for its result."""
+"""After the review of a change: temporary changes, `--dry-run`, `--idempotent` and `--wait`."""

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pcsx.cib.document import Cib
 from pcsx.errors import PcsxError
-from pcsx.shell.core.context import CommandContext
+from pcsx.shell.context import CommandContext
 
 if TYPE_CHECKING:
     from pcsx.change.impact.planner import PlannedOperation
@@ -29,7 +29,7 @@ def guard_operation(
     from pcsx.change.impact.guard import check_operation
     from pcsx.change.review import Review
     from pcsx.cib.changes.patch import merge
-    from pcsx.shell.change.facts import pending_change
+    from pcsx.shell.core.review_facts import pending_change
 
     if not run.is_live:  # a dry run on a file lists the actions instead
         return

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable
 from pcsx.cib.document import Cib
 from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
 from pcsx.protocol import QuorumInfo
-from pcsx.shell.core.context import CommandContext
+from pcsx.shell.context import CommandContext
 from pcsx.text.listing import listed
 from pcsx.values import parse_bool, parse_count
 

@@ -12,9 +12,9 @@ from typing import Final
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, Finding, PcsxError, Severity, TimedOut
+from pcsx.shell.base.called import is_called
 from pcsx.shell.change.shortfalls import Shortfalls
-from pcsx.shell.core.called import is_called
-from pcsx.shell.core.context import WAIT_S
+from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.wanted import WantedState
 from pcsx.shell.preview.explain import CibExplanation

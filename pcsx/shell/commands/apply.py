@@ -9,12 +9,13 @@ from pcsx.change.intent import Intent
 from pcsx.change.preserve import with_meta_kept
 from pcsx.cib.editable import unseal
 from pcsx.errors import Failed
+from pcsx.shell.base.asking import yes
 from pcsx.shell.core import args
-from pcsx.shell.core.asking import yes
-from pcsx.shell.crm import formats, owners
-from pcsx.shell.crm.session import Session, read_file, refuse_to_empty
+from pcsx.shell.core.words import top_level_command
+from pcsx.shell.crm import owners
 from pcsx.shell.crm.workspace import Workspace
-from pcsx.shell.history.changes import changes_command
+from pcsx.shell.editing import formats
+from pcsx.shell.editing.session import Session, read_file, refuse_to_empty
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
@@ -97,7 +98,7 @@ def _confirm(run: Run, session: Session) -> bool:
     return yes("Apply these changes? [y/N] ")
 
 
-command = changes_command(
+command = top_level_command(
     "apply",
     """Apply the configuration in a crm, XML or JSON file (use - for standard input).
 

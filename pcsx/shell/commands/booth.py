@@ -14,10 +14,10 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.cib.edit.delete import delete
 from pcsx.errors import Failed, Finding, NoCluster, Refused
+from pcsx.shell.base.files import read_text
 from pcsx.shell.commands import ticket as by_hand
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
-from pcsx.shell.core.files import read_text
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.foreign import unsupported
@@ -241,8 +241,8 @@ def create(run: Run, words: list[str]) -> None:
     Example:
         pcsx booth create ip 192.0.2.1
     """
+    from pcsx.shell.change.idempotence import IdempotentSource
     from pcsx.shell.commands.resource.create import create as create_resource
-    from pcsx.shell.core.idempotence import IdempotentSource
 
     conf = str(_paths(run)[0])
     name = run.option("name", "booth")

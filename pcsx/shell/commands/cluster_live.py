@@ -6,207 +6,47 @@ cluster.
 
 from __future__ import annotations
 
-import sys
-import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
-from dataclasses import replace
-from queue import Queue
 from typing import Final
 
-from pcsx import __version__
 from pcsx.client import Client
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError, Refused, TimedOut
 from pcsx.protocol import (
     Accept,
     AcceptAnswer,
-    ClusterSetup,
     Destroy,
     GetStatus,
     NodeInfo,
     NodeStart,
     NodeStop,
-    SetupAnswer,
-    SetupNode,
 )
-from pcsx.replies import ProgressMessage, SetupReply
+from pcsx.replies import ProgressMessage
+from pcsx.shell.base.asking import typed, yes_or_no
 from pcsx.shell.change.dry_run import require_nodes, running_nodes
-from pcsx.shell.commands.cluster.leaving import (
+from pcsx.shell.core import args
+from pcsx.shell.core.run import Run
+from pcsx.shell.procedures.evacuation import leaving
+from pcsx.shell.procedures.leaving import (
     completed_fencings,
     require_not_fenced,
     review_stop,
     staying,
 )
-from pcsx.shell.core import args
-from pcsx.shell.core.asking import typed, yes_or_no
-from pcsx.shell.core.run import Run
-from pcsx.shell.procedures.evacuation import leaving
 from pcsx.shell.procedures.lock import one_disruption_at_a_time
+from pcsx.shell.procedures.setup import connect, input_ended
 
-SETUP_S: Final = 60.0
 STOP_S: Final = 3600.0
 NODE_TIMEOUT_S: Final = 20.0
 """The timeout for a node's response over TCP, after which it counts as unreachable."""
-ROLLBACK_TIMEOUT_S: Final = 15.0
-"""How long to wait for the daemon to roll back an interrupted setup."""
-COLLECT_CODES_S: Final = 0.5
-"""How long to collect confirmation codes from further nodes before asking the user."""
-
-
-def create_cluster(
-    run: Run, name: str, nodes: tuple[SetupNode, ...], *, beside: bool = False
-) -> SetupReply:
-    """Ask the local daemon to create the cluster *name* from *nodes*, and print the progress.
-
-    With *beside*, Pacemaker may still be running on the nodes, as during a takeover.
-    """
-    began = time.monotonic()
-    answer = _run_setup(run, _client(run), _setup_request(run, name, nodes, beside=beside))
-    run.changed = not answer.get("by_another")
-    run.give(answer)
-    names = " ".join(answer["nodes"])
-    seconds = time.monotonic() - began
-    run.print(f"The cluster {answer['cluster']} is ready: {names} ({seconds:.1f} s).")
-    return answer
-
-
-def check_setup(run: Run, name: str, nodes: tuple[SetupNode, ...]) -> None:
-    """Contact *nodes*, and raise the error that creating the cluster beside Pacemaker would."""
-    client = Client(timeout_s=run.request_timeout_s)
-    # A daemon of another release may ignore `check_only`, and would create the cluster.
-    if client.call(NodeInfo())["version"] != __version__:
-        text = "the nodes were not contacted, because the daemon here is from another release"
-        run.warn(text, code="not-checked")
-        return
-    _run_setup(run, client, replace(_setup_request(run, name, nodes, beside=True), check_only=True))
-
-
-def _setup_request(
-    run: Run, name: str, nodes: tuple[SetupNode, ...], *, beside: bool
-) -> ClusterSetup:
-    wait_s = run.wait_s or SETUP_S
-    return ClusterSetup(
-        name=name,
-        nodes=nodes,
-        profile=run.option("profile", "standard"),
-        force=run.force,
-        terminal=sys.stdin.isatty() and sys.stderr.isatty() and not run.as_json,
-        timeout_ms=int(wait_s * 1000),
-        beside=beside,
-        keep=run.flag("keep"),
-        patient=run.wait_s is not None,
-        cipher=run.option("cipher", ""),
-        needs_watchdog=run.option("fencing") in ("watchdog", "softdog"),
-        allows_softdog=run.option("fencing") == "softdog",
-    )
-
-
-def _run_setup(run: Run, client: Client, request: ClusterSetup) -> SetupReply:
-    """Send *request*, print its progress and warnings, and return the daemon's answer."""
-    began = time.monotonic()
-    wait_s = request.timeout_ms / 1000
-    prompter = _CodePrompter(run)
-
-    def show_progress(line: ProgressMessage) -> None:
-        if "code" in line:
-            prompter.ask(line["node"], line["code"])
-        else:
-            run.note(f"{time.monotonic() - began:6.2f} s  {line['text']}")
-
-    # allow time for the user to compare codes
-    timeout_s = 5 * wait_s if request.terminal else wait_s
-    try:
-        answer = client.call(request, show_progress, timeout_s=timeout_s + 30)
-    except KeyboardInterrupt:
-        client.close()  # this makes the daemon undo the setup
-        run.note(_after_interrupt(run))
-        raise
-    except PcsxError:
-        if prompter.unanswered:
-            raise _input_ended(prompter.unanswered) from None
-        raise
-    finally:
-        prompter.end()
-    for warning in answer["warnings"]:
-        run.warn(warning["message"])
-    return answer
-
-
-def _input_ended(peer: str) -> Failed:
-    return Failed(
-        f"the input ended before the code of {peer} was confirmed",
-        "Run the setup again, and answer once for each node. In a script, use a bootstrap key.",
-    )
-
-
-def _after_interrupt(run: Run) -> str:
-    """Wait for the daemon to roll back an interrupted setup; return a message on the result."""
-    deadline = time.monotonic() + ROLLBACK_TIMEOUT_S
-    with _client(run) as client:
-        while (info := client.call(NodeInfo())).get("setup") == "here":
-            if time.monotonic() > deadline:
-                return (
-                    "The setup is still being rolled back. Check each node with: pcsx cluster info"
-                )
-            time.sleep(0.1)
-    if info.get("setup"):
-        return "The setup on the other node is still running."
-    if info["cluster"]:
-        name = info["cluster"]
-        return (
-            f"The cluster {name} already exists. To remove it, run: pcsx cluster destroy {name} "
-            "--all"
-        )
-    return "The setup was cancelled, and no cluster was created."
-
-
-class _CodePrompter:
-    """Asks the user to compare the nodes' confirmation codes, while the setup continues."""
-
-    def __init__(self, run: Run) -> None:
-        self._run = run
-        self._codes: Queue[tuple[str, str]] = Queue()
-        self._is_started = False
-        self._is_question_open = False
-        """Whether an unanswered question is on the last line of the terminal."""
-        self.unanswered = ""
-        """The node whose code was refused only because the input had ended."""
-
-    def end(self) -> None:
-        """End the line of a question that no longer needs an answer."""
-        if self._is_question_open:
-            print(file=sys.stderr)
-
-    def ask(self, node: str, digits: str) -> None:
-        """Ask the user to compare the code of *node*, after all earlier codes."""
-        self._codes.put((node, digits))
-        if not self._is_started:
-            self._is_started = True
-            threading.Thread(target=self._ask_all, daemon=True).start()
-
-    def _ask_all(self) -> None:
-        has_refused = False
-        while True:
-            time.sleep(COLLECT_CODES_S)
-            codes = sorted(self._codes.get() for _ in range(max(1, self._codes.qsize())))
-            if len(codes) > 1:
-                self._run.note("Codes: " + ", ".join(f"{node} {digits}" for node, digits in codes))
-            for node, digits in codes:
-                self._is_question_open = True
-                is_match = yes_or_no(f"Does {node} show {digits}? [y/N] ")
-                self._is_question_open = False
-                if is_match is None and not has_refused:
-                    self.unanswered = node
-                has_refused |= not is_match
-                _client(self._run).send(SetupAnswer(node, bool(is_match)))
 
 
 def accept(run: Run, words: list[str]) -> None:
     """Run `cluster accept`; its help text is in `cluster.level`."""
     if words:
         raise args.misused("pcsx cluster accept")
-    client = _client(run)
+    client = connect(run)
 
     def show_progress(line: ProgressMessage) -> None:
         if "code" not in line:
@@ -215,7 +55,7 @@ def accept(run: Run, words: list[str]) -> None:
         is_match = yes_or_no(f"Does the machine at {line['peer']} show {line['code']}? [y/N] ")
         client.send(AcceptAnswer(line["code"], bool(is_match)))
         if is_match is None:
-            raise _input_ended(line["peer"])
+            raise input_ended(line["peer"])
 
     run.note(
         "Waiting for the setup to begin. On the first node, run: pcsx cluster setup NAME NODE..."
@@ -226,7 +66,7 @@ def accept(run: Run, words: list[str]) -> None:
 
 def start(run: Run, words: list[str]) -> None:
     """Run `cluster start`; its help text is in `cluster.level`."""
-    client = _client(run)
+    client = connect(run)
     names = _all_nodes(client) if run.flag("all") else list(dict.fromkeys(words))
     if not names:
         run.changed = not client.call(NodeStart(force=run.force)).get("already")
@@ -266,7 +106,7 @@ def stop(run: Run, words: list[str]) -> None:
 
 
 def _check_and_stop(run: Run, words: list[str]) -> None:
-    client = _client(run)
+    client = connect(run)
     limit_s = run.wait_s or STOP_S
     me, is_stopped = _local_node(client)
     names = _all_nodes(client) if run.flag("all") else list(dict.fromkeys(words)) or [me]
@@ -289,7 +129,7 @@ def _check_and_stop(run: Run, words: list[str]) -> None:
 
 
 def _stop_nodes(run: Run, names: list[str], me: str, limit_s: float, *, shows_names: bool) -> None:
-    client = _client(run)
+    client = connect(run)
     stopping = []
     failures = list[Failed]()
     earlier_fencings = completed_fencings(client)
@@ -341,7 +181,7 @@ def _wait_stopped(client: Client, name: str, limit_s: float) -> None:
 
 def destroy(run: Run, words: list[str]) -> None:
     """Run `cluster destroy`; its help text is in `cluster.level`."""
-    client = _client(run)
+    client = connect(run)
     name = str(client.call(NodeInfo())["cluster"])
     if not name:
         run.changed = False
@@ -440,7 +280,7 @@ def _destroy_others(run: Run, client: Client, name: str) -> None:
 
 def info(run: Run, words: list[str]) -> None:
     """Run `cluster info`; its help text is in `cluster.level`."""
-    answer = _client(run).call(NodeInfo())
+    answer = connect(run).call(NodeInfo())
     run.give(answer)
     shown = {**answer, "nodes": " ".join(answer["nodes"])}
     run.print("\n".join(f"{key}: {value}".rstrip() for key, value in shown.items()))
@@ -460,7 +300,7 @@ def wait_online(run: Run, limit_s: float, names: list[str] | None = None) -> Non
     deadline = time.monotonic() + limit_s
     while time.monotonic() < deadline:
         try:
-            status = _client(run).call(GetStatus())
+            status = connect(run).call(GetStatus())
         except NoCluster:
             time.sleep(0.1)
             continue
@@ -475,11 +315,6 @@ def wait_online(run: Run, limit_s: float, names: list[str] | None = None) -> Non
         limit_s,
         "To see which nodes are missing, run: pcsx status",
     )
-
-
-def _client(run: Run) -> Client:
-    run.live_only("pcsx cluster")
-    return Client(timeout_s=run.request_timeout_s, only_asks=run.flag("dry-run"))
 
 
 VERBS: Final[dict[str, Callable[[Run, list[str]], None]]] = {

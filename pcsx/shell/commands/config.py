@@ -7,14 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 from pcsx.change.intent import Intent, Origin
 from pcsx.errors import Failed
+from pcsx.shell.commands.confirm import keep
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.history import changes
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
-    from pcsx.cib.editable import Element
 
 command = CommandGroup(
     "config",
@@ -59,7 +58,7 @@ def show(run: Run, words: list[str]) -> None:
 
     cib = shown_cib(run)
     if run.output_format == "cmd":
-        from pcsx.shell.crm.formats import commands
+        from pcsx.shell.editing.formats import commands
 
         run.print("\n".join(commands(cib)))
         return
@@ -122,9 +121,9 @@ def save(run: Run, words: list[str]) -> None:
     Example:
         pcsx config save web.crm
     """
-    from pcsx.shell.crm.formats import write
-    from pcsx.shell.crm.session import Session
-    from pcsx.shell.sources.lasting import without_temporary_changes
+    from pcsx.shell.editing.formats import write
+    from pcsx.shell.editing.session import Session
+    from pcsx.shell.history.lasting import without_temporary_changes
 
     form = _format_to_write(run, words[0])
     wanted = None
@@ -134,11 +133,11 @@ def save(run: Run, words: list[str]) -> None:
         wanted = Session(run).wanted(words[1:])
     cib = without_temporary_changes(run, run.cib())
     _warn_left_out(run, cib, form)
-    _write_output(run, words[0], write(cib, form, wanted=wanted))
+    write_output(run, words[0], write(cib, form, wanted=wanted))
 
 
 def _format_to_write(run: Run, path: str) -> str:
-    from pcsx.shell.crm.formats import format_of
+    from pcsx.shell.editing.formats import format_of
 
     extension = path.rpartition(".")[2]
     return format_of(
@@ -147,20 +146,13 @@ def _format_to_write(run: Run, path: str) -> str:
 
 
 def _warn_left_out(run: Run, cib: Cib, form: str) -> None:
-    from pcsx.shell.crm.formats import omitted_sections
+    from pcsx.shell.editing.formats import omitted_sections
 
     for section in omitted_sections(cib, form):
         run.warn(
             f"omitted {section}, which cannot be exported as commands",
             code="left-out",
         )
-
-
-def _write_output(run: Run, path: str, text: str) -> None:
-    if path == "-":
-        run.print(text.rstrip("\n"))
-        return
-    run.write_file(path, text)
 
 
 @command.verb(
@@ -183,8 +175,8 @@ def load(run: Run, words: list[str]) -> None:
     Example:
         pcsx config load web.crm --dry-run
     """
-    from pcsx.shell.crm import formats
-    from pcsx.shell.crm.session import Session, read_file
+    from pcsx.shell.editing import formats
+    from pcsx.shell.editing.session import Session, read_file
 
     text = read_file(words[0])
     way = "replace" if run.flag("replace") or run.flag("push") else "update"
@@ -202,7 +194,7 @@ def diff(run: Run, words: list[str]) -> None:
     Example:
         pcsx config diff web.xml live
     """
-    from pcsx.shell.history.changes import compare
+    from pcsx.shell.commands.diff import compare
 
     compare(run, words)
 
@@ -222,8 +214,8 @@ def convert(run: Run, words: list[str]) -> None:
     Example:
         pcsx config convert cib.xml --format json
     """
-    from pcsx.shell.crm import formats
-    from pcsx.shell.crm.session import read_file
+    from pcsx.shell.editing import formats
+    from pcsx.shell.editing.session import read_file
 
     text = read_file(words[0])
     if not text.strip():
@@ -246,23 +238,9 @@ def graph(run: Run, words: list[str]) -> None:
         pcsx config graph web.svg
     """
     from pcsx.cib.editable import unseal
+    from pcsx.shell.editing.formats import draw
 
     draw(run, unseal(run.cib()), words)
-
-
-def draw(run: Run, configuration: Element, words: list[str]) -> None:
-    """Draw *configuration* into the file that *words* name, or to standard output."""
-    from pcsx.shell.output.graph import dot, picture_of, svg
-
-    path = words[0] if words else "-"
-    extension = path.rpartition(".")[2] if words else "dot"
-    if extension not in ("svg", "dot"):
-        raise Failed(
-            f"pcsx cannot write images as .{extension}",
-            "Use FILE.svg or FILE.dot. To convert a dot file to PNG, use dot -Tpng.",
-        )
-    picture = picture_of(configuration)
-    _write_output(run, path, svg(picture) if extension == "svg" else dot(picture))
 
 
 @command.verb("backup", usage="[FILE]", intent=Intent.READS)
@@ -277,7 +255,7 @@ def backup(run: Run, words: list[str]) -> None:
     """
     import sys
 
-    from pcsx.shell.sources.backup import ENDING, pack_backup
+    from pcsx.shell.history.backup import ENDING, pack_backup
 
     data = pack_backup(run)
     if not words:
@@ -310,7 +288,7 @@ def restore(run: Run, words: list[str]) -> None:
     Example:
         pcsx config restore before.tar.bz2 --dry-run
     """
-    from pcsx.shell.sources.backup import archive_path, read_archive, unpack_backup
+    from pcsx.shell.history.backup import archive_path, read_archive, unpack_backup
 
     if run.flag("local"):
         raise Failed(
@@ -329,7 +307,7 @@ def _restore(run: Run, past: Cib) -> None:
     run.change(lambda base: with_configuration(base, past), origin=Origin.XML)
 
 
-command.verb("keep", usage="[CHANGE]", intent=Intent.READS)(changes.keep)
+command.verb("keep", usage="[CHANGE]", intent=Intent.READS)(keep)
 
 checkpoint = CommandGroup(
     "checkpoint",
@@ -354,7 +332,7 @@ def list_checkpoints(run: Run, words: list[str]) -> None:
     Example:
         pcsx config checkpoint list
     """
-    from pcsx.shell.history.changes import list_changes
+    from pcsx.shell.commands.history import list_changes
 
     list_changes(run, [])
 
@@ -376,7 +354,7 @@ def view_checkpoint(run: Run, words: list[str]) -> None:
         pcsx config checkpoint view 17
     """
     from pcsx.shell.agents.secrets import shown_cib
-    from pcsx.shell.crm.formats import write
+    from pcsx.shell.editing.formats import write
 
     cib = _read_checkpoint(run, words[0])
     form = _format_to_write(run, "")
@@ -391,7 +369,7 @@ def diff_checkpoints(run: Run, words: list[str]) -> None:
     Example:
         pcsx config checkpoint diff 17 live
     """
-    from pcsx.shell.history.changes import compare
+    from pcsx.shell.commands.diff import compare
 
     compare(run, words)
 
@@ -408,7 +386,7 @@ def restore_checkpoint(run: Run, words: list[str]) -> None:
 
 
 def _read_checkpoint(run: Run, word: str) -> Cib:
-    from pcsx.shell.history.changes import state_of
-    from pcsx.shell.sources.lasting import without_temporary_changes
+    from pcsx.shell.commands.diff import state_of
+    from pcsx.shell.history.lasting import without_temporary_changes
 
     return without_temporary_changes(run, state_of(run, word))

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed, PcsxError, Severity, unknown
+from pcsx.shell.base.asking import yes
 from pcsx.shell.core.args import wrong_words
-from pcsx.shell.core.asking import yes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import Command
 

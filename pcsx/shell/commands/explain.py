@@ -8,7 +8,7 @@ from pcsx.change.intent import Intent
 from pcsx.errors import Finding, Refused
 from pcsx.shell.core.codes import MEANINGS, all_meanings
 from pcsx.shell.core.run import Run
-from pcsx.shell.history.changes import changes_command
+from pcsx.shell.core.words import top_level_command
 
 TERMS: Final = {
     name: text
@@ -70,7 +70,7 @@ def explain(run: Run, words: list[str]) -> None:
         run.print(f"{word}: {meanings[word]}")
 
 
-command = changes_command(
+command = top_level_command(
     "explain",
     """Explain an error or warning code, and how to fix the problem.
 

@@ -2,10 +2,110 @@
 
 from __future__ import annotations
 
-from pcsx.change.intent import Intent
-from pcsx.shell.history.changes import changes_command, list_changes
+import sys
+from collections.abc import Sequence
+from datetime import datetime
+from typing import TYPE_CHECKING
 
-command = changes_command(
+from pcsx.change.intent import Intent
+from pcsx.errors import Failed
+from pcsx.shell.core.words import top_level_command
+from pcsx.shell.history.changes import format_record, history_of, option_names, to_json
+
+if TYPE_CHECKING:
+    from pcsx.cib.changes.history import ChangeHistory, Record
+    from pcsx.shell.core.run import Run
+
+
+def list_changes(run: Run, words: list[str]) -> None:
+    """Print the timeline or, if *words* has the number of a change, the details of that change."""
+    word = words[0] if words else ""
+    history = history_of(run)
+    if word and (word == "last" or word[0].isdigit()):
+        _show_change(run, history, history.find(word))
+        return
+    since = run.option("since")
+    if run.is_read_only:
+        _show_timeline(run, history, since, word)
+        return
+    # Scripts that read the history expect only configuration changes.
+    is_for_script = run.as_json or not sys.stdout.isatty()
+    if run.flag("changes") or (is_for_script and not (since or word or run.flag("all"))):
+        if run.is_live and not run.as_json and not run.flag("changes"):
+            run.note(
+                "Piped output lists only configuration changes. Add --all to include failures and "
+                "moves."
+            )
+        records = history.newest(_limit(run))
+        if run.as_json:
+            names = option_names(run)
+            run.give([to_json(record, names) for record in records])
+        for record in records:
+            run.print(format_record(record))
+        return
+    _show_timeline(run, history, since, word)
+
+
+def _show_change(run: Run, history: ChangeHistory, record: Record) -> None:
+    run.give(to_json(record, option_names(run)))
+    run.print(format_record(record))
+    lines = _difference_lines(run, history, record)
+    if lines:
+        run.print("\n".join(f"  {line}" for line in lines))
+
+
+def _show_timeline(run: Run, history: ChangeHistory, since: str, about: str) -> None:
+    """Print the events of the timeline, newest first."""
+    from pcsx.shell.history.timeline import parse_since, timeline
+    from pcsx.shell.pacemaker.cluster import find_pacemaker
+    from pcsx.shell.pacemaker.history import pacemaker_timeline
+
+    start_time = parse_since(since, datetime.now().astimezone()) if since else None
+    # A file that pcsx has edited keeps the history of those edits.
+    if not history.newest(1) and (cluster := find_pacemaker(run)):
+        entries = pacemaker_timeline(run, cluster, start_time, about)[::-1]
+        entries = [entry for entry in entries if entry.kind == "change" or not run.flag("changes")]
+    else:
+        entries = timeline(run, history, start_time)[::-1]
+    if about:
+        entries = [entry for entry in entries if about in entry.about or entry.kind == "gap"]
+    entries = entries[: _limit(run)]
+    run.give([entry.to_json() for entry in entries])
+    for entry in entries:
+        name = entry.id if entry.kind == "change" else entry.kind
+        when = f"{entry.at.astimezone():%Y-%m-%d %H:%M:%S}"
+        remark = f" ({entry.remark})" if entry.remark else ""
+        run.print(f"{name:<8} {when}  {entry.who:<12}  {entry.text}{remark}")
+    if not entries:
+        where = f" about {about}" if about else ""
+        run.note(f"No events were recorded{where}{' in that period' if since else ''}.")
+
+
+def _limit(run: Run) -> int | None:
+    text = run.option("limit")
+    if not text:
+        return None
+    if not (text.isascii() and text.isdigit()):
+        raise Failed(f"--limit={text}: expected an integer")
+    return int(text)
+
+
+def _difference_lines(run: Run, history: ChangeHistory, record: Record) -> Sequence[str]:
+    """Return what *record* changed, in crm syntax if the previous state can be rebuilt."""
+    from pcsx.cib.changes.patch import rebase
+    from pcsx.errors import Conflict, Refused
+    from pcsx.shell.agents.lookup import private_names
+    from pcsx.shell.preview import change
+
+    try:
+        after = history.at(run.cib(), record.change.version)
+        before = rebase(after, record.patch.inverse())
+    except (Conflict, Failed, Refused):
+        return record.patch.summary(option_names(run))
+    return change.difference(before, after, private_names(run, before, after)).lines
+
+
+command = top_level_command(
     "history",
     """Show what happened, newest first: changes, failures, fencing, moves and node events.
 

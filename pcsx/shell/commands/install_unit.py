@@ -17,9 +17,9 @@ from pcsx.corosync.lockspaces import holds_locks
 from pcsx.errors import Failed, Finding, NoCluster, Refused, TimedOut
 from pcsx.protocol import GetStatus
 from pcsx.shell.commands import compat
-from pcsx.shell.commands.cluster.leaving import QUORUM_LOST, review_stop
 from pcsx.shell.core.run import Run
 from pcsx.shell.install import installing, restarting, standalone, trust
+from pcsx.shell.procedures.leaving import QUORUM_LOST, review_stop
 from pcsx.shell.procedures.lock import one_disruption_at_a_time
 from pcsx.shell.sources.live import LiveSource
 

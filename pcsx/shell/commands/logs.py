@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed, NoCluster, PcsxError
-from pcsx.shell.history.changes import changes_command
+from pcsx.shell.core.words import top_level_command
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
@@ -78,7 +78,7 @@ def _nodes_where_it_ran(cib: Cib, id: str, operations: list[NodeOperation]) -> l
 def _read_journal(run: Run, primitive: Primitive, node: str) -> ServiceJournal | None:
     """Return the last journal lines of *primitive* on *node*; warn if they cannot be read."""
     from pcsx.shell.agents.journal import read_journal
-    from pcsx.shell.crm.recipes.survey import facts_of
+    from pcsx.shell.agents.machine_facts import facts_of
 
     try:
         return read_journal(run, primitive, node, facts_of(node))
@@ -89,7 +89,7 @@ def _read_journal(run: Run, primitive: Primitive, node: str) -> ServiceJournal |
         return None
 
 
-command = changes_command(
+command = top_level_command(
     "logs",
     """Show a resource's logs from the nodes where it has run.
 

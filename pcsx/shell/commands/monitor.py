@@ -27,8 +27,8 @@ def monitor(run: Run, words: list[str]) -> None:
         pcsx monitor
     """
     from pcsx.errors import Failed
-    from pcsx.shell.commands.status import read_state
     from pcsx.shell.monitor.monitor import Monitor
+    from pcsx.shell.monitor.state import read_state
 
     if not sys.stdin.isatty() or not sys.stdout.isatty():
         raise Failed("the live view requires a terminal", "In scripts, use: pcsx status --json")

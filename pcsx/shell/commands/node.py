@@ -10,11 +10,11 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, read
 from pcsx.cib.objects.document import Document
 from pcsx.errors import Failed, FailureCause
+from pcsx.shell.base.called import is_called
 from pcsx.shell.commands.resource.update import require_numbers, utilization_text
+from pcsx.shell.context import WAIT_S
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
-from pcsx.shell.core.called import is_called
-from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.guests import migrations

@@ -11,9 +11,9 @@ import sys
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed, NoQuorum
 from pcsx.replies import QuorumReply, TakeoverDelay, VoterSummary, WitnessSummary
+from pcsx.shell.base.asking import yes
+from pcsx.shell.base.called import is_called
 from pcsx.shell.core import args
-from pcsx.shell.core.asking import yes
-from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.foreign import unsupported

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pcsx.agents.names import AgentName
 from pcsx.change.intent import Intent
 from pcsx.shell.agents.lookup import Agents
+from pcsx.shell.base.called import is_called
 from pcsx.shell.commands.resource import agents, debug
-from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 

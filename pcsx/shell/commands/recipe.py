@@ -82,7 +82,8 @@ def show(run: Run, words: list[str]) -> None:
     """
     recipe = recipe_named(words[0])
     if words[1:]:
-        from pcsx.shell.crm.recipes.survey import NodeSurvey, local_facts
+        from pcsx.shell.agents.machine_facts import local_facts
+        from pcsx.shell.crm.recipes.survey import NodeSurvey
 
         survey = NodeSurvey(recipe, [local_facts()])
         values, _ = survey.defaults(_parse_arguments(words[1:]))
@@ -156,7 +157,7 @@ def run_recipe(run: Run, words: list[str]) -> None:
     from pcsx.readiness.check_results import PORT_IN_USE
     from pcsx.shell.crm.recipes.coming_up import ComingUp
     from pcsx.shell.crm.recipes.renames import check_renamed_groups
-    from pcsx.shell.crm.session import Session
+    from pcsx.shell.editing.session import Session
     from pcsx.shell.nodes.readiness import check_start_readiness
 
     if run.flag("plan"):
@@ -315,7 +316,8 @@ def _make_survey(run: Run, recipe: Recipe, arguments: Values) -> NodeSurvey:
 
     When working on a file, this machine stands in for the nodes.
     """
-    from pcsx.shell.crm.recipes.survey import NodeSurvey, facts_of, local_facts
+    from pcsx.shell.agents.machine_facts import facts_of, local_facts
+    from pcsx.shell.crm.recipes.survey import NodeSurvey
     from pcsx.shell.output.running import read_now
 
     known = [node.name for node in read_now(run.cib()).nodes if not node.is_bundle]
@@ -343,7 +345,7 @@ def _merge_with_existing(
 
     Raise `Different` if the recipe would change one of them, unless `--update` is given.
     """
-    from pcsx.shell.core.idempotence import require_update
+    from pcsx.shell.change.idempotence import require_update
     from pcsx.shell.crm.recipes.tuning import keep_tuning
 
     present = run.cib()

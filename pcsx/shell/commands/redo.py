@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from pcsx.shell.history.changes import changes_command, undo_or_redo
+from pcsx.shell.commands.undo import undo_or_redo
+from pcsx.shell.core.words import top_level_command
 
-command = changes_command(
+command = top_level_command(
     "redo",
     """Reapply the change that was last undone, or the change with the specified ID.
 

@@ -26,7 +26,7 @@ from pcsx.protocol import (
     Transitions,
 )
 from pcsx.shell.agents.secrets import private_in
-from pcsx.shell.core.files import write_bytes
+from pcsx.shell.base.files import write_bytes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import Command
 from pcsx.text.patterns import BadPattern, compiled
@@ -132,7 +132,7 @@ def _configuration(run: Run) -> str:
 
 
 def _status(run: Run) -> str:
-    from pcsx.shell.commands.status import read_state
+    from pcsx.shell.monitor.state import read_state
     from pcsx.shell.output.status import signs, status_lines
     from pcsx.status.build import running_lines
 

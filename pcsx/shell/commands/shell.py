@@ -29,9 +29,9 @@ def shell(run: Run, words: list[str]) -> None:
     Example: run a script
         pcsx shell setup.txt
     """
-    from pcsx.shell.crm.session import read_file
+    from pcsx.shell.core.tree import Tree
+    from pcsx.shell.editing.session import read_file
     from pcsx.shell.prompt.interpreter import run_script
-    from pcsx.shell.prompt.tree import Tree
 
     options = _options(run)
     root = click.get_current_context().find_root().command

@@ -27,9 +27,10 @@ from pcsx.errors import Usage
 from pcsx.pe.output.emit import graph_xml
 from pcsx.pe.output.transcript import ReplayPlan, ReplayResult, play
 from pcsx.pe.simulation.injections import InjectedEvents
-from pcsx.shell.core.compression import is_directory_or_packed
-from pcsx.shell.core.files import read_bytes, xml_of
+from pcsx.shell.base.compression import is_directory_or_packed
+from pcsx.shell.base.files import read_bytes, xml_of
 from pcsx.shell.core.run import Run
+from pcsx.shell.invocation.result import finish
 from pcsx.shell.output.actions import action_json
 
 INTENT = Intent.READS
@@ -187,7 +188,7 @@ def command(**options: Any) -> None:
     if invocation.as_json:
         invocation.give(_as_json(result))
     if invocation is not run and invocation.as_json:
-        invocation.finish(None)
+        finish(invocation, None)
     if not result.complete:
         raise click.exceptions.Exit(1)
 

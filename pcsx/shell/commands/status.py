@@ -5,17 +5,16 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Iterator
-from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
 from pcsx.change.intent import Intent
-from pcsx.cib.document import Cib
 from pcsx.errors import NoCluster, PcsxError, did_you_mean
+from pcsx.shell.base.called import is_called
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
-from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
+from pcsx.shell.monitor.state import read_state
 from pcsx.values import parse_duration_ms
 
 if TYPE_CHECKING:
@@ -52,22 +51,6 @@ POLL_S: Final = 0.5
 """The interval in seconds at which --watch reads the state."""
 PACEMAKER_POLL_S: Final = 5.0
 """The same for Pacemaker, whose forecast is computed each time."""
-
-
-def read_state(run: Run) -> tuple[Status, WorkingSet]:
-    """Return the state as `pcsx-status/1`, and the scheduler's working set that it comes from."""
-    from pcsx.status.build import status_object
-
-    if not run.is_live:
-        from pcsx.shell.pacemaker.cluster import find_pacemaker
-
-        if cluster := find_pacemaker(run):
-            return cluster.read_status()
-        return status_object(run.cib(), None, datetime.now(UTC))
-    from pcsx.protocol import GetStatus
-
-    live = run.source.call(GetStatus())
-    return status_object(Cib.from_bytes(live["cib"].encode()), live, datetime.now(UTC))
 
 
 @command.verb("cluster-wide", "status", usage="[ID | NODE]", options=OPTIONS)

@@ -7,7 +7,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.errors import Failed
-from pcsx.shell.core.files import read_text
+from pcsx.shell.base.files import read_text
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.text.redact import HIDDEN

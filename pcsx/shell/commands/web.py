@@ -60,7 +60,7 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
         return
     require_aiohttp()
     from pcsx.client import Client, socket_path
-    from pcsx.shell.core.user_dirs import directory
+    from pcsx.shell.base.user_dirs import directory
     from pcsx.web.program import WebOptions, serve_page
 
     if not run.acts("serve the web UI"):
@@ -88,7 +88,7 @@ def _masked_cib() -> Cib:
 
 def _preview_command(root: click.Group, words: list[str]) -> tuple[dict[str, Any], Cib | None]:
     """Run the command *words*; return its JSON output and the configuration that results."""
-    from pcsx.shell.core.invocation import run_guarded
+    from pcsx.shell.invocation.runner import run_guarded
 
     run = Run(["--json", *words])
     printed = io.StringIO()

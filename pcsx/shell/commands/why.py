@@ -171,7 +171,7 @@ def _add_live_facts(run: Run, explanation: CibExplanation) -> None:
     """Give *explanation* what the daemon knows and the CIB does not."""
     from pcsx.protocol import GetStatus
     from pcsx.shell.change.start_faults import start_faults
-    from pcsx.shell.commands.status import read_state
+    from pcsx.shell.monitor.state import read_state
 
     live = run.source.call(GetStatus())
     explanation.fencing = live["cluster"].get("fencing", {})
@@ -241,7 +241,7 @@ def _is_node(run: Run, name: str) -> bool:
 
 def _show_problems(run: Run, node: str) -> None:
     """Explain the problems of *node*, or all problems if it is empty."""
-    from pcsx.shell.commands.status import read_state
+    from pcsx.shell.monitor.state import read_state
 
     value, _ = read_state(run)
     if run.pacemaker is not None:

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
 from pcsx.protocol import FenceHistory, GetStatus, RunAgent, Tool
-from pcsx.shell.core.files import read_bytes, write_bytes, xml_of
+from pcsx.shell.base.files import read_bytes, write_bytes, xml_of
 from pcsx.shell.sources import shadows
 from pcsx.shell.sources.file import FileSource
 from pcsx.shell.sources.file_access import open_file

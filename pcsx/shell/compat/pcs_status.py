@@ -8,11 +8,11 @@ from datetime import UTC, datetime
 
 from pcsx.errors import Failed, PcsxError
 from pcsx.pe.read.working_set import working_set
-from pcsx.shell.commands.status import read_state
 from pcsx.shell.compat.host import LocalHost
-from pcsx.shell.core.invocation import run_guarded
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import split
+from pcsx.shell.invocation.runner import run_guarded
+from pcsx.shell.monitor.state import read_state
 from pcsx.tools.arguments import Arguments
 from pcsx.tools.mon.selection import SUMMARY, Selection
 from pcsx.tools.mon.text import status_text

@@ -40,8 +40,8 @@ from pcsx.shell.completion.places import (
 )
 from pcsx.shell.completion.special import SPECIAL_COMMANDS, offers
 from pcsx.shell.completion.typed import TypedLine, TypedWord, typed_lines
-from pcsx.shell.completion.usage import UsageItem, grammar, tokens
-from pcsx.shell.prompt.tree import WORDS, CommandMatch, Path, Tree, summary
+from pcsx.shell.core.tree import WORDS, CommandMatch, Path, Tree, summary
+from pcsx.shell.core.usage import UsageItem, grammar, tokens
 
 
 @dataclass(frozen=True, slots=True)

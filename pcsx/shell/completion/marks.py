@@ -22,8 +22,8 @@ from pcsx.shell.completion.places import (
     option_table_name,
 )
 from pcsx.shell.completion.typed import TypedLine, TypedWord, typed_lines
-from pcsx.shell.completion.usage import Reading, UsageItem, grammar
-from pcsx.shell.prompt.tree import WORDS, CommandMatch, Path, Tree
+from pcsx.shell.core.tree import WORDS, CommandMatch, Path, Tree
+from pcsx.shell.core.usage import Reading, UsageItem, grammar
 from pcsx.values import parse_duration_ms
 
 

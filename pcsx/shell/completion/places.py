@@ -14,9 +14,9 @@ from pcsx.cib.properties.options import CLUSTER, FENCING, META, OPERATION, Kind
 from pcsx.cib.properties.options import Option as CibOption
 from pcsx.common.lean import dataclass
 from pcsx.shell.completion.facts import CONSTRAINTS, RESOURCES, CompletionFacts
-from pcsx.shell.completion.usage import Reading, UsageItem
+from pcsx.shell.core.tree import CommandMatch, Path, options_of
+from pcsx.shell.core.usage import Reading, UsageItem
 from pcsx.shell.core.words import GLOBAL
-from pcsx.shell.prompt.tree import CommandMatch, Path, options_of
 
 if TYPE_CHECKING:
     from pcsx.agents.metadata import AgentDescription, Parameter

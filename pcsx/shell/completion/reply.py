@@ -17,9 +17,9 @@ from pcsx.shell.completion.complete import LineAdviser
 from pcsx.shell.completion.facts import CompletionFacts
 from pcsx.shell.completion.places import Suggestion
 from pcsx.shell.core.run import Run
+from pcsx.shell.core.tree import Tree
 from pcsx.shell.core.words import split_leading
 from pcsx.shell.crm.lexer import quote
-from pcsx.shell.prompt.tree import Tree
 
 CHANGES_MAX: Final = 30
 

@@ -15,9 +15,9 @@ import click
 from pcsx.common.lean import dataclass
 from pcsx.shell.completion.places import CursorPosition, kinds_of, option_table_name
 from pcsx.shell.completion.special import SPECIAL_COMMANDS
-from pcsx.shell.completion.usage import Reading, UsageItem, grammar
+from pcsx.shell.core.tree import CommandMatch, Path, Tree, options_of
+from pcsx.shell.core.usage import Reading, UsageItem, grammar
 from pcsx.shell.core.words import GLOBAL
-from pcsx.shell.prompt.tree import CommandMatch, Path, Tree, options_of
 
 SHELLS: Final = ("bash", "zsh", "fish")
 REPLY: Final = "reply"

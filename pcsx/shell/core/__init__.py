@@ -1,1 +1,1 @@
-"""The framework for commands: argument parsing, help, messages, JSON output and exit status."""
+"""What every command is built from: its `Run`, the command tree, arguments and help."""

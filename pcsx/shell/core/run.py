@@ -1,40 +1,30 @@
-"""`Run`: one invocation of a command, which commits its changes and prints its outcome.
+"""`Run`: one invocation of a command, which commits its changes and records its outcome.
 
 Every command gets a `Run`. It reads the configuration with `run.cib()`, changes it with
 `run.change(edit)`, prints results with `run.print` and messages with `run.warn` and `run.note`, and
 raises a `PcsxError` to fail. Results go to stdout and messages to stderr. With `--json`, both are
-in one object on stdout. Only `cli.py` exits the process.
+in one object on stdout. `invocation/result.py` prints the outcome.
 
 Options and messages are in the base class, in `context.py`.
 """
 
 from __future__ import annotations
 
-import json
 import os
-import sys
 import time
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
-from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from pcsx.change.intent import Origin
-from pcsx.errors import Conflict, Failed, Finding, NoCluster, PcsxError, Refused, Severity, clipped
-from pcsx.shell.core.context import WAIT_S, CommandContext, Source
-from pcsx.shell.core.envelope import add_result, new_envelope
+from pcsx.errors import Conflict, Failed, Finding, PcsxError, Refused
+from pcsx.shell.context import WAIT_S, CommandContext, Source
 from pcsx.shell.core.wanted import WantedState
-from pcsx.text.plain_text import printable
-from pcsx.text.redact import redacted, redacted_value
 
 if TYPE_CHECKING:
     from pcsx.change.review import Review
     from pcsx.cib.document import Cib
-    from pcsx.shell.core.envelope_model import Envelope
-    from pcsx.shell.preview.change import Difference, PlanStep
 
-WOULD_CHANGE: Final = 2
-"""The exit status of a dry run with `--exit-code` that would change something."""
 _REVIEWS_S: Final = 10.0
 """How long a commit is reviewed again because others keep committing first."""
 _BACKOFF_S: Final = 0.1
@@ -69,8 +59,8 @@ class Run(CommandContext):
         self.changed: bool | None = None
         """Whether the command changed anything; None for a command that only reads."""
         self.exit_status = 0
-        self._data: Any = None
-        self._before: Cib | None = None
+        self.data: Any = None
+        self.before: Cib | None = None
         self.wanted = WantedState()
         self.has_acted = False
         """Whether a change has reached the cluster. It stays in effect even if the command fails.
@@ -116,7 +106,7 @@ class Run(CommandContext):
         if new != base:
             from pcsx.change.review import review_change
             from pcsx.shell.agents.secrets import learn_private_words
-            from pcsx.shell.change.facts import pending_change
+            from pcsx.shell.core.review_facts import pending_change
 
             learn_private_words(self, new)
             change = pending_change(self, base, new, origin, guarded=guarded and undo_s is None)
@@ -131,7 +121,7 @@ class Run(CommandContext):
         if new == base:
             _require_same_version(base, newest)
         self.changed = bool(self.changed) or new != base
-        self._before = self._before or base
+        self.before = self.before or base
         self.wanted.before = self.wanted.before or base
         if self.flag("dry-run"):
             self._cib = new
@@ -221,7 +211,7 @@ class Run(CommandContext):
         """Reset this invocation for a retry. It must not have changed anything yet."""
         self.begin(self.argv)
         self.findings.clear()
-        self.changed = self._cib = self._before = None
+        self.changed = self._cib = self.before = None
         self.wanted = WantedState()
         self.was_overtaken = False
 
@@ -238,7 +228,7 @@ class Run(CommandContext):
         if self._stale_reason:
             _require_same_version(self.cib(), self.source.newest())
 
-    def _final_error(self, error: PcsxError | None) -> PcsxError | None:
+    def final_error(self, error: PcsxError | None) -> PcsxError | None:
         """Print closing warnings, and return the final error.
 
         "Nothing changed" becomes an error if it is based on an outdated configuration.
@@ -285,127 +275,9 @@ class Run(CommandContext):
 
     def give(self, value: Any) -> None:
         """Set the result that `--json` prints as `data`."""
-        self._data = value
-
-    def finish(self, error: PcsxError | None) -> int:
-        """Print the remaining output, including *error*, and return the exit status."""
-        error = self._final_error(error)
-        self.end_progress()
-        status = self.exit_status if error is None else error.exit_status
-        if isinstance(error, NoCluster):
-            from pcsx.shell.foreign.not_running import STATUS, not_running, pacemaker_hint
-
-            if self.is_live and (hint := pacemaker_hint()):
-                error.advice = hint
-            if text := not_running(self.argv):
-                status = STATUS
-                print(f"Error: {text}", file=sys.stderr)
-        if error is None and self.flag("dry-run") and self.flag("exit-code") and self.changed:
-            status = WOULD_CHANGE
-        if self.as_json:
-            print(json.dumps(self._json_result(error, status), ensure_ascii=False))
-        elif error is None and self.flag("dry-run") and self._before is not None:
-            from pcsx.shell.preview import change
-
-            self.print("\n".join(change.outlook_lines(*self._difference_and_plan())))
-        elif error is not None:
-            sys.stdout.flush()
-            for line in error_lines(error, self.private):
-                print(self.reword(line), file=sys.stderr)
-            if sys.stderr.isatty() and (codes := _specific_codes(error)):
-                print(f"For details, run: pcsx explain {' '.join(codes)}", file=sys.stderr)
-        sys.stdout.flush()
-        return status
-
-    def bug(self, text: str) -> None:
-        """Report a bug in pcsx."""
-        if self.as_json:
-            value = {"code": "internal-error", "message": text, "hint": "", "facts": {}}
-            envelope = new_envelope(exit_status=70, changed=self.has_acted)
-            print(json.dumps({**envelope, "ok": False, "error": value}))
-        else:
-            print(f"Error: {text}", file=sys.stderr)
-
-    def _difference_and_plan(self) -> tuple[Difference, list[PlanStep]]:
-        """Return the difference that all changes made and, in a dry run, the planned actions."""
-        from pcsx.shell.preview import change
-
-        assert self._before is not None
-        after = self.cib()
-        steps = []
-        if self.flag("dry-run"):
-            steps = change.plan(self._before, after, datetime.now().astimezone())
-        from pcsx.shell.agents.lookup import private_names
-
-        private = private_names(self, self._before, after)
-        return change.difference(self._before, after, private), steps
-
-    def _json_result(self, error: PcsxError | None, status: int) -> Envelope:
-        envelope = new_envelope(
-            exit_status=status,
-            changed=self.has_acted if error is not None else self.changed,
-            findings=[redacted_value(finding.to_json(), self.private) for finding in self.findings],
-        )
-        if error is not None:
-            envelope["ok"] = False
-            envelope["error"] = redacted_value(error.to_json(), self.private)
-        elif self._before is not None:
-            from pcsx.shell.preview import change
-
-            preview = change.as_json(*self._difference_and_plan())
-            envelope["diff"] = preview["diff"]
-            envelope["plan"] = preview["plan"]
-            envelope["warnings"] = [
-                redacted(finding.text, self.private)
-                for finding in self.findings
-                if finding.severity is Severity.WARNING
-            ]
-        if self.pacemaker is not None:
-            envelope["pacemaker"], self._data = self.pacemaker, _reworded(self._data, self.reword)
-        return add_result(envelope, self._data, "\n".join(self._text))
-
-
-def _reworded(value: object, reword: Callable[[str], str]) -> object:
-    """Return the JSON *value* with *reword* applied to each of its strings."""
-    if isinstance(value, dict):
-        return {key: _reworded(item, reword) for key, item in value.items()}
-    if isinstance(value, list):
-        return [_reworded(item, reword) for item in value]
-    return reword(value) if isinstance(value, str) else value
+        self.data = value
 
 
 def _require_same_version(seen: Cib, newest: Cib) -> None:
     if seen.version != newest.version:
         raise Conflict(str(seen.version), str(newest.version))
-
-
-def error_lines(error: PcsxError, private: Collection[str] = ()) -> list[str]:
-    """Return the lines that report *error* to the user: each problem, then the hint."""
-    return [printable(redacted(line, private)) for line in _error_lines(error)]
-
-
-def _error_lines(error: PcsxError) -> list[str]:
-    if not isinstance(error, Refused) or not error.findings:
-        lines = [f"Error: {line}" if not n else line for n, line in enumerate(_lines(str(error)))]
-        return [*lines, *_lines(error.hint)]
-    lines = []
-    for finding in error.findings:
-        if finding.severity is Severity.ERROR:
-            tail = ", use --force to override" if finding.force else ""
-            lines.append(f"Error: {clipped(finding.text)}{tail}")
-        else:
-            lines.append(f"Warning: {clipped(finding.text)}")
-    return [*lines, *_lines(error.hint)]
-
-
-def _specific_codes(error: PcsxError) -> list[str]:
-    """Return the error codes that say more than "refused" or "failed"."""
-    if isinstance(error, Refused):
-        codes = [f.code for f in error.findings if f.severity is Severity.ERROR]
-    else:
-        codes = [error.code]
-    return [code for code in dict.fromkeys(codes) if code not in ("failed", "refused", "usage")]
-
-
-def _lines(text: str) -> list[str]:
-    return clipped(text).removesuffix("\n").split("\n") if text else []

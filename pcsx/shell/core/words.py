@@ -24,7 +24,11 @@ from pcsx.errors import PcsxError, did_you_mean
 from pcsx.shell.core.args import wrong_words
 
 if TYPE_CHECKING:
-    from pcsx.shell.core.context import Given
+    from pcsx.shell.core.run import Run
+
+
+if TYPE_CHECKING:
+    from pcsx.shell.context import Given
     from pcsx.shell.core.run import Run
 
 
@@ -376,7 +380,7 @@ class Command(WordsCommand):
 
     def in_order(self, words: list[str]) -> list[str]:
         """Return *words*; move leading NAME=VALUE to the end if only that fits the usage line."""
-        from pcsx.shell.completion.usage import argument_error
+        from pcsx.shell.core.usage import argument_error
 
         if not words or "=" not in words[0] or not argument_error(self.usage_text, words):
             return words
@@ -386,7 +390,7 @@ class Command(WordsCommand):
 
     def check_arguments(self, run: Run, words: list[str]) -> None:
         """Raise an error if an argument is missing or unexpected according to the usage line."""
-        from pcsx.shell.completion.usage import argument_error, required_usage
+        from pcsx.shell.core.usage import argument_error, required_usage
 
         if text := argument_error(self.usage_text, words):
             brief = required_usage(run.usage)
@@ -406,6 +410,24 @@ class Command(WordsCommand):
     def collect_usage_pieces(self, ctx: click.Context) -> list[str]:
         """Return the part of the usage line after the command's name."""
         return [self.usage_text] if self.usage_text else []
+
+
+def top_level_command(
+    name: str,
+    help: str,
+    *,
+    usage: str,
+    body: VerbBody,
+    options: Mapping[str, str] | tuple[str, ...] = (),
+    intent: Intent = Intent.NONE,
+) -> Command:
+    """Return the command *name*, for a *body* whose docstring is not its *help*."""
+
+    def command_body(run: Run, words: list[str]) -> None:
+        body(run, words)
+
+    command_body.__doc__ = help
+    return Command(name, command_body, usage=usage, options=options, intent=intent)
 
 
 class LazyCommands(MutableMapping[str, click.Command]):

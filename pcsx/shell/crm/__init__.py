@@ -2,8 +2,8 @@
 
 `read` parses text into definitions (element trees without the ids that can be generated),
 `Workspace` applies them to a configuration, and `show` prints one. Printed text always parses back
-to the same configuration; whatever the syntax cannot express is printed as `xml`. `session.py` adds
-validation and commits.
+to the same configuration; whatever the syntax cannot express is printed as `xml`. `shell/editing/`
+adds validation and commits.
 """
 
 from pcsx.shell.crm.definition import Definition

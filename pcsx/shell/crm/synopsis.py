@@ -2,7 +2,7 @@
 
 Help, completion, the synopsis below the prompt and the man page on the grammar use this table.
 `reading.py` has the parser of each keyword, and a test checks that both have the same keywords.
-`pcsx.shell.completion.usage` parses the usage lines.
+`pcsx.shell.core.usage` parses the usage lines.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from typing import Final
 from pcsx.client import Client
 from pcsx.errors import Failed, PcsxError, unknown
 from pcsx.protocol import GetStatus
-from pcsx.shell.core import user_dirs
+from pcsx.shell.base import user_dirs
 from pcsx.shell.demo.nodes import DemoNode, Nodes
 from pcsx.system.interpreter import python_command
 

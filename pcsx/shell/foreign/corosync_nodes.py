@@ -6,7 +6,7 @@ import ipaddress
 from collections.abc import Iterator, Mapping
 
 from pcsx.errors import Failed
-from pcsx.shell.core.files import read_text
+from pcsx.shell.base.files import read_text
 from pcsx.shell.foreign.corosync_conf import Section, parse
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from pcsx.shell.core.called import is_called
+from pcsx.shell.base.called import is_called
 from pcsx.system.processes import PACEMAKER, running_services
 
 STATUS: Final = 1

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
-from pcsx.shell.core.called import is_called
+from pcsx.shell.base.called import is_called
 from pcsx.shell.core.words import EVERYWHERE, TABLE, is_option
 
 _CLONES: Final = ("clone", "promotable")

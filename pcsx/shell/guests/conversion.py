@@ -22,8 +22,8 @@ from pcsx.readiness.machine.virtual_machines import (
     REMOTE_URI,
     virtual_domain_remote_uri,
 )
+from pcsx.shell.agents.machine_facts import facts_of
 from pcsx.shell.core.run import Run
-from pcsx.shell.crm.recipes.survey import facts_of
 from pcsx.shell.guests import definitions
 from pcsx.shell.nodes.readiness import check_start_readiness
 from pcsx.shell.output.running import nodes_of, read_now

@@ -1,1 +1,1 @@
-"""What happened in a cluster: committed changes, recorded events and their timeline."""
+"""The past of a cluster: committed changes, recorded events, their timeline, and backups."""

@@ -21,7 +21,7 @@ from prompt_toolkit.layout import FormattedTextControl, Layout, Window
 from prompt_toolkit.styles import Style
 
 from pcsx.errors import PcsxError
-from pcsx.shell.core.invocation import run_words
+from pcsx.shell.invocation.runner import run_words
 from pcsx.shell.monitor.screen import ScreenTarget, ScreenView, events_between, rows, targets
 from pcsx.status.model import Status
 

@@ -66,7 +66,7 @@ def _text(answer: StateReply, flags: Sequence[str]) -> str:
         return text
     import json
 
-    from pcsx.shell.core.envelope import add_result, new_envelope
+    from pcsx.shell.base.envelope import add_result, new_envelope
 
     envelope = add_result(new_envelope(exit_status=0, changed=None), state, text)
     return json.dumps(envelope, ensure_ascii=False)

@@ -14,7 +14,7 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.protocol import RunAgent
 
 if TYPE_CHECKING:
-    from pcsx.shell.core.context import CommandContext
+    from pcsx.shell.context import CommandContext
 
 STARTUP_MS: Final = 20_000
 """Extra time for starting the program that runs a check, in ms."""

@@ -6,7 +6,7 @@ import time
 from typing import Final
 
 from pcsx.errors import NoQuorum, TimedOut
-from pcsx.shell.core.context import WAIT_S
+from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.sources.live import missing_quorum
 

@@ -16,7 +16,7 @@ from pcsx.protocol import GetStatus, ProbeDevices
 from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.findings import start_findings
 from pcsx.readiness.verdict import assess_readiness
-from pcsx.shell.change.precheck import collect_reports
+from pcsx.shell.agents.precheck import collect_reports
 
 TIMEOUT_S: Final = 1800.0
 """Longest wait for the nodes' checks, in seconds."""

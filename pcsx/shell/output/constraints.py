@@ -20,7 +20,7 @@ from pcsx.cib.objects.constraints import (
     TicketConstraint,
 )
 from pcsx.cib.objects.document import Document
-from pcsx.shell.core.called import is_called
+from pcsx.shell.base.called import is_called
 from pcsx.shell.output.pairs import indented
 from pcsx.shell.output.rules import has_expired, rule_lines
 from pcsx.values import parse_role, parse_score

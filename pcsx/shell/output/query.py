@@ -10,7 +10,7 @@ from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, unknown
 from pcsx.pe.model import Bundle, Clone, Primitive, Resource, ResourceGroup, ResourceKind
-from pcsx.shell.core.called import is_called
+from pcsx.shell.base.called import is_called
 from pcsx.shell.output.running import nodes_of, read_now
 from pcsx.status.build import resource_object, shown_children
 

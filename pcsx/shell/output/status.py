@@ -13,7 +13,7 @@ import sys
 import time
 from collections.abc import Iterator, Mapping, Sequence
 
-from pcsx.shell.core.called import is_called
+from pcsx.shell.base.called import is_called
 from pcsx.shell.output.readiness import hint_lines, table_lines
 from pcsx.status.expected_resources import expected_to_run, is_running
 

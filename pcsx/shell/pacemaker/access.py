@@ -7,8 +7,8 @@ from functools import partial
 
 from pcsx.change.intent import Intent
 from pcsx.cib.pacemaker.of_pacemaker import pacemaker_version, private_parameters
-from pcsx.shell.core.compression import is_directory_or_packed
-from pcsx.shell.core.context import CommandContext
+from pcsx.shell.base.compression import is_directory_or_packed
+from pcsx.shell.context import CommandContext
 from pcsx.shell.pacemaker.advice import preferred_tool, reword
 from pcsx.shell.pacemaker.evidence import Evidence
 from pcsx.shell.pacemaker.source import PacemakerSource, refuse_change

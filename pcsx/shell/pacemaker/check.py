@@ -10,7 +10,7 @@ from pcsx.common import problem_kinds as kinds
 from pcsx.readiness.forecast import NEEDS_FAILOVER, PlannedMove
 from pcsx.readiness.model import LossForecast, NodeLoss, Readiness
 from pcsx.readiness.verdict import assess_readiness
-from pcsx.shell.core.files import read_text
+from pcsx.shell.base.files import read_text
 from pcsx.shell.core.run import Run
 from pcsx.shell.foreign.corosync_nodes import read_corosync_conf
 from pcsx.shell.output.status import signs, summary_line

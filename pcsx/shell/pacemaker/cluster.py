@@ -20,8 +20,8 @@ from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.readiness.forecast import NEEDS_FAILOVER
 from pcsx.readiness.pacemaker.facts import PacemakerForecast, StackFacts, predict_failovers
-from pcsx.shell.core.called import is_called
-from pcsx.shell.core.context import CommandContext
+from pcsx.shell.base.called import is_called
+from pcsx.shell.context import CommandContext
 from pcsx.shell.pacemaker.access import mark_output
 from pcsx.shell.pacemaker.evidence import Evidence
 from pcsx.shell.pacemaker.settings import parse_sbd, parse_votes

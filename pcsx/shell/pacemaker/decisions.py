@@ -14,7 +14,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.pacemaker.of_pacemaker import for_predictions, has_status
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
-from pcsx.shell.core.context import CommandContext
+from pcsx.shell.context import CommandContext
 from pcsx.shell.pacemaker.cluster import PacemakerCluster, time_of_cib
 from pcsx.shell.pacemaker.inputs import SchedulerInput, SchedulerInputs
 from pcsx.shell.preview.explain import CibExplanation

@@ -18,8 +18,8 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.cib.pacemaker.upgrade import upgrade_if_old
 from pcsx.errors import PcsxError
-from pcsx.shell.core.compression import decompressed
-from pcsx.shell.core.files import xml_of
+from pcsx.shell.base.compression import decompressed
+from pcsx.shell.base.files import xml_of
 from pcsx.shell.pacemaker.evidence import StoredFile
 
 INPUT_NAME: Final = re.compile(r"(pe-(?:input|warn|error))-(\d{1,9})(?:\.(?:bz2|raw|xml))?")

@@ -15,9 +15,9 @@ from pcsx.cib.pacemaker.of_pacemaker import is_from_pcsx
 from pcsx.cib.pacemaker.upgrade import upgrade_if_old
 from pcsx.errors import Failed, NoCluster
 from pcsx.sbd.settings import FILES as SBD_CONFIGS
+from pcsx.shell.pacemaker import tools
 from pcsx.shell.pacemaker.evidence import Evidence, StoredFile
 from pcsx.shell.pacemaker.reports import list_directory
-from pcsx.shell.takeover import pacemaker
 
 INPUTS: Final = "/var/lib/pacemaker/pengine"
 _RIGHTS_HINT: Final = "Run the command as root, or as a member of the group haclient."
@@ -34,7 +34,7 @@ class FenceEvent(NamedTuple):
 def read_evidence() -> Evidence:
     """Return the evidence of this node; raise `NoCluster` if Pacemaker does not answer."""
     try:
-        cib = upgrade_if_old(Cib.from_bytes(pacemaker.call("cibadmin", "--query").encode()))
+        cib = upgrade_if_old(Cib.from_bytes(tools.call("cibadmin", "--query").encode()))
     except Failed as error:
         hint = f"If Pacemaker has stopped, read its last decisions with: pcsx -f {INPUTS} history"
         reason = str(error).splitlines()[0]
@@ -44,7 +44,7 @@ def read_evidence() -> Evidence:
     if is_from_pcsx(cib):
         raise NoCluster("this cluster is managed by pcsx", "Omit --pacemaker.")
     node = _query("crm_node", "--name").strip() or os.uname().nodename
-    corosync_conf = _first_text(pacemaker.COROSYNC_CONF)
+    corosync_conf = _first_text(tools.COROSYNC_CONF)
     sbd_config = _first_text(*SBD_CONFIGS)
     return Evidence(cib, f"node {node}", corosync_conf, sbd_config, _list_inputs, node)
 
@@ -66,7 +66,7 @@ def _list_inputs() -> list[StoredFile]:
 def _query(tool: str, *words: str) -> str:
     """Return the output of a query that is not essential, or "" if it fails."""
     try:
-        return pacemaker.call(tool, *words)
+        return tools.call(tool, *words)
     except Failed:
         return ""
 

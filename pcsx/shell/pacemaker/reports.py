@@ -18,8 +18,8 @@ from typing import BinaryIO, Final
 from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.pacemaker.of_pacemaker import has_status, is_from_pcsx
 from pcsx.errors import Failed, PcsxError
-from pcsx.shell.core.compression import HEAD_BYTES, decompressing, is_tar
-from pcsx.shell.core.files import read_bytes
+from pcsx.shell.base.compression import HEAD_BYTES, decompressing, is_tar
+from pcsx.shell.base.files import read_bytes
 from pcsx.shell.pacemaker.evidence import Evidence, StoredFile
 from pcsx.shell.pacemaker.inputs import INPUT_NAME, SchedulerInput, SchedulerInputs
 from pcsx.text.saved_text import text_of

@@ -17,7 +17,6 @@ from pcsx.cib.resources.health_checks import Check
 from pcsx.common.health import STABLE_S
 from pcsx.errors import Failed, PcsxError, TimedOut
 from pcsx.shell.change.temporary import RETRY_TIMEOUT_S, retry
-from pcsx.shell.commands.stonith.fencing import fence
 from pcsx.shell.core.run import Run
 from pcsx.shell.procedures import blockers
 from pcsx.shell.procedures.blockers import Blocker, ProcedureStatus
@@ -31,6 +30,7 @@ from pcsx.shell.procedures.drill_plan import (
     Places,
     next_return,
 )
+from pcsx.shell.procedures.fencing import fence_node
 from pcsx.shell.procedures.health import SOAK_S, ServiceWatch, required_checks
 from pcsx.shell.procedures.lock import DisruptionLock
 from pcsx.shell.procedures.outages import OutageMeter, find_downtime_check
@@ -182,7 +182,7 @@ class Drill:
         """Run `pcsx stonith fence`, without its output."""
         inner = Run(["stonith", "fence", node], source=self._session.run.source)
         inner.take({"json": True, "wait": str(round(self._limit_s))})
-        fence(inner, [node])
+        fence_node(inner, node)
         self._session.run.has_acted = True
 
     def _find_offline(self, node: str) -> Blocker | None:

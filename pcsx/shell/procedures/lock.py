@@ -12,8 +12,8 @@ from pcsx.cib.edit.procedures import DISRUPTION_LOCK
 from pcsx.client import Lock
 from pcsx.errors import NoCluster, PcsxError, TimedOut
 from pcsx.protocol import LockList
-from pcsx.shell.core.called import is_called
-from pcsx.shell.core.context import WAIT_S
+from pcsx.shell.base.called import is_called
+from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 
 

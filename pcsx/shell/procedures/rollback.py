@@ -20,14 +20,14 @@ from pcsx.cib.document import Cib
 from pcsx.cib.state.status import bare
 from pcsx.errors import Conflict, Failed, Finding, NotAuthorised, PcsxError, TimedOut
 from pcsx.protocol import Cleanup, Confirm
+from pcsx.shell.base.called import is_called
 from pcsx.shell.change.shortfalls import changed_ids
 from pcsx.shell.change.temporary import RETRY_TIMEOUT_S, abortable, interruptible, retry, revert
-from pcsx.shell.commands.cluster.leaving import reporting_fencings
-from pcsx.shell.core.called import is_called
-from pcsx.shell.core.context import WAIT_S
+from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.procedures.blockers import describe_failure
 from pcsx.shell.procedures.health import ServiceWatch
+from pcsx.shell.procedures.leaving import reporting_fencings
 from pcsx.shell.procedures.relocation import Relocator
 from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require
 from pcsx.shell.sources.live import LiveSource

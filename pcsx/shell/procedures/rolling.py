@@ -22,7 +22,7 @@ from pcsx.protocol import CheckReadiness, GetStatus
 from pcsx.readiness.decoding import decode_facts, decode_start_report
 from pcsx.readiness.reports import FAULTS, collect_remarks
 from pcsx.shell.change.temporary import RETRY_TIMEOUT_S, retry
-from pcsx.shell.core.context import WAIT_S
+from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.guests import migrations
 from pcsx.shell.install import installing

@@ -29,22 +29,22 @@ from prompt_toolkit.styles import Style
 from pcsx.cib.document import Cib
 from pcsx.client import socket_path
 from pcsx.errors import PcsxError, TimedOut
+from pcsx.shell.base import user_dirs
+from pcsx.shell.base.asking import choice, print_error
 from pcsx.shell.completion.complete import Advice, LineAdviser
 from pcsx.shell.completion.facts import CompletionFacts
 from pcsx.shell.completion.marks import Mark, Marker
 from pcsx.shell.completion.reply import recent_changes
 from pcsx.shell.completion.typed import is_unfinished
-from pcsx.shell.core import user_dirs
-from pcsx.shell.core.asking import choice, print_error
-from pcsx.shell.core.invocation import run_guarded
 from pcsx.shell.core.run import Run
+from pcsx.shell.core.tree import Path, Tree
 from pcsx.shell.core.words import split_leading
-from pcsx.shell.crm.session import Session
+from pcsx.shell.editing.session import Session
+from pcsx.shell.invocation.runner import run_guarded
 from pcsx.shell.prompt.drafts import ShellDraft, abandoned_drafts
 from pcsx.shell.prompt.interpreter import CONFIGURE, Interpreter
 from pcsx.shell.prompt.questions import ask_commit, ask_leave, ask_resume, show_plan
 from pcsx.shell.prompt.state import ANSWER_S, PromptState, new_failures, read_prompt_state
-from pcsx.shell.prompt.tree import Path, Tree
 from pcsx.shell.sources.live import LiveSource
 from pcsx.text.redact import redacted_words
 

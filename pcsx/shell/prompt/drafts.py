@@ -18,7 +18,7 @@ from pathlib import Path
 from pcsx.cib.document import Cib
 from pcsx.cib.state.status import bare
 from pcsx.errors import PcsxError
-from pcsx.shell.core import user_dirs
+from pcsx.shell.base import user_dirs
 
 
 class ShellDraft:

@@ -18,25 +18,25 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from pcsx.errors import Failed, Finding, PcsxError, Refused, did_you_mean
-from pcsx.shell.core.asking import print_error
-from pcsx.shell.core.called import is_called
-from pcsx.shell.core.invocation import begin_verification, run_words
+from pcsx.shell.base.asking import print_error
+from pcsx.shell.base.called import is_called
 from pcsx.shell.core.levels import LEVELS, listing
 from pcsx.shell.core.overview import all_commands
 from pcsx.shell.core.run import Run
+from pcsx.shell.core.tree import WORDS, CommandMatch, Path, Tree
 from pcsx.shell.core.words import split_leading
 from pcsx.shell.crm.lexer import LogicalLine, lines
-from pcsx.shell.crm.other_authors import follow
 from pcsx.shell.crm.reading import READERS, read_definition
 from pcsx.shell.crm.synopsis import DEFINITIONS
+from pcsx.shell.editing.other_authors import follow
+from pcsx.shell.invocation.runner import begin_verification, run_words
 from pcsx.shell.prompt.pipes import run_piped, split_pipe
 from pcsx.shell.prompt.transaction import Ask, CommandGate
-from pcsx.shell.prompt.tree import WORDS, CommandMatch, Path, Tree
 
 if TYPE_CHECKING:
-    from pcsx.shell.commands.configure import ConfigureLevel
     from pcsx.shell.crm.definition import Definition
-    from pcsx.shell.crm.session import Session
+    from pcsx.shell.editing.level import ConfigureLevel
+    from pcsx.shell.editing.session import Session
 
 UP: Final = ("up", "back", "end", "..")
 QUIT: Final = ("quit", "exit", "bye")
@@ -78,7 +78,7 @@ class Interpreter:
     def level(self) -> ConfigureLevel:
         """Return the `configure` level, which is opened if necessary."""
         if self._level is None:
-            from pcsx.shell.commands.configure import ConfigureLevel
+            from pcsx.shell.editing.level import ConfigureLevel
 
             run = Run([*self.options, "configure"])
             run.begin_verification = begin_verification

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding, PcsxError
 from pcsx.shell.agents.secrets import private_in
-from pcsx.shell.core.asking import choice, line, print_error
-from pcsx.shell.crm.other_authors import catch_up, follow
+from pcsx.shell.base.asking import choice, line, print_error
+from pcsx.shell.editing.other_authors import catch_up, follow
 from pcsx.shell.preview import change
 from pcsx.shell.prompt.drafts import ShellDraft
 from pcsx.shell.prompt.interpreter import CONFIGURE, Interpreter
@@ -20,7 +20,7 @@ from pcsx.shell.sources import shadows
 from pcsx.text.plain_text import printable
 
 if TYPE_CHECKING:
-    from pcsx.shell.crm.session import Session
+    from pcsx.shell.editing.session import Session
 
 _COLOURS: Final = {"-": "\033[31m", "+": "\033[32m", "~": "\033[33m"}
 

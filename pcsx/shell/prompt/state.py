@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.common.lean import dataclass
 from pcsx.errors import PcsxError
-from pcsx.shell.commands.resource.history import failures
+from pcsx.shell.output.fail_counts import failures
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib

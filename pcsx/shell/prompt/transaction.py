@@ -19,8 +19,8 @@ from pcsx.shell.sources.memory import MemorySource
 if TYPE_CHECKING:
     from pcsx.cib.changes.replica import Change
     from pcsx.protocol import ReplyT, Request
-    from pcsx.shell.core.context import CommandContext
-    from pcsx.shell.crm.session import Session
+    from pcsx.shell.context import CommandContext
+    from pcsx.shell.editing.session import Session
 
 Ask = Callable[[str], bool]
 

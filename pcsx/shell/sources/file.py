@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib.document import MAX_BYTES, Cib, Version
 from pcsx.cib.pacemaker.upgrade import read_document, upgrade_if_old
 from pcsx.errors import Conflict, Failed, NoCluster
-from pcsx.shell.core.called import is_called
-from pcsx.shell.core.compression import is_packed
-from pcsx.shell.core.files import read_bytes, xml_of
+from pcsx.shell.base.called import is_called
+from pcsx.shell.base.compression import is_packed
+from pcsx.shell.base.files import read_bytes, xml_of
 from pcsx.shell.sources.journal import Journal
 
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from pcsx.common.checksums import checksum_of
-from pcsx.shell.core import user_dirs
+from pcsx.shell.base import user_dirs
 
 if TYPE_CHECKING:
     from pcsx.cib.changes.replica import Change

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from pcsx.errors import Failed, Finding, NotSupported, Refused, unknown
-from pcsx.shell.core import user_dirs
-from pcsx.shell.core.called import is_called
+from pcsx.shell.base import user_dirs
+from pcsx.shell.base.called import is_called
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
-import subprocess
 import tempfile
 import time
 from collections.abc import Collection, Mapping
@@ -18,15 +16,11 @@ from pcsx.cib.pacemaker.upgrade import NEWEST
 from pcsx.errors import Failed
 from pcsx.protocol import SetupNode
 from pcsx.shell.foreign.corosync_nodes import nodes_of, read_corosync_conf
-from pcsx.shell.install.displacing import original
+from pcsx.shell.pacemaker.tools import call
 from pcsx.shell.takeover.compare import MAINTENANCE, online_nodes, with_maintenance
 from pcsx.shell.takeover.context import wait_until
 from pcsx.system.processes import PACEMAKER, running_services
 
-COROSYNC_CONF: Final = "/etc/corosync/corosync.conf"
-_PATH: Final = "/usr/sbin:/usr/bin:/sbin:/bin"
-"""The directories of Pacemaker's tools; pcsx's tools of the same names may be elsewhere."""
-_CALL_TIMEOUT_S: Final = 60.0
 _SYSTEMD_DIR: Final = "/run/systemd/system"
 STORED_CIB: Final = Path("/var/lib/pacemaker/cib/cib.xml")
 _SCHEMAS: Final = Path("/usr/share/pacemaker")
@@ -50,7 +44,7 @@ class PlannedStop(NamedTuple):
 def configuration() -> Cib:
     """Return the CIB of the running Pacemaker, including the status section."""
     try:
-        return Cib.from_bytes(_run("cibadmin", "--query").encode())
+        return Cib.from_bytes(call("cibadmin", "--query").encode())
     except Failed as error:
         hint = (
             "Run this command on a machine where Pacemaker is running. To check, run: systemctl "
@@ -93,10 +87,10 @@ def load(cib: Cib) -> None:
         return
     version = {name: cib.tree.get(name, "") for name in ("validate-with", "admin_epoch")}
     text = ElementTree.tostring(ElementTree.Element("cib", version), encoding="unicode")
-    _run("cibadmin", "--modify", "--xml-text", text)
+    call("cibadmin", "--modify", "--xml-text", text)
     with tempfile.NamedTemporaryFile(suffix=".xml") as file:
         Path(file.name).write_bytes(cib.to_bytes())
-        _run("cibadmin", "--replace", "--scope=configuration", f"--xml-file={file.name}")
+        call("cibadmin", "--replace", "--scope=configuration", f"--xml-file={file.name}")
 
 
 def _store(cib: Cib) -> None:
@@ -127,7 +121,7 @@ def simulate_stops(cib: Cib, online: Collection[str]) -> list[PlannedStop]:
         graph = Path(directory, "graph.xml")
         source.write_bytes(with_maintenance(cib, "false").to_bytes())
         try:
-            _run("crm_simulate", "--run", f"--xml-file={source}", f"--save-graph={graph}")
+            call("crm_simulate", "--run", f"--xml-file={source}", f"--save-graph={graph}")
         except Failed as error:
             raise Failed(f"Pacemaker does not accept the configuration: {error}") from error
         return stops_in(ElementTree.fromstring(graph.read_bytes()), online)
@@ -165,14 +159,14 @@ def runs_sbd() -> bool:
     """
     if not has_systemd():
         return False
-    state = _run("systemctl", "show", "--property=ActiveState", "--value", "sbd.service")
+    state = call("systemctl", "show", "--property=ActiveState", "--value", "sbd.service")
     return state.strip() in ("active", "activating", "reloading")
 
 
 def set_maintenance(value: str) -> None:
     """Set maintenance-mode in the running Pacemaker; an empty value removes it."""
     change = ["--update", value] if value else ["--delete"]
-    _run("crm_attribute", "--type", "crm_config", "--name", MAINTENANCE, *change)
+    call("crm_attribute", "--type", "crm_config", "--name", MAINTENANCE, *change)
 
 
 def wait_until_idle(limit_s: float) -> None:
@@ -181,7 +175,7 @@ def wait_until_idle(limit_s: float) -> None:
     while True:
         left_s = max(1, int(deadline - time.monotonic()))
         try:
-            _run("crm_resource", "--wait", f"--timeout={left_s}", limit_s=left_s + 10)
+            call("crm_resource", "--wait", f"--timeout={left_s}", limit_s=left_s + 10)
             return
         except Failed:
             if time.monotonic() >= deadline:
@@ -215,11 +209,6 @@ def wait_until_online(names: Collection[str], limit_s: float) -> None:
         )
 
 
-def call(tool: str, *words: str) -> str:
-    """Return the output of Pacemaker's own *tool*, even if pcsx has replaced it; raise `Failed`."""
-    return _run(tool, *words)
-
-
 def read_cluster_nodes(path: str, names: Mapping[str, str]) -> tuple[str, tuple[SetupNode, ...]]:
     """Return the name and the nodes of the cluster in the corosync.conf at *path*.
 
@@ -237,32 +226,3 @@ def read_cluster_nodes(path: str, names: Mapping[str, str]) -> tuple[str, tuple[
             "Create the cluster manually: pcsx cluster setup NAME NODE=ADDRESS...",
         )
     return name, nodes
-
-
-def _run(program: str, *words: str, limit_s: float = _CALL_TIMEOUT_S) -> str:
-    environment = {**os.environ, "PATH": _PATH, "LC_ALL": "C"}
-    for name in ("CIB_file", "CIB_shadow"):
-        environment.pop(name, None)
-    path = shutil.which(program, path=_PATH)
-    path = path and str(original(Path(path)))
-    try:
-        process = subprocess.run(
-            [program, *words],
-            executable=path,
-            capture_output=True,
-            encoding="utf-8",
-            errors="replace",
-            timeout=limit_s,
-            check=False,
-            env=environment,
-            stdin=subprocess.DEVNULL,
-        )
-    except FileNotFoundError as error:
-        raise Failed(f"{program} is not installed on this node") from error
-    except subprocess.TimeoutExpired as error:
-        raise Failed(f"{program} did not respond within {limit_s:.0f} s") from error
-    if process.returncode:
-        raise Failed(
-            f"{program}: {(process.stderr or process.stdout).strip() or process.returncode}"
-        )
-    return process.stdout

@@ -11,7 +11,7 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed
-from pcsx.shell.core.user_dirs import directory
+from pcsx.shell.base.user_dirs import directory
 
 _CONFIGURATION: Final = "pacemaker.xml"
 _CARRIED: Final = "carried.xml"

@@ -18,9 +18,9 @@ from pcsx.cib.sections import with_configuration
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import Cleanup, Tool, WaitIdle
-from pcsx.shell.commands.cluster_live import create_cluster
 from pcsx.shell.foreign.corosync_token import carry_over_timeout
 from pcsx.shell.nodes import sbd_nodes
+from pcsx.shell.procedures.setup import create_cluster
 from pcsx.shell.takeover import carry, compare, pacemaker, preflight
 from pcsx.shell.takeover.context import IDLE_TIMEOUT_S, ROLLBACK_HINT, Context, wait_until
 from pcsx.values import parse_bool

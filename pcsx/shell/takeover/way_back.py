@@ -19,6 +19,7 @@ from pcsx.cib.pacemaker.handover import for_pacemaker
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError
 from pcsx.protocol import Destroy, GetStatus, NodeInfo, QuorumInfo, WaitIdle
 from pcsx.shell.nodes import sbd_nodes
+from pcsx.shell.pacemaker import tools
 from pcsx.shell.takeover import carry, compare, export, pacemaker, units
 from pcsx.shell.takeover.context import (
     ACCEPT_ACTIONS,
@@ -157,7 +158,7 @@ def _carry_state(state: running_state.RunningState, names: Sequence[str]) -> Non
     # A node's attributes are erased while it joins, which can overlap with the first attempt.
     for _ in range(2):
         for command in carry.commands_to_set(state, present(), names):
-            pacemaker.call(command.tool, *command.words)
+            tools.call(command.tool, *command.words)
         pacemaker.wait_until_idle(IDLE_TIMEOUT_S)
         if wait_until(is_complete, _ATTRIBUTE_WAIT_S):
             break

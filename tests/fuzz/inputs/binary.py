@@ -27,7 +27,7 @@ from pcsx.ring import codec
 from pcsx.ring import messages as ring_messages
 from pcsx.ring.transport.first_trust import Token
 from pcsx.shell.foreign import corosync_conf
-from pcsx.shell.sources import backup
+from pcsx.shell.history import backup
 from tests.fuzz.inputs.odd import NUMBERS, TEXTS, spoil_xml, spoiled_bytes, spoiled_words
 from tests.fuzz.inputs.tools import ELEMENTS
 

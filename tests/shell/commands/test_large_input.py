@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.cib.document import MAX_BYTES
-from pcsx.shell.crm.session import TEXT_MAX
+from pcsx.shell.editing.session import TEXT_MAX
 from tests.shell.support import Shell
 
 WORD = 1 << 17

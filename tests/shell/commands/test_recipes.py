@@ -10,11 +10,12 @@ import pytest
 from pcsx.errors import Failed, Refused, Severity
 from pcsx.protocol import RunAgent
 from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.shell.agents.machine_facts import local_facts
 from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.crm import read
 from pcsx.shell.crm.recipes import virtual_ip
 from pcsx.shell.crm.recipes.catalog import RECIPES
-from pcsx.shell.crm.recipes.survey import NodeSurvey, local_facts
+from pcsx.shell.crm.recipes.survey import NodeSurvey
 from tests.pe.small import cluster
 from tests.shell.support import Shell
 

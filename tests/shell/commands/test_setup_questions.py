@@ -10,6 +10,7 @@ import pytest
 
 from pcsx.errors import Failed
 from pcsx.shell.commands import cluster_live
+from pcsx.shell.procedures import setup
 
 
 @pytest.mark.parametrize(("answers", "error"), [("y\n", "code of n3"), ("n\n", "mismatch")])
@@ -24,7 +25,8 @@ def test_setup_reports_a_missing_answer_unless_a_code_differed(monkeypatch, answ
 
     client = Mock(call=call, send=sent.put)
     monkeypatch.setattr("sys.stdin", io.StringIO(answers))
-    monkeypatch.setattr(cluster_live, "COLLECT_CODES_S", 0)
-    monkeypatch.setattr(cluster_live, "_client", lambda run: client)
+    monkeypatch.setattr(setup, "COLLECT_CODES_S", 0)
+    monkeypatch.setattr(setup, "connect", lambda run: client)
+    monkeypatch.setattr(cluster_live, "connect", lambda run: client)
     with pytest.raises(Failed, match=error):
         cluster_live._run_setup(Mock(), client, Mock(timeout_ms=1000))

@@ -17,9 +17,9 @@ from pcsx.shell.completion.complete import LineAdviser
 from pcsx.shell.completion.facts import CompletionFacts
 from pcsx.shell.completion.marks import Marker, MarkKind
 from pcsx.shell.completion.typed import is_unfinished, typed_lines
-from pcsx.shell.completion.usage import grammar
 from pcsx.shell.core.run import Run
-from pcsx.shell.prompt.tree import Tree
+from pcsx.shell.core.tree import Tree
+from pcsx.shell.core.usage import grammar
 from tests.shell.support import AGENTS
 
 DOCUMENT = b"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0"

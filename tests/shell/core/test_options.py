@@ -18,7 +18,12 @@ from pcsx.shell.foreign.unsupported import ANY
 
 ONCE_REFUSED = ("stonith sbd device setup", "stonith sbd device message")
 """Release 0.2.0 refused these commands with any option, so tests/released holds them to all."""
-OF_ALL = ("pcsx.shell.core.run", "pcsx.shell.core.context", "pcsx.shell.change.after_wait")
+OF_ALL = (
+    "pcsx.shell.core.run",
+    "pcsx.shell.context",
+    "pcsx.shell.invocation.result",
+    "pcsx.shell.change.after_wait",
+)
 READERS = ("flag", "option", "get", "pop")
 
 

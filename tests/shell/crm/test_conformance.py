@@ -10,10 +10,10 @@ from pcsx.cib import Cib
 from pcsx.cib.editable import Element, seal, unseal
 from pcsx.cib.validation.configuration import check
 from pcsx.errors import PcsxError, Severity
-from pcsx.shell.commands.configure import ConfigureLevel
 from pcsx.shell.core.run import Run
 from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.crm.lexer import lines
+from pcsx.shell.editing.level import ConfigureLevel
 from tests.recorded import RECORDED
 from tests.shell.test_conformance import crm_verify
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.shell.completion.usage import grammar
+from pcsx.shell.core.usage import grammar
 from pcsx.shell.crm.lexer import lines
 from pcsx.shell.crm.reading import READERS, read_definition
 from pcsx.shell.crm.synopsis import DEFINITIONS

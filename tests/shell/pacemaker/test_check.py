@@ -7,9 +7,8 @@ import re
 import pytest
 
 from pcsx.errors import Failed
-from pcsx.shell.pacemaker import local
+from pcsx.shell.pacemaker import local, tools
 from pcsx.shell.pacemaker.advice import reword
-from pcsx.shell.takeover import pacemaker
 from tests.shell.pacemaker.cibs import (
     DATABASE,
     HOME,
@@ -275,8 +274,8 @@ def answers(monkeypatch, tmp_path):
         return answers[" ".join(words)]
 
     (tmp_path / "corosync.conf").write_text(corosync_conf(QDEVICE, PAIR))
-    monkeypatch.setattr(pacemaker, "COROSYNC_CONF", str(tmp_path / "corosync.conf"))
-    monkeypatch.setattr(pacemaker, "call", call)
+    monkeypatch.setattr(tools, "COROSYNC_CONF", str(tmp_path / "corosync.conf"))
+    monkeypatch.setattr(tools, "call", call)
     monkeypatch.setattr(local, "SBD_CONFIGS", ())
     monkeypatch.setattr("subprocess.Popen", None)
     monkeypatch.delenv("PCSX_AGENT_METADATA")
@@ -315,7 +314,7 @@ def test_stopped_pacemaker_is_unknown_to_monitoring(shell, monkeypatch):
     def call(*_words):
         raise Failed("not connected")
 
-    monkeypatch.setattr(pacemaker, "call", call)
+    monkeypatch.setattr(tools, "call", call)
     assert shell.bare("--pacemaker", "status", "--check").status == 3
     assert shell.bare("--pacemaker", "status").status == 5
 

@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 from pcsx import cli
 from pcsx.cib.document import Cib
-from pcsx.shell.core.invocation import BUG, run_guarded
 from pcsx.shell.core.run import Run
+from pcsx.shell.core.tree import Tree
+from pcsx.shell.invocation.runner import BUG, run_guarded
 from pcsx.shell.prompt.interpreter import Interpreter
-from pcsx.shell.prompt.tree import Tree
 from tests.shell.support import EMPTY, Ran, Shell, shell
 
 __all__ = ["shell"]

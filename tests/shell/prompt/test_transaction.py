@@ -7,8 +7,8 @@ import pytest
 
 from pcsx import cli
 from pcsx.change.intent import Intent
+from pcsx.shell.core.tree import Tree
 from pcsx.shell.prompt.interpreter import Interpreter
-from pcsx.shell.prompt.tree import Tree
 from tests.shell.validation.support import LiveShell, live
 
 __all__ = ["live"]

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from pcsx import cli
+from pcsx.shell.core.tree import Tree
 from pcsx.shell.prompt.drafts import ShellDraft, abandoned_drafts
 from pcsx.shell.prompt.interpreter import Interpreter
 from pcsx.shell.prompt.questions import ask_commit, ask_leave, ask_resume
-from pcsx.shell.prompt.tree import Tree
 from tests.shell.support import Ran, shell
 
 __all__ = ["shell"]

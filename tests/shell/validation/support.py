@@ -97,5 +97,5 @@ def live(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest
 
         return MachineFacts(node, ask)
 
-    monkeypatch.setattr("pcsx.shell.crm.recipes.survey.facts_of", facts_of)
+    monkeypatch.setattr("pcsx.shell.agents.machine_facts.facts_of", facts_of)
     return shell

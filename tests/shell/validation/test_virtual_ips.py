@@ -90,7 +90,7 @@ def test_node_without_an_answer_refuses(live: LiveShell, monkeypatch, error, sta
     def fail(*_: str):
         raise error
 
-    monkeypatch.setattr("pcsx.shell.crm.recipes.survey.facts_of", lambda n: MachineFacts(n, fail))
+    monkeypatch.setattr("pcsx.shell.agents.machine_facts.facts_of", lambda n: MachineFacts(n, fail))
     ran = live(f"resource create vip {IP} ip=192.0.2.20")
     assert ran.status == status and "cannot check whether n1" in ran.err
 

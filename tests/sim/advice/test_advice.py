@@ -10,7 +10,7 @@ import pytest
 from pcsx import cli
 from pcsx.change.intent import Intent
 from pcsx.common import problem_kinds as kinds
-from pcsx.shell.prompt.tree import Tree
+from pcsx.shell.core.tree import Tree
 from tests.sim.advice.cases import CASES
 from tests.sim.advice.site import SERVICE, Site, commands_in
 from tests.sim.planning import Planning

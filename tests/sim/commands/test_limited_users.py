@@ -11,7 +11,7 @@ from pcsx.cib.edit.procedures import LOCKS
 from pcsx.daemon import events
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import CheckReadiness, Cleanup, LockAcquire, RunAgent, RunMonitors
-from pcsx.shell.change.precheck import check_starts
+from pcsx.shell.agents.precheck import check_starts
 from pcsx.shell.procedures.lock import DisruptionLock
 from pcsx.shell.sources.live import LiveSource
 from tests.sim.commands.test_client_access import WEBSITE

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.readiness.reports import EXCUSED, LATE, empty_report
-from pcsx.shell.change import precheck
+from pcsx.shell.agents import precheck
 from tests.sim.commands.test_rollback import NOT_CONFIGURED, Site
 from tests.sim.planning import started, texts
 

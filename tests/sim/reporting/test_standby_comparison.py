@@ -12,7 +12,7 @@ from pcsx.protocol import CheckReadiness
 from pcsx.readiness.model import DiskTraits
 from pcsx.readiness.redaction import without_details
 from pcsx.readiness.reports import find_failing_starts
-from pcsx.shell.change.precheck import check_starts
+from pcsx.shell.agents.precheck import check_starts
 from tests.sim.planning import POWER, WEB, Planning, texts
 
 

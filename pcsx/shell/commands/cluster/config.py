@@ -10,9 +10,9 @@ from typing import Any, Final
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed
+from pcsx.shell.base.files import read_text
 from pcsx.shell.commands.cluster.setup import write_conf
 from pcsx.shell.core import args
-from pcsx.shell.core.files import read_text
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.foreign import corosync_conf as conf

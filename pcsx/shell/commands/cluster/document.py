@@ -12,10 +12,11 @@ from pcsx.cib.document import MAX_BYTES, SECTIONS, Cib
 from pcsx.cib.pacemaker import upgrade
 from pcsx.cib.validation.change_check import check_cib
 from pcsx.errors import Failed
-from pcsx.shell.core import args, editor
+from pcsx.shell.base import editor
+from pcsx.shell.base.called import is_called
+from pcsx.shell.base.files import read_bytes, xml_of
+from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
-from pcsx.shell.core.called import is_called
-from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.sources.file import FileSource

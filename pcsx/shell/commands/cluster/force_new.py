@@ -12,7 +12,7 @@ from pcsx.change.intent import Intent
 from pcsx.client import Client
 from pcsx.errors import Failed
 from pcsx.protocol import ClusterForceNew, ClusterRejoin, GetStatus
-from pcsx.shell.core.asking import typed, yes
+from pcsx.shell.base.asking import typed, yes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.text.split_brain import SPLIT_BRAIN_WARNING, force_new_advice

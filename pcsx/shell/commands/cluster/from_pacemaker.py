@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed
-from pcsx.shell.core.asking import yes
-from pcsx.shell.core.files import read_text
+from pcsx.shell.base.asking import yes
+from pcsx.shell.base.files import read_text
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.values import parse_bool
@@ -115,9 +115,9 @@ def _check(run: Run, progress: TakeoverProgress, *, shows_report: bool) -> Conte
         ring_rows,
         show_rows,
     )
-    from pcsx.shell.commands.cluster_live import check_setup
     from pcsx.shell.foreign.corosync_nodes import read_corosync_conf
     from pcsx.shell.foreign.corosync_token import file_timeout_ms
+    from pcsx.shell.procedures.setup import check_setup
     from pcsx.shell.takeover import compare, pacemaker, preflight
 
     cib = pacemaker.configuration()
@@ -229,6 +229,6 @@ def _context(run: Run, progress: TakeoverProgress, cib: Cib) -> Context:
 
 
 def _corosync_conf(run: Run) -> str:
-    from pcsx.shell.takeover.pacemaker import COROSYNC_CONF
+    from pcsx.shell.pacemaker.tools import COROSYNC_CONF
 
     return run.option("corosync_conf") or COROSYNC_CONF

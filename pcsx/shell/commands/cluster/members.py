@@ -49,17 +49,17 @@ from pcsx.protocol import (
     RingStats,
     RingStatus,
 )
+from pcsx.shell.base.called import is_called
 from pcsx.shell.change.dry_run import is_repeated
 from pcsx.shell.change.outage_guard import guard_departure
 from pcsx.shell.change.temporary import interruptible
 from pcsx.shell.change.voter_guard import guard_voters
 from pcsx.shell.commands.cluster import tokens
-from pcsx.shell.commands.cluster.leaving import staying
 from pcsx.shell.core import args
-from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.procedures.evacuation import leaving
+from pcsx.shell.procedures.leaving import staying
 from pcsx.shell.procedures.lock import one_disruption_at_a_time
 from pcsx.status.model import DaemonNode, StatusReply
 from pcsx.values import parse_duration_ms

@@ -188,7 +188,7 @@ def add_guest(run: Run, words: list[str]) -> None:
         known = [name for name, _ in read.agents_everywhere(run.cib())]
         raise Failed(*unknown("primitive", id, known))
     if run.flag("idempotent") and read.meta(run.cib(), id).get("remote-node") == name:
-        from pcsx.shell.core.idempotence import require_update
+        from pcsx.shell.change.idempotence import require_update
 
         require_update(run, name, run.cib(), resources.set_meta(run.cib(), id, options))
         run.change(lambda base: resources.set_meta(base, id, options))

@@ -98,11 +98,11 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     from pcsx.cib.properties.quorum_options import FAILURE_TIMEOUT, quorum_findings
     from pcsx.client import Client
     from pcsx.protocol import PROFILES, QuorumUpdate, SetupNode
-    from pcsx.shell.commands import cluster_live
     from pcsx.shell.commands.cluster import setup_fencing
     from pcsx.shell.commands.cluster.members import enable
     from pcsx.shell.commands.cluster.repeated_setup import is_set_up
     from pcsx.shell.foreign.corosync_token import TOKEN_KEYS, carry_over_timeout, token_timeout_ms
+    from pcsx.shell.procedures.setup import create_cluster
 
     run.live_only("pcsx cluster setup")
     if timeout := run.option("failure-timeout"):
@@ -124,7 +124,7 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
             hint = f"Run the setup without --fencing. {NEEDS_WITNESS.hint}"
             run.judge([replace(NEEDS_WITNESS, hint=hint)])
         nodes = tuple(SetupNode(name, tuple(addresses)) for name, addresses in wanted.nodes)
-        cluster_live.create_cluster(run, wanted.name, nodes)
+        create_cluster(run, wanted.name, nodes)
         if wanted.quorum:
             pairs = tuple(sorted(wanted.quorum.items()))
             Client(timeout_s=run.request_timeout_s).call(QuorumUpdate(pairs))

@@ -112,7 +112,7 @@ def _parse_check(run: Run, words: list[str]) -> Check:
 
 def _require_update(run: Run, existing: ConfiguredCheck, check: Check) -> None:
     """Raise unless the user asked to change the options of the *existing* check."""
-    from pcsx.shell.core.idempotence import require_update
+    from pcsx.shell.change.idempotence import require_update
 
     if not run.flag("idempotent"):
         text = f"{existing.resource} already has the check {check.label}, with different options"

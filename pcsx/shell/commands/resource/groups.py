@@ -68,7 +68,7 @@ def add(run: Run, words: list[str]) -> None:
     if before or after or not set(ids) & set(members):
         run.change(lambda base: groups.add(base, group, ids, before=before, after=after))
         return
-    from pcsx.shell.core.idempotence import require_update
+    from pcsx.shell.change.idempotence import require_update
 
     ordered = with_order(run.cib(), group, [id for id in ids if id in members])
     require_update(run, group, run.cib(), ordered)

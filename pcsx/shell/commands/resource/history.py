@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from operator import itemgetter
 
 from pcsx.change.intent import Intent
-from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.common.history_model import DiaryReply
 from pcsx.errors import Failed, NoCluster, PcsxError
@@ -14,6 +13,7 @@ from pcsx.shell.commands.resource.state import clean_up, interval_ms_of, parse_f
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.output.fail_counts import failures
 from pcsx.values import add_scores, parse_score, score_text
 
 FAILCOUNT = "[ID] [node=NODE] [operation=OPERATION [interval=INTERVAL]]"
@@ -39,29 +39,6 @@ def register_failcount(level: CommandGroup) -> None:
     count.verb("reset", usage=FAILCOUNT)(reset)
     count.verb("set", usage="ID NODE COUNT [OPERATION [INTERVAL]]")(set_count)
     level.add_command(count)
-
-
-def failures(cib: Cib) -> Iterator[dict[str, str]]:
-    """Yield the fail count of each resource and operation on each node."""
-    for state in cib.tree.iterfind("status/node_state"):
-        values = {
-            pair.get("name") or "": pair.get("value") or ""
-            for pair in state.iterfind("transient_attributes//nvpair")
-        }
-        for name, count in sorted(values.items()):
-            if not name.startswith("fail-count-"):
-                continue
-            rest = name.removeprefix("fail-count-")
-            resource, _, operation = rest.rpartition("#")
-            task, _, interval = operation.rpartition("_")
-            yield {
-                "resource": resource,
-                "node": state.get("uname") or "",
-                "operation": task,
-                "interval": interval,
-                "count": count,
-                "last": values.get(f"last-failure-{rest}", ""),
-            }
 
 
 def show(run: Run, words: list[str]) -> None:

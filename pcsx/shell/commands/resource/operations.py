@@ -54,7 +54,7 @@ def add(run: Run, words: list[str]) -> None:
     except Refused as error:
         if not run.flag("idempotent") or error.findings[0].code != "operation-twice":
             raise
-        from pcsx.shell.core.idempotence import require_update
+        from pcsx.shell.change.idempotence import require_update
 
         updated = resources.update(run.cib(), words[0], instance={}, meta={}, ops=[operation])
         require_update(run, words[0], run.cib(), updated)

@@ -6,8 +6,8 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.cib.properties.attributes import is_promotable, outermost
 from pcsx.errors import Finding, Refused
+from pcsx.shell.base.called import is_called
 from pcsx.shell.core import args
-from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.wanted import Expectation
 from pcsx.shell.core.words import CommandGroup

@@ -14,7 +14,7 @@ from pcsx.cib.edit import moves, read
 from pcsx.errors import Failed
 from pcsx.shell.change.after_wait import nodes_running
 from pcsx.shell.change.temporary import temporary_change
-from pcsx.shell.core.context import WAIT_S
+from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 

@@ -31,8 +31,8 @@ def restart(run: Run, words: list[str]) -> None:
         pcsx resource restart web --wait=120
     """
     from pcsx.shell.change.waiting import require_members
-    from pcsx.shell.commands.cluster.leaving import reporting_fencings
     from pcsx.shell.procedures.health import ServiceWatch
+    from pcsx.shell.procedures.leaving import reporting_fencings
     from pcsx.shell.procedures.rollback import is_verified
     from pcsx.shell.procedures.session import ProcedureSession
 

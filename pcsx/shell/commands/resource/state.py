@@ -9,9 +9,9 @@ from pcsx.change.intent import Intent
 from pcsx.cib.edit import read, resources
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed, Finding, Refused, unknown
+from pcsx.shell.base.called import is_called
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
-from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.preview.change import PlanStep, plan

@@ -16,9 +16,9 @@ from pcsx.cib.edit import read, resources, traces
 from pcsx.cib.resources.agents import ALL, TRACE
 from pcsx.common.history_model import EventKind, OperationOutput
 from pcsx.pe.transitions.transition import REPORTED
+from pcsx.shell.base.called import is_called
 from pcsx.shell.commands.resource.history import diaries
 from pcsx.shell.core import args
-from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.status.model import StatusFailure

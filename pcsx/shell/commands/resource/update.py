@@ -12,11 +12,11 @@ from pcsx.cib.edit import read, resources
 from pcsx.cib.properties.attributes import with_attribute
 from pcsx.errors import Finding, Refused
 from pcsx.shell.agents.lookup import Agents
+from pcsx.shell.base.called import is_called
 from pcsx.shell.commands.resource.create import refuse_guest_meta, validate_with_agent
 from pcsx.shell.commands.resource.groups import check_promotable
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
-from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.values import parse_bool

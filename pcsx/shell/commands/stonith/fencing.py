@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import sys
-import time
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
 from pcsx.change.intent import Intent
-from pcsx.errors import Failed, NoQuorum
-from pcsx.shell.core.asking import yes
+from pcsx.errors import Failed
+from pcsx.shell.base.asking import yes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.nodes import lone_node
@@ -44,55 +43,9 @@ def fence(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith fence n2 --off
     """
-    from pcsx.cib.validation.unsupported_agents import reader_reports
-    from pcsx.protocol import Fence
-    from pcsx.shell.change.outage_guard import guard_departure
+    from pcsx.shell.procedures.fencing import fence_node
 
-    run.live_only("it fences a node")
-    guard_departure(run, words[:1], is_fenced=True)
-    action = "off" if run.flag("off") else "reboot"
-    limit_s = run.wait_s or 120.0
-    began_s = time.time()
-    request = Fence(words[0], action, int(limit_s * 1000))
-    if not run.wait_s:
-        reports = reader_reports(run.cib()).values()
-        limit_s += max((report.wait_s for report in reports if report), default=0)
-    try:
-        answer = run.source.call(request, timeout_s=limit_s + 10)
-    except NoQuorum as error:
-        # The fenced node may have been the leader. The next leader then finishes the fencing.
-        answer = await_fence_result(run, words[0], began_s, limit_s, error)
-    run.give(answer)
-    if answer.get("ok") is False:
-        raise Failed(
-            f"Node '{words[0]}' was not fenced: {answer.get('reason', 'no device succeeded')}"
-        )
-    run.changed = True
-    run.print(f"Node: {words[0]} fenced")
-
-
-def await_fence_result(
-    run: Run, node: str, began_s: float, limit_s: float, error: NoQuorum
-) -> dict[str, object]:
-    """After a leader change, wait for the result of the fencing of *node* since *began_s*.
-
-    Raise *error* if none was recorded. Sending the request again could fence the node twice, so the
-    history is used to find out whether the first one was accepted.
-    """
-    from pcsx.protocol import FenceHistory
-
-    while time.time() < began_s + limit_s:
-        time.sleep(0.2)
-        try:
-            history = run.source.call(FenceHistory(node))["history"]
-        except NoQuorum:
-            continue
-        recent = [case for case in history if case["began_s"] >= int(began_s)]
-        if not recent and time.time() > began_s + REPORTED_S:
-            raise error
-        if recent and recent[-1]["verdict"] != "pending":
-            return dict(recent[-1])
-    raise error
+    fence_node(run, words[0])
 
 
 def confirm(run: Run, words: list[str]) -> None:
@@ -182,8 +135,6 @@ def update(run: Run, words: list[str]) -> None:
     run.print(f"The fencing history is replicated to all nodes: {count} entries")
 
 
-REPORTED_S: Final = 15.0
-"""The time after which all remaining nodes know whether a fence request was accepted."""
 PAST_TENSE: Final = {"reboot": "was rebooted", "off": "was powered off", "on": "was powered on"}
 ACTION_NOUNS: Final = {"reboot": "a reboot", "off": "a power-off", "on": "a power-on"}
 

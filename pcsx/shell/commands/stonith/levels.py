@@ -13,9 +13,9 @@ from pcsx.cib.edit.levels import LevelTarget
 from pcsx.cib.nodes.fence_reach import is_configured_for
 from pcsx.cib.nodes.fencing import DeviceLevel, devices_of
 from pcsx.errors import Failed, Finding, Refused
+from pcsx.shell.base.called import is_called
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
-from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.output.levels import level_commands, level_lines, levels_object

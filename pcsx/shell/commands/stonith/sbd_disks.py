@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Final
 
 from pcsx.errors import Failed, Finding
+from pcsx.shell.base.asking import yes
 from pcsx.shell.core import args
-from pcsx.shell.core.asking import yes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import UNLISTED, CommandGroup
 from pcsx.shell.foreign import unsupported

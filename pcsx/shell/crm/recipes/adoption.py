@@ -44,7 +44,7 @@ from pcsx.shell.crm.recipes.handover import (
     without_database,
 )
 from pcsx.shell.crm.recipes.recipe import Values
-from pcsx.shell.crm.session import Session
+from pcsx.shell.editing.session import Session
 from pcsx.shell.nodes.checks import try_on_node
 from pcsx.shell.procedures.blockers import Blocker
 from pcsx.shell.procedures.clients import probe_from_other_nodes

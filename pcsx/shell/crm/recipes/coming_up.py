@@ -17,7 +17,7 @@ from pcsx.pe.model import Clone, Primitive, Role
 from pcsx.protocol import GetStatus, WaitIdle
 from pcsx.shell.agents.last_output import output_of_failed
 from pcsx.shell.change.waiting import wait_for_wanted, wait_only_for_affected
-from pcsx.shell.core.context import WAIT_S
+from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.nodes.checks import try_checks
 from pcsx.shell.output.running import read_now

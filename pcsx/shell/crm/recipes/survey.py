@@ -1,69 +1,23 @@
-"""Query the nodes that may run a recipe's service for defaults and missing prerequisites.
-
-The queries run through the bundled agent `ocf:pcsx:facts` on each node. A query has a type
-(`question`, such as "read a file") and an argument (`about`, such as the path).
-"""
+"""Query the nodes that may run a recipe's service for defaults and missing prerequisites."""
 
 from __future__ import annotations
 
-import base64
-import json
-import zlib
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from ipaddress import ip_address
-from typing import Any, Final, TypeVar
+from typing import TypeVar
 
 from pcsx.cib.document import Cib
-from pcsx.client import Client
-from pcsx.errors import Failed, Finding, PcsxError, Refused
-from pcsx.protocol import RunAgent
+from pcsx.errors import Finding, PcsxError, Refused
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.replies import AgentReply
-from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.crm.recipes.recipe import Gathered, Recipe, Values, nodes_in
 from pcsx.text.listing import listed
 
-_AGENT: Final = "ocf:pcsx:facts"
-_COMPRESSED: Final = "zlib:"
-_RC_UNKNOWN_QUERY: Final = 3
-_TIMEOUT_S: Final = 30
 _Result = TypeVar("_Result")
-
-
-def facts_of(node: str, call: Callable[[RunAgent], AgentReply] | None = None) -> MachineFacts:
-    """Return the facts of a node of the running cluster. *call* replaces a new connection."""
-    return MachineFacts(node, partial(_run_query, call or _call_daemon, node))
-
-
-def local_facts() -> MachineFacts:
-    """Return the facts of this machine, as far as this user can read them."""
-    return MachineFacts("this machine", partial(_run_query, run_without_daemon, ""))
-
-
-def _call_daemon(request: RunAgent) -> AgentReply:
-    with Client(timeout_s=_TIMEOUT_S + 10) as client:
-        return client.call(request)
-
-
-def _run_query(call: Callable[[RunAgent], AgentReply], node: str, question: str, about: str) -> Any:
-    params = (("question", question), ("about", about), ("compress", "true"))
-    result = call(RunAgent(_AGENT, "ask", "facts", params, (), _TIMEOUT_S * 1000, node))
-    if result["rc"] == _RC_UNKNOWN_QUERY:
-        raise Failed("its pcsx version is too old for this check")
-    if result["rc"] or result["status"]:
-        raise Failed(result["reason"] or result["stderr"].strip() or "no reason was reported")
-    text = result["stdout"]
-    try:
-        if text.startswith(_COMPRESSED):
-            return json.loads(zlib.decompress(base64.b64decode(text.removeprefix(_COMPRESSED))))
-        return json.loads(text)
-    except (ValueError, zlib.error):
-        raise Failed(f"the response for {about} is too long") from None
 
 
 def _differences(values_by_node: Mapping[str, Values]) -> Iterator[tuple[str, str]]:

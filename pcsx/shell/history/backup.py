@@ -23,7 +23,7 @@ from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.pacemaker.upgrade import read_document
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.shell.core.run import Run
-from pcsx.shell.sources.lasting import without_temporary_changes
+from pcsx.shell.history.lasting import without_temporary_changes
 
 DOCUMENT: Final = "cib.xml"
 MANIFEST: Final = "backup.json"

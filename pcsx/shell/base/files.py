@@ -14,8 +14,8 @@ from functools import lru_cache
 from typing import Final, TextIO
 
 from pcsx.errors import Failed
-from pcsx.shell.core.compression import decompressed, is_packed
-from pcsx.shell.foreign.keepalived import refuse_keepalived_conf
+from pcsx.shell.base.compression import decompressed, is_packed
+from pcsx.shell.base.keepalived import refuse_keepalived_conf
 from pcsx.text.saved_text import encoding_of, text_of
 
 _DECLARATION: Final = re.compile(r"^\s*<\?xml[^>]*\?>")

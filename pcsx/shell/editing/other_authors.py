@@ -16,7 +16,7 @@ from pcsx.shell.preview import change
 if TYPE_CHECKING:
     from pcsx.cib.changes.history import Record
     from pcsx.cib.document import Cib
-    from pcsx.shell.crm.session import Session
+    from pcsx.shell.editing.session import Session
 
 _LISTED_MAX: Final = 5
 """The maximum number of other users' changes in one message."""

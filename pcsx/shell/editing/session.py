@@ -27,9 +27,9 @@ from pcsx.cib.properties.options import META
 from pcsx.cib.state.status import bare
 from pcsx.errors import Different, Failed, Finding, Refused
 from pcsx.shell.agents.secrets import private_in
-from pcsx.shell.change.facts import pending_change
-from pcsx.shell.core.called import is_called
-from pcsx.shell.core.files import read_text
+from pcsx.shell.base.called import is_called
+from pcsx.shell.base.files import read_text
+from pcsx.shell.core.review_facts import pending_change
 from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.crm.definition import Definition
 from pcsx.shell.crm.ids import IdGenerator, ids_in
@@ -531,7 +531,7 @@ class Session:
 
     def save(self, path: str, *, xml: bool, names: Sequence[str] = ()) -> None:
         """Write the copy, or the elements *names*, to a file, including secrets."""
-        from pcsx.shell.sources.lasting import without_temporary_changes
+        from pcsx.shell.history.lasting import without_temporary_changes
 
         saved = copy(self)
         document = self.document()

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from lxml import etree
 
     from pcsx.shell.core.run import Run
-    from pcsx.shell.crm.session import Session
+    from pcsx.shell.editing.session import Session
 
 FORMATS: Final = ("crm", "xml", "json", "cmd")
 SCHEMA: Final = "pcsx-config/1"
@@ -49,9 +49,9 @@ def format_of(text: str, requested: str = "") -> str:
 
 def scratch_session(run: Run) -> Session:
     """Return a session on an empty configuration in memory, which is never committed."""
-    from pcsx.shell.core.idempotence import IdempotentSource
+    from pcsx.shell.change.idempotence import IdempotentSource
     from pcsx.shell.core.run import Run as Invocation
-    from pcsx.shell.crm.session import Session
+    from pcsx.shell.editing.session import Session
 
     source = IdempotentSource(run.source, Cib.from_bytes(_EMPTY))
     source.live = False  # it has no running state to keep
@@ -174,3 +174,26 @@ def _element_from_json(value: Any, tags: Collection[str] = ()) -> Element:
     return Element(
         tag, dict(attributes), [_element_from_json(child) for child in value.get("children", [])]
     )
+
+
+def write_output(run: Run, path: str, text: str) -> None:
+    """Write *text* to the file *path*, or print it if that is `-`."""
+    if path == "-":
+        run.print(text.rstrip("\n"))
+        return
+    run.write_file(path, text)
+
+
+def draw(run: Run, configuration: Element, words: list[str]) -> None:
+    """Draw *configuration* into the file that *words* name, or to standard output."""
+    from pcsx.shell.output.graph import dot, picture_of, svg
+
+    path = words[0] if words else "-"
+    extension = path.rpartition(".")[2] if words else "dot"
+    if extension not in ("svg", "dot"):
+        raise Failed(
+            f"pcsx cannot write images as .{extension}",
+            "Use FILE.svg or FILE.dot. To convert a dot file to PNG, use dot -Tpng.",
+        )
+    picture = picture_of(configuration)
+    write_output(run, path, svg(picture) if extension == "svg" else dot(picture))

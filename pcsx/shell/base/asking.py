@@ -6,7 +6,7 @@ import contextlib
 import sys
 
 from pcsx.errors import PcsxError
-from pcsx.shell.core.run import error_lines
+from pcsx.shell.base.error_text import error_lines
 
 
 def yes(question: str) -> bool:

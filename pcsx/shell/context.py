@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from pcsx.cib.document import Cib, Version
     from pcsx.protocol import ReplyT, Request
     from pcsx.replies import ProgressMessage
-    from pcsx.shell.core.envelope_model import PacemakerOrigin
-    from pcsx.shell.core.progress import WaitingLine
+    from pcsx.shell.base.envelope_model import PacemakerOrigin
+    from pcsx.shell.base.progress import WaitingLine
 
 WAIT_S: Final = 3600.0
 """The time limit of `--wait` without a value."""
@@ -126,7 +126,7 @@ class CommandContext:
         """Set once the command has read a cluster that Pacemaker manages."""
         self.reword: Callable[[str], str] = str
         """Adapts the commands that the output recommends to the manager of the cluster."""
-        self._text: list[str] = []
+        self.printed: list[str] = []
         self._last_progress = ("", "")
         self._line: WaitingLine | None = None
         self._source: Source | None = source
@@ -297,7 +297,7 @@ class CommandContext:
         """Write *data* to the file *path*, unless this is a dry run."""
         if not self.acts(f"write {path}"):
             return
-        from pcsx.shell.core.files import write_bytes
+        from pcsx.shell.base.files import write_bytes
 
         write_bytes(path, data.encode() if isinstance(data, str) else data, mode=mode)
 
@@ -308,7 +308,7 @@ class CommandContext:
         text = self.reword(text)
         self.end_progress()
         if self.as_json:
-            self._text.append(text)
+            self.printed.append(text)
         else:
             print(printable(text) if sys.stdout.isatty() else text)
 
@@ -361,7 +361,7 @@ class CommandContext:
         self._last_progress = (count, text)
         if sys.stderr.isatty():
             if self._line is None:
-                from pcsx.shell.core.progress import WaitingLine
+                from pcsx.shell.base.progress import WaitingLine
 
                 self._line = WaitingLine()
             self._line.show(f"{count}{text}")

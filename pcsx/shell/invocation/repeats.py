@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from pcsx.errors import FORCE_ADVICE, Finding, PcsxError, Refused, Severity
-from pcsx.shell.core.called import is_called
+from pcsx.shell.base.called import is_called
 from pcsx.shell.core.run import Run
 
 HINT: Final = "To accept what already exists, add --idempotent. To change it, also add --update."

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from typing import Final
 
     from pcsx.errors import FindingJson
-    from pcsx.shell.core.envelope_model import Envelope
+    from pcsx.shell.base.envelope_model import Envelope
 
 SCHEMA: Final = "pcsx-result/1"
 

@@ -17,11 +17,12 @@ import click
 
 from pcsx.change.intent import Intent
 from pcsx.errors import PcsxError, Refused, Usage
+from pcsx.shell.base.compression import is_directory_or_packed
+from pcsx.shell.context import ROLLBACK_S, Admit, CommandContext
 from pcsx.shell.core.args import wrong_words
-from pcsx.shell.core.compression import is_directory_or_packed
-from pcsx.shell.core.context import ROLLBACK_S, Admit, CommandContext
 from pcsx.shell.core.run import Run, Verifier
 from pcsx.shell.core.words import split_leading
+from pcsx.shell.invocation.result import BUG, finish, print_bug
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
@@ -32,8 +33,6 @@ _SYNTAX_ERROR_CODES: Final = frozenset(
 """Codes of errors that may mean that the user typed a command of another tool or release."""
 _ATTEMPTS: Final = 64
 """Maximum attempts after conflicts. Of commands that race, at least one wins each round."""
-BUG: Final = 70
-"""The exit status for a bug in pcsx."""
 
 
 def run_words(root: click.Group, argv: Sequence[str], admit: Admit | None = None) -> int:
@@ -154,18 +153,18 @@ def _run_and_finish(run: Run, work: Callable[[Run], object]) -> int:
                 "The command contains a non-breaking space, which often comes from copying a web "
                 "page."
             )
-        return run.finish(error)
+        return finish(run, error)
     except click.ClickException as error:
-        return run.finish(Usage(error.format_message()))
+        return finish(run, Usage(error.format_message()))
     except (click.Abort, KeyboardInterrupt):
-        run.finish(None)
+        finish(run, None)
         print("Interrupted.", file=sys.stderr)
         return 130
     except BrokenPipeError:
         raise
     except Exception as bug:  # print one line instead of a traceback
         return report_bug(bug, run)
-    return run.finish(None)
+    return finish(run, None)
 
 
 def _preview_failovers(run: Run, before: Cib) -> None:
@@ -196,7 +195,7 @@ def _run_with_retries(run: Run, work: Callable[[Run], object]) -> None:
         if error is None:
             return
         if not (run.was_overtaken and attempts_left) or run.has_acted:
-            from pcsx.shell.core.repeats import recommend_idempotent
+            from pcsx.shell.invocation.repeats import recommend_idempotent
 
             raise recommend_idempotent(run, error)
         run.start_again()
@@ -206,7 +205,7 @@ def resolve_if_idempotent(
     run: Run, error: PcsxError, work: Callable[[Run], object]
 ) -> PcsxError | None:
     """Return *error*, or None if `--idempotent` finds that the requested state exists already."""
-    from pcsx.shell.core.idempotence import resolve_idempotent
+    from pcsx.shell.change.idempotence import resolve_idempotent
 
     def rerun_silently(trial: Run) -> None:
         with contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()):
@@ -229,5 +228,7 @@ def report_bug(bug: Exception, run: Run) -> int:
         "w", prefix="pcsx-bug-", suffix=".txt", delete=False, encoding="utf-8"
     ) as report:
         traceback.print_exception(bug, file=report)
-    run.bug(f"internal error ({type(bug).__name__}); please report it and attach {report.name}")
+    print_bug(
+        run, f"internal error ({type(bug).__name__}); please report it and attach {report.name}"
+    )
     return BUG

@@ -19,7 +19,7 @@ from pcsx.errors import Failed, Finding, NoCluster, PcsxError
 from pcsx.protocol import FenceHistory, GetStatus, QuorumInfo
 from pcsx.shell.change.outage_guard import guard_departure
 from pcsx.shell.change.voter_guard import guard_voters
-from pcsx.shell.core.context import Source
+from pcsx.shell.context import Source
 from pcsx.shell.core.run import Run
 from pcsx.status.model import FencingCase, StatusReply, leaves
 

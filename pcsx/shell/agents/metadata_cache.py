@@ -10,7 +10,7 @@ import contextlib
 import os
 from typing import TYPE_CHECKING
 
-from pcsx.shell.core import user_dirs
+from pcsx.shell.base import user_dirs
 
 if TYPE_CHECKING:
     from pathlib import Path

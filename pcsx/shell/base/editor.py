@@ -17,8 +17,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from pcsx.errors import Failed, Finding, PcsxError, Refused
-from pcsx.shell.core import user_dirs
-from pcsx.shell.core.asking import choice, print_error
+from pcsx.shell.base import user_dirs
+from pcsx.shell.base.asking import choice, print_error
 
 
 def configured_editor() -> str:

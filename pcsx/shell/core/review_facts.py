@@ -14,8 +14,8 @@ from pcsx.cib.changes.authors import is_agent
 from pcsx.cib.document import Cib
 from pcsx.errors import PcsxError
 from pcsx.shell.agents.secrets import private_in
-from pcsx.shell.core.called import is_called
-from pcsx.shell.core.context import CommandContext
+from pcsx.shell.base.called import is_called
+from pcsx.shell.context import CommandContext
 from pcsx.shell.sources.memory import MemorySource
 
 if TYPE_CHECKING:
@@ -88,7 +88,7 @@ class _RunFacts:
     ) -> dict[str, T | PcsxError]:
         from concurrent.futures import ThreadPoolExecutor
 
-        from pcsx.shell.crm.recipes.survey import facts_of
+        from pcsx.shell.agents.machine_facts import facts_of
 
         def ask(node: str) -> T | PcsxError:
             try:
@@ -100,6 +100,6 @@ class _RunFacts:
             return dict(zip(nodes, threads.map(ask, nodes), strict=True))
 
     def check_starts(self, cib: Cib, resources: Collection[str]) -> Precheck:
-        from pcsx.shell.change.precheck import check_starts
+        from pcsx.shell.agents.precheck import check_starts
 
         return check_starts(cib, resources)

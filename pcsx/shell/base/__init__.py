@@ -1,0 +1,1 @@
+"""The user's terminal and files, and the forms of errors and JSON results."""

@@ -1,0 +1,1 @@
+"""A working copy of the configuration: its commands, its file formats, merging and the commit."""

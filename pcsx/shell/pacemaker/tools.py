@@ -1,0 +1,47 @@
+"""Run the tools of the Pacemaker that is installed on this machine."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+from typing import Final
+
+from pcsx.errors import Failed
+from pcsx.shell.install.displacing import original
+
+COROSYNC_CONF: Final = "/etc/corosync/corosync.conf"
+_PATH: Final = "/usr/sbin:/usr/bin:/sbin:/bin"
+"""The directories of Pacemaker's tools; pcsx's tools of the same names may be elsewhere."""
+_CALL_TIMEOUT_S: Final = 60.0
+
+
+def call(program: str, *words: str, limit_s: float = _CALL_TIMEOUT_S) -> str:
+    """Return the output of *program*, even if pcsx has replaced it; raise `Failed`."""
+    environment = {**os.environ, "PATH": _PATH, "LC_ALL": "C"}
+    for name in ("CIB_file", "CIB_shadow"):
+        environment.pop(name, None)
+    path = shutil.which(program, path=_PATH)
+    path = path and str(original(Path(path)))
+    try:
+        process = subprocess.run(
+            [program, *words],
+            executable=path,
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
+            timeout=limit_s,
+            check=False,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+        )
+    except FileNotFoundError as error:
+        raise Failed(f"{program} is not installed on this node") from error
+    except subprocess.TimeoutExpired as error:
+        raise Failed(f"{program} did not respond within {limit_s:.0f} s") from error
+    if process.returncode:
+        raise Failed(
+            f"{program}: {(process.stderr or process.stdout).strip() or process.returncode}"
+        )
+    return process.stdout
