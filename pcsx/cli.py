@@ -87,14 +87,13 @@ class RootCommand(click.Group):
         command = self.get_command(ctx, word)
         if command is None:
             raise unknown_word(word, list(SUMMARY), rest)
-        run.words = list(ctx.args)
+        run.name_command(ctx.args)
         if run.flag("help"):
             rest = [*rest, "--help"]
         # A `WordsCommand` parses its own arguments, including the global options.
         if not isinstance(command, WordsCommand):
-            run.native()
-            run.intent = getattr(_module_of(word), "INTENT", Intent.NONE)
-            run.path = (word,)
+            run.mark_options_parsed()
+            run.enter([word], getattr(_module_of(word), "INTENT", Intent.NONE))
             if not isinstance(command, click.Group) and not command.context_settings.get(
                 "allow_extra_args"
             ):
@@ -102,7 +101,7 @@ class RootCommand(click.Group):
                 run.take(global_options)
         sub_context = command.make_context(word, rest, parent=ctx)
         if not isinstance(command, WordsCommand) and not {"--help", "-h"} & {*rest}:
-            run.admit(run)
+            run.admit()
         with sub_context:
             return command.invoke(sub_context)
 

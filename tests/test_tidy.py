@@ -385,6 +385,35 @@ def test_only_its_writer_changes_the_cluster_state():
     assert writers == {"pcsx.daemon.member.state_writer"}
 
 
+def _run_names(tree: ast.Module) -> set[str]:
+    """Return the names of the variables and attributes in *tree* that may hold a `Run`."""
+    names = {"run", "_run", "trial"}
+    for node in ast.walk(tree):
+        match node:
+            case ast.arg(name, ast.Name("Run" | "CommandContext")):
+                names.add(name)
+            case ast.Assign([ast.Name(name)], ast.Call(ast.Name("Run"))):
+                names.add(name)
+    return names
+
+
+def test_only_its_methods_change_a_run():
+    """`run.changed = False`, for example, would hide what an earlier step has changed."""
+    assignments = []
+    for file in FILES:
+        if not name_of(file).startswith(("pcsx.shell", "pcsx.services", "pcsx.web", "pcsx.cli")):
+            continue
+        part_of_run = re.compile(rf"(\w+\.)*({'|'.join(_run_names(tree_of(file)))})\.")
+        assignments += [
+            f"{name_of(file)}:{node.lineno}"
+            for node in ast.walk(tree_of(file))
+            if isinstance(node, ast.Attribute | ast.Subscript)
+            and not isinstance(node.ctx, ast.Load)
+            and part_of_run.match(ast.unparse(node))
+        ]
+    assert assignments == []
+
+
 COMMITTERS = {
     "shell.core.run._commit": "commits a `Review`",
     "shell.change.temporary.commit_step": "reverts and procedures' records must never be refused",
@@ -430,7 +459,7 @@ def test_only_procedures_commit_unreviewed_steps():
 
 def test_no_decision_reads_the_name_of_a_command():
     """Its words may only be counted or printed; what it means is its `Intent`."""
-    assert count_by_module(re.compile(r"(?<!len\()(?<!join\()run\.path\b(?!(, \S+)? = )")) == {}
+    assert count_by_module(re.compile(r"(?<!len\()(?<!join\()run\.path\b")) == {}
     readers = count_by_module(re.compile(r"\.(argv|command_path)\b|run\.(command|words)\b"))
     assert [
         name for name in readers if name.startswith(("pcsx.change", "pcsx.shell.core.review_facts"))

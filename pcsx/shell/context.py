@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Protocol
 
@@ -87,50 +88,56 @@ class Source(Protocol):
 
 
 class CommandContext:
-    """The part of an invocation that reads options and configuration, and prints messages."""
+    """The part of an invocation that reads options and configuration, and prints messages.
 
-    def __init__(self, argv: Iterable[str], *, source: Source | None = None) -> None:
+    Other code may read its attributes, but changes them only through its methods.
+    """
+
+    def __init__(
+        self,
+        argv: Iterable[str],
+        *,
+        source: Source | None = None,
+        is_read_only: bool = False,
+        admit: Admit | None = None,
+    ) -> None:
         """Start the invocation with the arguments *argv* (without the program's name).
 
         If *source* is given, it is used whatever the options say.
         """
         self.begin(argv)
+        self._admit = admit
         self.usage = ""
         self.path: tuple[str, ...] = ()
         """The words that name the command, for messages. Decisions read `intent` instead."""
         self.arguments: list[str] = []
         """The words after those, without the options."""
-        self.is_unchecked = False
-        """The guard could not check a change to a running service, which must be verified."""
-        self.guard_again: Callable[[Cib], None] | None = None
-        """Repeats the guard of an operation, if its first commit finds a newer configuration."""
-        self.findings: list[Finding] = []
-        self.ignores_copies = False
-        """Whether the command manages shadow configurations, and therefore bypasses the active one.
-        """
+
+        self._source: Source | None = source
+        self._cib: Cib | None = None
+        self._bypasses_shadow = False
+        self._remark = ""
+        self.is_read_only = is_read_only
+        """The source is Pacemaker or its report, so nothing may be changed, and no agent run."""
+
         self.accepted: set[str] = set()
         """Codes of errors that do not apply, because this command removes their cause."""
         self.is_import = False
         """The change comes from a backup or another cluster, so its errors are only warnings."""
-        self.admit: Admit = lambda _run: None
-        """A hook called before the command runs; it raises to reject the command."""
-        self.remark = ""
-        """A note stored with the change for undo, such as the resource's previous node."""
+
+        self.findings: list[Finding] = []
+        self.printed: list[str] = []
+        """With `--json`, the results that would otherwise have been printed."""
         self.private: set[str] = set()
         """Names of parameters that agents declare private. Their values are redacted in output."""
         self.described: set[str] = set()
         """The agents whose metadata has already been merged into `private`."""
-        self.is_read_only = False
-        """The source is Pacemaker or its report, so nothing may be changed, and no agent run."""
         self.pacemaker: PacemakerOrigin | None = None
         """Set once the command has read a cluster that Pacemaker manages."""
         self.reword: Callable[[str], str] = str
         """Adapts the commands that the output recommends to the manager of the cluster."""
-        self.printed: list[str] = []
         self._last_progress = ("", "")
         self._line: WaitingLine | None = None
-        self._source: Source | None = source
-        self._cib: Cib | None = None
 
     def begin(self, argv: Iterable[str]) -> None:
         """Reset the arguments to *argv*, with no options parsed yet."""
@@ -142,14 +149,54 @@ class CommandContext:
         self.is_split = False
         """Whether the options have already been separated from the positional arguments."""
 
+    def name_command(self, words: Iterable[str]) -> None:
+        """Record the *words* from the name of the command on, with synonyms replaced."""
+        self.words = list(words)
+
+    def enter(
+        self, path: Iterable[str], intent: Intent, *, usage: str = "", arguments: Iterable[str] = ()
+    ) -> None:
+        """Descend to the group or command *path*, whose *intent* adds to that of its parents."""
+        self.path = tuple(path)
+        self.intent |= intent
+        self.usage = usage
+        self.arguments = list(arguments)
+
+    def admit(self) -> None:
+        """Raise an error if the command that was entered must not run."""
+        if self._admit is not None:
+            self._admit(self)
+
+    def record_as(self, argv: Iterable[str]) -> None:
+        """Have the history show *argv* as the command line of the following changes."""
+        self.argv = list(argv)
+
+    def add_remark(self, remark: str) -> None:
+        """Store a note for undo with the following changes, such as a resource's previous node."""
+        self._remark = remark
+
     # --- options
 
     def take(self, given: Given) -> None:
         """Add *given* to the options."""
         self.given.update(given)
 
-    def native(self) -> None:
-        """Mark the command as parsing its own options, so the shared parser leaves them alone."""
+    def drop_option(self, name: str) -> str | bool | None:
+        """Ignore the option from now on, and return its value if it was given."""
+        return self.given.pop(name, None)
+
+    @contextmanager
+    def extra_options(self, given: Given) -> Iterator[None]:
+        """Add *given* to the options until the end of the block."""
+        saved = dict(self.given)
+        self.take(given)
+        try:
+            yield
+        finally:
+            self.given = saved
+
+    def mark_options_parsed(self) -> None:
+        """Have the shared parser leave the remaining arguments alone."""
         self.is_split = True
 
     def flag(self, name: str) -> bool:
@@ -170,7 +217,7 @@ class CommandContext:
             return None
         from pcsx.shell.sources import shadows
 
-        return shadows.file_in_use(self.option("shadow"), ignores_copies=self.ignores_copies)
+        return shadows.file_in_use(self.option("shadow"), ignores_copies=self._bypasses_shadow)
 
     @property
     def force(self) -> bool:
@@ -227,7 +274,7 @@ class CommandContext:
         """Return the command line as it was typed, without passwords, for the history."""
         from pcsx.cib.changes.history import REMARK
 
-        remark = f"{REMARK}{self.remark}" if self.remark else ""
+        remark = f"{REMARK}{self._remark}" if self._remark else ""
         return command_line(["pcsx", *redacted_words(self.argv, self.private)]) + remark
 
     # --- the configuration
@@ -251,10 +298,15 @@ class CommandContext:
                 )
         return self._source
 
-    def use_source(self, source: Source) -> None:
+    def use_source(self, source: Source, *, is_read_only: bool = False) -> None:
         """Work on *source* from now on, whatever the options say."""
         self._source = source
         self._cib = None
+        self.is_read_only |= is_read_only
+
+    def bypass_shadow(self) -> None:
+        """Ignore the active shadow configuration, as the commands that manage shadows do."""
+        self._bypasses_shadow = True
 
     @property
     def is_live(self) -> bool:
@@ -284,6 +336,16 @@ class CommandContext:
             "That file was selected with CIB_file, CIB_shadow, --shadow or 'pcsx cib use'.",
         )
 
+    # --- the review of changes
+
+    def treat_as_import(self) -> None:
+        """Turn the errors of the following changes into warnings, as a restore needs."""
+        self.is_import = True
+
+    def accept_error(self, code: str) -> None:
+        """Do not report the error *code*, because this command removes its cause."""
+        self.accepted.add(code)
+
     # --- other effects
 
     def acts(self, what: str) -> bool:
@@ -302,6 +364,21 @@ class CommandContext:
         write_bytes(path, data.encode() if isinstance(data, str) else data, mode=mode)
 
     # --- output
+
+    def hide_parameters(self, names: Iterable[str], *, of_agent: str = "") -> None:
+        """Redact the values of the parameters *names*, which are all that *of_agent* declares."""
+        self.private.update(names)
+        if of_agent:
+            self.described.add(of_agent)
+
+    def speak_of_pacemaker(self, origin: PacemakerOrigin, reword: Callable[[str], str]) -> None:
+        """Mark the output as being about Pacemaker; *reword* adapts the recommended commands."""
+        self.pacemaker = origin
+        self.reword = reword
+
+    def adopt_findings(self, other: CommandContext) -> None:
+        """Add the warnings and notes that *other* has printed to the result."""
+        self.findings += other.findings
 
     def print(self, text: str) -> None:
         """Print *text* as a result."""

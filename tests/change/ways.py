@@ -23,6 +23,7 @@ from pcsx.protocol import GetStatus, RingStatus
 from pcsx.shell.core.run import Run
 from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.editing.session import Session
+from pcsx.shell.invocation import runner
 from pcsx.shell.sources import shadows
 from tests.pe import small
 from tests.shell.support import EMPTY
@@ -150,13 +151,13 @@ class Trial:
         self.precheck = SimpleNamespace(
             faults=faults, fatal=(), unanswered={}, warnings=[], unchecked=frozenset()
         )
-        finish = Run.finish
+        finish = runner.finish
 
         def record(run: Run, error) -> int:
             self.findings += [*run.findings, *(error.findings if type(error) is Refused else ())]
             return finish(run, error)
 
-        patch.setattr(Run, "finish", record)
+        patch.setattr(runner, "finish", record)
         patch.setattr("pcsx.shell.agents.precheck.check_starts", lambda *_: self.precheck)
 
     def verdict(self, way: str) -> str:

@@ -121,9 +121,7 @@ class Agents:
         key = str(name)
         if key not in self._descriptions:
             self._descriptions[key] = description = self._load_metadata(name)
-            if description is not None:
-                self._run.private.update(description.secrets)
-            self._run.described.add(key)
+            self._run.hide_parameters(description.secrets if description else (), of_agent=key)
         return self._descriptions[key]
 
     def _load_metadata(self, name: AgentName) -> AgentDescription | None:

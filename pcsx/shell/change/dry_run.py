@@ -60,7 +60,7 @@ def preview_request(run: Run, error: PcsxError) -> bool:
     request = error.request
     _validate_request(run, request)
     if is_done(run, request):
-        run.changed = bool(run.changed)
+        run.mark_no_change()
         run.print("Nothing would change.")
     else:
         run.acts(ACTIONS[type(request)].format_map(_fields(request)))
@@ -71,7 +71,7 @@ def is_repeated(run: Run, request: ask.Request) -> bool:
     """Return whether `--idempotent` is set and *request* is already in effect; if so, say so."""
     if not (run.flag("idempotent") and is_done(run, request)):
         return False
-    run.changed = False
+    run.mark_no_change()
     run.note("Nothing to do, because this change has already been applied")
     return True
 

@@ -55,7 +55,7 @@ def resolve_idempotent(
     *rerun* runs the same command with another `Run`, without output.
     """
     if isinstance(error, Failed) and error.cause == FailureCause.NOTHING_TO_CHANGE:
-        run.changed = bool(run.changed)
+        run.mark_no_change()
         return None
     if not isinstance(error, Refused):
         return error
@@ -80,7 +80,7 @@ def _is_not_found(code: str) -> bool:
 
 def _report_unchanged(run: Run, findings: list[Finding]) -> None:
     run.require_newest()
-    run.changed = bool(run.changed)
+    run.mark_no_change()
     for finding in findings:
         run.note(f"Nothing to do: {finding.text}", code=finding.code, subject=finding.subject)
 
@@ -96,7 +96,7 @@ def _delete_existing(
         if not (remaining := [word for word in remaining if word not in absent]):
             break
         trial, trial_source = _make_trial_run(run, run.cib())
-        trial.argv = [word for word in trial.argv if word not in absent]
+        trial.begin([word for word in trial.argv if word not in absent])
         try:
             rerun(trial)
         except Refused as error:
@@ -104,6 +104,7 @@ def _delete_existing(
                 raise
             errors = [*errors, *error.findings]
         else:
+            run.wanted.expectations.extend(trial.wanted.expectations)
             run.change(lambda _: trial_source.cib())  # noqa: B023
     _report_unchanged(run, errors)
     return None
@@ -118,7 +119,6 @@ def _make_trial_run(run: Run, cib: Cib) -> tuple[Run, IdempotentSource]:
     trial_source = IdempotentSource(run.source, cib)
     words = [word for word in run.argv if not word.startswith(("--dry", "--wai"))]
     trial = Run(words, source=trial_source)
-    trial.wanted.expectations = run.wanted.expectations  # the real run failed before adding them
     return trial, trial_source
 
 
@@ -132,6 +132,7 @@ def _compare_existing(
     without_objects = unwrapped(without(present, [id for id in ids if id not in cloned]), cloned)
     trial, trial_source = _make_trial_run(run, without_objects)
     rerun(trial)
+    run.wanted.expectations.extend(trial.wanted.expectations)  # the real run failed before that
     requested = trial_source.cib()
     new_ids = added(without_objects, requested)
     changed = present

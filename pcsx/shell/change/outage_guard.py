@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pcsx.cib.document import Cib
 from pcsx.errors import PcsxError
-from pcsx.shell.context import CommandContext
+from pcsx.shell.core.run import Run
 
 if TYPE_CHECKING:
     from pcsx.change.impact.planner import PlannedOperation
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def guard_operation(
-    run: CommandContext,
+    run: Run,
     operation: PlannedOperation,
     *,
     target: str = "",
@@ -40,7 +40,7 @@ def guard_operation(
         review = Review(pending_change(run, present, planned.new))
         review.add_impact(check_operation(review.change, planned, rules))
         run.judge(finding for finding in review.findings if finding not in run.findings)
-        run.is_unchecked = bool(review.unchecked)
+        run.record_guard(is_unchecked=bool(review.unchecked))
 
     def guard_again(present: Cib) -> None:
         if present.version.epoch != base.version.epoch:
@@ -50,11 +50,11 @@ def guard_operation(
 
     guard(base, operation)
     if not (operation.stopping or operation.fenced):  # a node leaves without a commit
-        run.guard_again = guard_again
+        run.guard_next_commit(guard_again)
 
 
 def guard_departure(
-    run: CommandContext,
+    run: Run,
     nodes: Collection[str],
     *,
     is_fenced: bool = False,

@@ -24,7 +24,7 @@ def retime_repeated(run: Run, edit: Callable[[Cib], Cib]) -> None:
         return
     for name in list(_repeated_changes(run, edit)):
         if not run.confirm_s:
-            run.changed = True
+            run.mark_changed()
             if run.acts(f"cancel the timer of change {name}"):
                 run.source.call(Confirm(name))
                 run.note(f"The timer of change {name} has been cancelled.")

@@ -48,7 +48,7 @@ def temporary_change(run: Run, edit: Callable[[Cib], Cib], limit_s: float) -> It
     """
     from pcsx.shell.change.waiting import wait_only_for_affected
 
-    if run.given.pop("confirmed", None):  # undoing the revert would make the change permanent
+    if run.drop_option("confirmed"):  # undoing the revert would make the change permanent
         run.warn("--confirmed has no effect, because this command reverts its own changes.")
     settings: list[WrittenSetting] = []
 
@@ -103,7 +103,8 @@ def commit_step(
         if (new := edit(base)) == base:
             return ""
         version = run.source.commit(base, new, run.command, force=force, confirm_s=undo_s)
-        run.changed = run.has_acted = True
+        run.mark_changed()
+        run.mark_acted()
         return f"{version.admin_epoch}.{version.epoch}"
 
     run.reread()

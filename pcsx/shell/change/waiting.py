@@ -46,9 +46,9 @@ def _require_wanted(run: Run, spent_s: float) -> None:
     if run.flag("dry-run") or not run.is_live or run.wanted.is_verified:
         return
     run.require_newest()
-    run.has_acted |= run.changed
-    wanted = run.wanted
-    run.wanted = WantedState()
+    if run.changed:
+        run.mark_acted()
+    wanted = run.pop_wanted()
     if Intent.ANNOTATES not in run.intent:
         wanted.name_arguments(run.words[len(run.path) :])
     wanted.only_warns = is_called("pcs", "crm")

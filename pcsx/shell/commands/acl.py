@@ -216,7 +216,7 @@ def add_permission(run: Run, words: list[str]) -> None:
     if run.flag("idempotent"):
         requested = acls.missing_permissions(run.cib(), words[0], requested)
         if not requested:
-            run.changed = False
+            run.mark_no_change()
             return
     run.change(lambda base: acls.add_permissions(base, words[0], requested))
 
@@ -270,7 +270,7 @@ def can(run: Run, words: list[str]) -> None:
         }
     )
     if not all(set(modes) <= set(mode) for _, mode in access_by_path):
-        run.exit_status = 2
+        run.set_exit_status(2)
 
 
 def _groups_of(user: str) -> tuple[str, ...]:

@@ -165,7 +165,7 @@ def test(run: Run, words: list[str]) -> None:
             if text := str(delivery[name]).strip():
                 run.print("\n".join(f"  {line}" for line in text.splitlines()))
         if not delivery["ok"]:
-            run.exit_status = 1
+            run.set_exit_status(1)
 
 
 recipient = CommandGroup(

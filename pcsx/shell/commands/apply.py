@@ -38,7 +38,7 @@ def apply(run: Run, words: list[str]) -> None:
     session = Session(run)
     before = owners.owners_in(session.workspace)
     defined = _defined_names(run, text)
-    run.wanted.names |= defined
+    run.wanted.names.update(defined)
     formats.load(session, text, way="update", format=formats.format_of(text, run.option("format")))
     new, kept = with_meta_kept(
         session.base, session.document(), lambda name, _: name in OPERATOR_META
@@ -55,7 +55,7 @@ def apply(run: Run, words: list[str]) -> None:
     if not run.flag("dry-run") and session.changed and not _confirm(run, session):
         raise Failed("nothing was changed", "Use --yes to apply the changes without confirmation.")
     session.commit(shown=run.findings)
-    run.changed = bool(run.changed)
+    run.mark_no_change()
 
 
 def _prune(run: Run, workspace: Workspace, names: list[str]) -> None:

@@ -75,7 +75,7 @@ def _read_conf(run: Run) -> BoothConf:
 
 
 def _write(run: Run, path: Path, data: bytes, *, mode: int) -> None:
-    run.changed = True
+    run.mark_changed()
     if not run.acts(f"write {path}"):
         return
     try:
@@ -162,7 +162,7 @@ def destroy(run: Run, words: list[str]) -> None:
     if _is_in_cluster(run, conf):
         raise Failed("booth is still configured in the cluster", "pcsx booth delete")
     existing = [path for path in (conf, key) if path.exists()]
-    run.changed = bool(existing)
+    run.mark_changed_if(bool(existing))
     if run.flag("dry-run"):
         return
 
@@ -257,7 +257,7 @@ def create(run: Run, words: list[str]) -> None:
     ):
         in_memory.take({"group": f"booth-{name}-group"})
         create_resource(in_memory, [id, agent, pair])
-    run.findings += in_memory.findings
+    run.adopt_findings(in_memory)
     edited = in_memory.cib()
     run.change(lambda _: edited)
 

@@ -30,7 +30,7 @@ command = CommandGroup(
 
 def _shadow_name(run: Run, words: list[str]) -> str:
     """Return the name of the shadow configuration in *words*, or of the one in use."""
-    run.ignores_copies = True
+    run.bypass_shadow()
     name = words[0] if words else run.option("shadow") or shadows.in_use()
     if len(words) > 1 or not name:
         raise args.misused(run.usage)
@@ -47,7 +47,7 @@ def new(run: Run, words: list[str]) -> None:
     """
     name = _shadow_name(run, words)
     _refuse_existing(run, name)
-    run.changed = True
+    run.mark_changed()
     if run.acts(f"create the shadow configuration {name}"):
         shadows.write(name, run.cib())
         text = (
@@ -74,7 +74,7 @@ def use(run: Run, words: list[str]) -> None:
     Example:
         pcsx cib use plan
     """
-    run.ignores_copies = True
+    run.bypass_shadow()
     if words[0] != shadows.LIVE:
         shadows.existing(words[0])
     if not run.acts(f"switch this terminal to the configuration {words[0]}"):
@@ -95,7 +95,7 @@ def list_(run: Run, words: list[str]) -> None:
     Example:
         pcsx cib list
     """
-    run.ignores_copies = True
+    run.bypass_shadow()
     current = run.option("shadow") or shadows.in_use()
     rows = []
     for name in shadows.names():
@@ -171,7 +171,7 @@ def delete(run: Run, words: list[str]) -> None:
     Example:
         pcsx cib delete plan
     """
-    run.ignores_copies = True
+    run.bypass_shadow()
     for name in words:
         shadows.existing(name)
     if run.acts(f"delete the shadow configurations {', '.join(words)}"):
@@ -191,7 +191,7 @@ def import_(run: Run, words: list[str]) -> None:
     """
     from pcsx.shell.sources.file import FileSource
 
-    run.ignores_copies = True
+    run.bypass_shadow()
     name = words[1] if len(words) == 2 else Path(words[0]).stem
     _refuse_existing(run, name)
     imported = FileSource(words[0]).cib()

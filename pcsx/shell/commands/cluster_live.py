@@ -69,16 +69,17 @@ def start(run: Run, words: list[str]) -> None:
     client = connect(run)
     names = _all_nodes(client) if run.flag("all") else list(dict.fromkeys(words))
     if not names:
-        run.changed = not client.call(NodeStart(force=run.force)).get("already")
-        run.print("Starting Cluster..." if run.changed else "This node has already joined.")
+        has_joined = client.call(NodeStart(force=run.force)).get("already")
+        run.mark_changed_if(not has_joined)
+        run.print("This node has already joined." if has_joined else "Starting Cluster...")
         if run.wait_s is not None:
             wait_online(run, run.wait_s)
         return
     if not run.flag("dry-run"):
         run.print("Starting Cluster...")
     answer = client.call(NodeStart(tuple(names), run.force), timeout_s=NODE_TIMEOUT_S)["nodes"]
-    run.changed = any(
-        not result.get("already") for result in answer.values() if "error" not in result
+    run.mark_changed_if(
+        any(not result.get("already") for result in answer.values() if "error" not in result)
     )
     failed = {name: result for name, result in answer.items() if "error" in result}
     if failed:
@@ -113,7 +114,7 @@ def _check_and_stop(run: Run, words: list[str]) -> None:
     if not is_stopped:
         review_stop(run, client, names)
     names.sort(key=lambda name: name == me)
-    run.changed = False
+    run.mark_no_change()
     if run.flag("dry-run"):
         require_nodes(run, names)
         running = running_nodes(run)
@@ -138,7 +139,7 @@ def _stop_nodes(run: Run, names: list[str], me: str, limit_s: float, *, shows_na
         with _collect_failure(failures):
             answer = client.call(NodeStop("" if name == me else name), timeout_s=limit_s)
             if not answer.get("already"):
-                run.changed = True
+                run.mark_changed()
                 stopping += [name] if name != me else []
     for name in stopping:
         with _collect_failure(failures):
@@ -184,7 +185,7 @@ def destroy(run: Run, words: list[str]) -> None:
     client = connect(run)
     name = str(client.call(NodeInfo())["cluster"])
     if not name:
-        run.changed = False
+        run.mark_no_change()
         run.print("This node is not in a cluster.")
         return
     if words and words != [name]:
@@ -210,7 +211,7 @@ def destroy(run: Run, words: list[str]) -> None:
     if _local_node(client)[1]:
         _warn_of_failed_stops(run, client)
     _destroy_node(run, client, Destroy(name))
-    run.changed = True
+    run.mark_changed()
     run.print(f"This node has permanently left the cluster {name}.")
 
 
@@ -243,7 +244,7 @@ def _destroy_node(run: Run, client: Client, request: Destroy) -> None:
             "the same node: pcsx cluster destroy"
         )
         raise Failed(str(error), error.hint or hint) from None
-    run.has_acted = True
+    run.mark_acted()
 
 
 def _warn_of_failed_stops(run: Run, client: Client) -> None:

@@ -63,7 +63,7 @@ def install(run: Run, words: list[str]) -> None:
         )
     if not words and os.geteuid() == 0 and (reason := trust.find_exposure([Path(program[0])])):
         run.warn(f"{reason}, so another user could replace the commands that root runs")
-    run.changed = False
+    run.mark_no_change()
     for directory in _directories(words):
         with _report_write_errors(directory):
             if not _is_sbin(directory):
@@ -91,7 +91,7 @@ def remove(run: Run, words: list[str]) -> None:
         pcsx compat remove
     """
     program = installing.program()[0]
-    run.changed = False
+    run.mark_no_change()
     for directory in _directories(words):
         with _report_write_errors(directory):
             if _is_sbin(directory):
@@ -152,7 +152,7 @@ def _restore_sbin(run: Run, program: str) -> None:
 
 def _should_change(run: Run, what: str) -> bool:
     """Mark the command as having changed something; return False in a dry run."""
-    run.changed = True
+    run.mark_changed()
     return run.acts(what)
 
 

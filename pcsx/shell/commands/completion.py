@@ -47,7 +47,7 @@ class _Completion(Command):
         """Pass the words after `reply` through unparsed, since they are another command line."""
         if args[:1] == ["reply"]:
             run: Run = ctx.obj
-            run.is_split = True
+            run.mark_options_parsed()
             ctx.args = list(args)
             return ctx.args
         return super().parse_args(ctx, args)

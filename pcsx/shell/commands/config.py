@@ -121,7 +121,7 @@ def save(run: Run, words: list[str]) -> None:
     Example:
         pcsx config save web.crm
     """
-    from pcsx.shell.editing.formats import write
+    from pcsx.shell.editing.formats import write, write_output
     from pcsx.shell.editing.session import Session
     from pcsx.shell.history.lasting import without_temporary_changes
 
@@ -183,7 +183,7 @@ def load(run: Run, words: list[str]) -> None:
     session = Session(run)
     formats.load(session, text, way=way, format=formats.format_of(text, run.option("format")))
     session.commit()
-    run.changed = bool(run.changed)
+    run.mark_no_change()
 
 
 @command.verb("diff", usage="[A [B]]", intent=Intent.READS)
@@ -303,7 +303,7 @@ def _restore(run: Run, past: Cib) -> None:
     """Replace the configuration with *past*, whose errors count only as warnings."""
     from pcsx.cib.sections import with_configuration
 
-    run.is_import = True
+    run.treat_as_import()
     run.change(lambda base: with_configuration(base, past), origin=Origin.XML)
 
 

@@ -44,7 +44,7 @@ def keep(run: Run, words: list[str]) -> None:
         run.give({"kept": []})
         run.is_settled(str(error))
         return
-    run.changed = True
+    run.mark_changed()
     run.give(response)
     for name in response["kept"]:
         run.print(f"Change {name} has been confirmed and will be kept.")

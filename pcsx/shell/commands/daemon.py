@@ -30,4 +30,4 @@ def command(run: Run, arguments: tuple[str, ...]) -> None:
         pcsx daemon --config /etc/pcsx/pcsx.toml
     """
     if run.acts("run the daemon"):
-        run.exit_status = int(import_module("pcsx.daemon.main").main(list(arguments)))
+        run.set_exit_status(int(import_module("pcsx.daemon.main").main(list(arguments))))

@@ -60,7 +60,7 @@ def compare(run: Run, words: list[str]) -> None:
     if difference.lines:
         run.print("\n".join(difference.lines))
     if difference.lines and run.flag("exit-code"):
-        run.exit_status = 2
+        run.set_exit_status(2)
 
 
 command = top_level_command(

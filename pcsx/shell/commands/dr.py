@@ -93,7 +93,7 @@ def set_recovery_site(run: Run, words: list[str]) -> None:
         raise Failed(
             "Disaster-recovery is already configured", "To remove it, run: pcsx dr destroy"
         )
-    run.changed = True
+    run.mark_changed()
     value = {"schema": SCHEMA, "local": "primary", "remote": "recovery", "nodes": words}
     if not run.flag("dry-run"):
         try:
@@ -151,7 +151,7 @@ def destroy(run: Run, words: list[str]) -> None:
         pcsx dr destroy
     """
     path = _path(run)
-    run.changed = path.exists()
+    run.mark_changed_if(path.exists())
     if run.changed and not run.flag("dry-run"):
         try:
             path.unlink()

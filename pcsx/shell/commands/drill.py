@@ -57,7 +57,7 @@ def drill(run: Run, words: list[str]) -> None:
     if run.flag("dry-run"):
         work.require_failover_ready()
         _show_plan(run, _plan(session, words), result)
-        run.changed = True
+        run.mark_changed()
         return
     try:
         with interruptible(), work.exclusive():

@@ -71,7 +71,7 @@ def send(run: Run, words: list[str]) -> None:
         while (line := group.next(run.request_timeout_s)) is not None:
             if "message" in line and payload_of(line) == text:
                 break
-    run.changed = True
+    run.mark_changed()
     run.print(f"Sent to {words[0]}.")
 
 

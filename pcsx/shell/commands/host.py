@@ -45,7 +45,7 @@ def auth(run: Run, words: list[str]) -> None:
             f"{', '.join(unknown)}",
             JOIN_HINT,
         )
-    run.changed = False
+    run.mark_no_change()
     run.give(dict.fromkeys(names, "trusted"))
     for name in names:
         run.print(f"{name}: Already authorized by the cluster's keys")

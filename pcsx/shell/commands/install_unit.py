@@ -107,7 +107,7 @@ def command(run: Run, remove: bool, root: str, restart: bool, now: bool, force: 
         raise Failed(f"{error.filename or 'cannot write a file'}: {error.strerror}") from error
     if is_this_machine:
         _systemctl("daemon-reload")
-    run.changed = bool(paths or run.changed)
+    run.mark_changed_if(bool(paths))
     run.give({"removed" if remove else "installed": [str(path) for path in paths]})
     for path in paths:
         if path.suffix not in (".5", ".7", ".8"):
@@ -122,7 +122,7 @@ def command(run: Run, remove: bool, root: str, restart: bool, now: bool, force: 
     if now:
         if _systemctl("--quiet", "enable", "--now", "pcsx.service"):
             raise Failed("systemd did not start the daemon", "To see why, run: journalctl -u pcsx")
-        run.changed |= not is_running
+        run.mark_changed_if(not is_running)
         run.print("The daemon is running, and starts at every boot.")
         if not is_running:
             run.print(_NEXT_STEPS)

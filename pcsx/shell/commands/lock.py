@@ -105,7 +105,7 @@ def release(run: Run, words: list[str]) -> None:
         raise Failed(
             f"cannot kill process {holder['pid']}, which holds the lock: {error.strerror}"
         ) from error
-    run.changed = True
+    run.mark_changed()
 
 
 @command.verb("run", usage="NAME -- COMMAND...")
@@ -133,4 +133,4 @@ def hold(run: Run, words: list[str]) -> None:
         status = run_locked(words[1:], environment, lock.lost)
     if status is None:
         print(f"The lock {words[0]} was lost, so {words[1]} was killed.", file=sys.stderr)
-    run.exit_status = LOST if status is None else status
+    run.set_exit_status(LOST if status is None else status)

@@ -153,7 +153,7 @@ def _make_state_command(name: str, *, on: bool) -> Callable[[Run, list[str]], No
         run.change(lambda base: nodes.set_on_all(base, names, {name: value}))
         clear_overrides(run, names, name, on=on)
         if on and name == "standby":
-            run.wanted.empty_nodes += names
+            run.wanted.empty_nodes.extend(names)
             if run.is_live:
                 migrations.retry_migrations(run, migrations.stuck_guests(run.cib(), hosts=names))
 
@@ -220,7 +220,7 @@ def drain(run: Run, words: list[str]) -> None:
 
     run.live_only("it waits for the cluster", previews=True)
     names = list(dict.fromkeys(words))
-    run.changed = False
+    run.mark_no_change()
 
     def set_standby(base: Cib) -> Cib:
         return nodes.set_on_all(base, names, {"standby": "on"})

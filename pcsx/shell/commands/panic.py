@@ -40,4 +40,4 @@ def command(run: Run, path: str | None, config: str | None, force: bool) -> None
     run.give({"told": sent, "addresses": total})
     run.print(f"Sent the message to {sent} of {total} addresses.")
     if not sent:
-        run.exit_status = 1
+        run.set_exit_status(1)

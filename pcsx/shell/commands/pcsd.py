@@ -68,4 +68,4 @@ def status(run: Run, words: list[str]) -> None:
     for name, state in shown.items():
         run.print(f"  {name}: {state}")
     if set(shown.values()) != {"Online"}:
-        run.exit_status = NOT_ALL_ONLINE
+        run.set_exit_status(NOT_ALL_ONLINE)

@@ -34,7 +34,7 @@ def client_destroy(run: Run, words: list[str]) -> None:
     Example:
         pcsx qdevice net-client destroy
     """
-    run.changed = False
+    run.mark_no_change()
 
 
 _SERVICE: Final = "pcsx-witness.service"

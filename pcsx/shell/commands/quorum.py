@@ -177,7 +177,7 @@ def update(run: Run, words: list[str]) -> None:
     guard_voters(run, options=pairs)
     answer = run.source.call(QuorumUpdate(pairs))
     run.give(answer)
-    run.changed = bool(answer["changed"])
+    run.mark_changed_if(bool(answer["changed"]))
     names = ", ".join(name for name, _ in pairs)
     run.print(f"Changed: {names}" if answer["changed"] else "Nothing to change")
 
@@ -203,7 +203,7 @@ def expected_votes(run: Run, words: list[str]) -> None:
         guard_voters(run, removed=[node["name"] for node in nodes if not node["present"]])
     answer = run.source.call(QuorumExpect(int(words[0])))
     run.give(answer)
-    run.changed = bool(answer["changed"])
+    run.mark_changed_if(bool(answer["changed"]))
     run.print(f"Expected votes: {words[0]}")
 
 
@@ -251,7 +251,7 @@ def unblock(run: Run, words: list[str]) -> None:
         )
     answer = run.source.call(QuorumUnblock())
     run.give(answer)
-    run.changed = bool(answer["unblocked"])
+    run.mark_changed_if(bool(answer["unblocked"]))
     run.print("Unblocked" if answer["unblocked"] else "This node is not waiting for other nodes")
 
 
@@ -281,7 +281,7 @@ def witness_add(run: Run, words: list[str]) -> None:
     run.live_only("it changes the quorum of the running cluster")
     answer = run.source.call(WitnessAdd(words[0]))
     run.give(answer)
-    run.changed = bool(answer["changed"])
+    run.mark_changed_if(bool(answer["changed"]))
     run.print(f"The witness at {answer['witness']} now has a vote in this cluster.")
 
 
@@ -303,7 +303,7 @@ def witness_remove(run: Run, words: list[str]) -> None:
     guard_voters(run, removes_witness=True)
     answer = run.source.call(WitnessSet())
     run.give(answer)
-    run.changed = bool(answer["changed"])
+    run.mark_changed_if(bool(answer["changed"]))
     run.print("This cluster has no witness.")
 
 

@@ -16,7 +16,7 @@ from pcsx.change.intent import Intent
 from pcsx.cib.changes.equivalence import completed, is_like, replaced
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
-from pcsx.errors import Failed, Finding, Severity
+from pcsx.errors import Failed, Finding, Refused, Severity
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -225,11 +225,12 @@ def run_recipe(run: Run, words: list[str]) -> None:
         findings += map(
             _refuse_unchecked, check_start_readiness(session.document(), names, reported)
         )
-    # the same recipe may have just started the service from another node
-    if findings and run.flag("idempotent"):
-        run.was_overtaken = run.source.cib().version.epoch != session.base.version.epoch
-    run.judge(findings)
-    run.was_overtaken = False
+    try:
+        run.judge(findings)
+    except Refused:
+        # The same recipe may have just started the service from another node.
+        run.check_if_overtaken(session.base)
+        raise
     is_awaited = is_live_service and run.wait_s is not None and not run.flag("dry-run")
     is_adoption = servers is not None and bool(servers.primary)
     if servers and is_adoption and not run.flag("dry-run"):
@@ -238,9 +239,10 @@ def run_recipe(run: Run, words: list[str]) -> None:
         DatabaseAdoption(run, servers, values).commit(session)
     else:
         session.commit(waits=not is_awaited)
-    run.changed = bool(run.changed)
+    run.mark_no_change()
     if is_awaited:
-        run.has_acted |= run.changed
+        if run.changed:
+            run.mark_acted()
         ComingUp(run, names).wait()
     if (
         recipe.advice is not None

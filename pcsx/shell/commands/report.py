@@ -76,7 +76,7 @@ def write(run: Run, words: list[str]) -> None:
     written = run.acts(f"write {path}")
     if written:
         (_write_directory if is_directory else _write_archive)(path, parts)
-    run.changed = True
+    run.mark_changed()
     run.give({"file": path, "parts": sorted(parts), "missing": missing})
     for text in missing:
         run.warn(f"omitted from the report: {text}", code="left-out")

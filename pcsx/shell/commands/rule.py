@@ -111,7 +111,7 @@ def check(run: Run, words: list[str]) -> None:
         run.print(f"{lead}{'true' if is_true else 'false'}")
     run.give(results)
     if not any(result["holds"] for result in results):
-        run.exit_status = 2
+        run.set_exit_status(2)
 
 
 @command.verb(

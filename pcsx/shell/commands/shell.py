@@ -39,7 +39,7 @@ def shell(run: Run, words: list[str]) -> None:
     tree = Tree(root)
     if words or not sys.stdin.isatty() or not sys.stdout.isatty():
         script = read_file(words[0] if words else "-")
-        run.exit_status = run_script(tree, options, script, level=run.option("level"))
+        run.set_exit_status(run_script(tree, options, script, level=run.option("level")))
         return
     if run.option("level"):
         raise Usage(
@@ -48,7 +48,7 @@ def shell(run: Run, words: list[str]) -> None:
         )
     from pcsx.shell.prompt.app import Prompt
 
-    run.exit_status = Prompt(tree, options).loop(configures=run.words[:1] == ["configure"])
+    run.set_exit_status(Prompt(tree, options).loop(configures=run.words[:1] == ["configure"]))
 
 
 def _options(run: Run) -> list[str]:

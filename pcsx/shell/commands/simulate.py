@@ -159,7 +159,7 @@ def command(**options: Any) -> None:
     run = context.obj
     invocation = run if isinstance(run, Run) else Run([])
     if options["as_json"]:
-        invocation.given["json"] = True
+        invocation.take({"json": True})
     if options["in_place"] and (
         invocation.is_read_only or is_directory_or_packed(options["xml_file"] or "")
     ):

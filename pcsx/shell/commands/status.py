@@ -146,7 +146,7 @@ def _watch(run: Run) -> None:
 
 
 def _report_unknown(run: Run, reason: str, hint: str) -> None:
-    run.exit_status = UNKNOWN
+    run.set_exit_status(UNKNOWN)
     if not run.flag("quiet"):
         run.print(f"UNKNOWN: {reason}" + (f". {hint}" if hint else ""))
 
@@ -160,12 +160,12 @@ def _report_check(run: Run, value: Status) -> None:
 
         _report_unknown(run, NO_STATUS, NO_STATUS_HINT)
         return
-    run.exit_status = severity_of(value)
+    run.set_exit_status(severity_of(value))
     texts = [problem["text"] for problem in value["problems"]]
     # A resource that is waiting for its start is no problem yet, but clients are without it.
     if not run.exit_status and (names := stopped_resources(value)):
         texts = [f"Not running yet: {', '.join(names)}."]
-        run.exit_status = 1
+        run.set_exit_status(1)
     if run.flag("quiet"):
         return
     level = ("OK", "WARNING", "CRITICAL")[run.exit_status]
@@ -408,4 +408,4 @@ def query(run: Run, words: list[str]) -> None:
     run.give(result.value)
     if not run.flag("quiet"):
         run.print(result.text)
-    run.exit_status = result.exit_status
+    run.set_exit_status(result.exit_status)

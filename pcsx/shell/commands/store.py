@@ -80,7 +80,7 @@ def put(run: Run, words: list[str]) -> None:
     run.live_only("it queries the cluster")
     kind = words[1] if len(words) == 3 else "str"
     run.source.call(StoreSet(words[0], words[-1], kind))
-    run.changed = True
+    run.mark_changed()
 
 
 @command.verb("delete", usage="KEY", intent=Intent.DELETES)
@@ -95,7 +95,7 @@ def delete(run: Run, words: list[str]) -> None:
 
     run.live_only("it queries the cluster")
     run.source.call(StoreSet(words[0], "", ""))
-    run.changed = True
+    run.mark_changed()
 
 
 @command.verb(

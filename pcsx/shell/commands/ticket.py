@@ -50,7 +50,7 @@ def _change(run: Run, words: list[str], word: str) -> bool:
 
     request = TicketSet(change.ticket, change.put, change.dropped, change.forgotten)
     reply = run.source.call(request)
-    run.changed = bool(reply["changed"])
+    run.mark_changed_if(bool(reply["changed"]))
     if reply.get("uncommitted"):
         # Success would tell a script that it can grant the ticket at another site.
         raise NoQuorum(
@@ -61,7 +61,7 @@ def _change(run: Run, words: list[str], word: str) -> bool:
         run.wanted.names.update(tickets.dependents_of(run.cib()).get(change.ticket, ()))
     elif word == "standby" or run.wait_s is not None:
         _require_stopped(run, change.ticket, is_standby=word == "standby")
-    return run.changed
+    return bool(reply["changed"])
 
 
 def _stuck_findings(cib: Cib, ticket: str) -> list[Finding]:

@@ -191,7 +191,7 @@ def replay(run: Run, words: list[str]) -> None:
     run.print(f"Transition {past.number}: the results differ:")
     for line in list(difflib.unified_diff(before, after, "then", "now", "", "", 1, ""))[:40]:
         run.print(line)
-    run.exit_status = 1
+    run.set_exit_status(1)
 
 
 def _load_transition(run: Run, words: list[str], more: list[str] | None = None) -> StoredTransition:

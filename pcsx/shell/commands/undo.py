@@ -26,7 +26,7 @@ def undo_or_redo(run: Run, words: list[str], *, back: bool) -> None:
     else:
         record = history.to_undo() if back else history.to_redo()
     # the history must record which change this was
-    run.argv = ["undo" if back else "redo", record.name]
+    run.record_as(["undo" if back else "redo", record.name])
     command = redacted_command(record.change.command)
     run.give(to_json(record, option_names(run)))
     effect = history.effect(run.cib(), record)
@@ -85,7 +85,7 @@ def _undo_or_redo_transient(
         run.take({"promoted": moved.is_promoted})
         move(run, [moved.resource, node])
         return
-    run.changed = False
+    run.mark_no_change()
     text = (
         f"Nothing to {'undo' if back else 'repeat'}: '{command}' did not make any lasting changes "
         "to the configuration."

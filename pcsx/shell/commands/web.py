@@ -88,9 +88,9 @@ def _masked_cib() -> Cib:
 
 def _preview_command(root: click.Group, words: list[str]) -> tuple[dict[str, Any], Cib | None]:
     """Run the command *words*; return its JSON output and the configuration that results."""
-    from pcsx.shell.invocation.runner import run_guarded
+    from pcsx.shell.invocation.runner import begin_verification, run_guarded
 
-    run = Run(["--json", *words])
+    run = Run(["--json", *words], begin_verification=begin_verification)
     printed = io.StringIO()
     with contextlib.redirect_stdout(printed), contextlib.redirect_stderr(io.StringIO()):
         run_guarded(

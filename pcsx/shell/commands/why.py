@@ -90,7 +90,7 @@ def command(
     """
     run: Run = click.get_current_context().obj
     if as_json:
-        run.given["json"] = True
+        run.take({"json": True})
     if not any(word is not None for word in (resource, fenced, moved, failed)):
         _show_problems(run, "")
         return

@@ -37,4 +37,4 @@ def command(run: Run, arguments: tuple[str, ...]) -> None:
         pcsx quorum witness add TOKEN
     """
     main = import_module("pcsx.daemon.main").witness_main
-    run.exit_status = int(main(list(arguments), run.acts))
+    run.set_exit_status(int(main(list(arguments), run.acts)))

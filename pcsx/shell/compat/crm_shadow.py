@@ -70,7 +70,7 @@ def _run_on_active_shadow(call: ToolCall, command: str) -> ToolResult:
     text = shadow.to_bytes().decode()
     if command == "diff":
         live = Run(())
-        live.ignores_copies = True
+        live.bypass_shadow()
         patchset = difference(plain_tree(live.cib()), plain_tree(shadow))
         tag = "xml-patchset"
         text = "" if patchset is None else text_of(patchset)

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from pcsx.change.intent import Origin
 from pcsx.errors import Conflict, Failed, Finding, PcsxError, Refused
-from pcsx.shell.context import WAIT_S, CommandContext, Source
+from pcsx.shell.context import WAIT_S, Admit, CommandContext, Source
 from pcsx.shell.core.wanted import WantedState
 
 if TYPE_CHECKING:
@@ -34,8 +34,8 @@ _BACKOFF_S: Final = 0.1
 class Verifier(Protocol):
     """Undoes changes unless their services turn out to be healthy (`procedures/rollback.py`)."""
 
-    final_check: Callable[[], None]
-    """The command's own check, for a result that a failing health check can still undo."""
+    def check_finally(self, check: Callable[[], None]) -> None:
+        """Add the command's own *check*, of a result that a failing health check can still undo."""
 
     def prepare_commit(self, base: Cib, new: Cib) -> float:
         """Return after how many seconds the cluster must automatically undo the next change."""
@@ -53,25 +53,38 @@ class Verifier(Protocol):
 class Run(CommandContext):
     """One invocation of the program."""
 
-    def __init__(self, argv: Iterable[str], *, source: Source | None = None) -> None:
-        """Start the invocation as `CommandContext` does; nothing is changed yet."""
-        super().__init__(argv, source=source)
+    def __init__(
+        self,
+        argv: Iterable[str],
+        *,
+        source: Source | None = None,
+        is_read_only: bool = False,
+        admit: Admit | None = None,
+        begin_verification: Callable[[Run], Verifier | None] = lambda _run: None,
+    ) -> None:
+        """Start the invocation as `CommandContext` does; nothing is changed yet.
+
+        *begin_verification* is called before the first commit that must be verified.
+        """
+        super().__init__(argv, source=source, is_read_only=is_read_only, admit=admit)
         self.changed: bool | None = None
         """Whether the command changed anything; None for a command that only reads."""
-        self.exit_status = 0
-        self.data: Any = None
-        self.before: Cib | None = None
-        self.wanted = WantedState()
         self.has_acted = False
-        """Whether a change has reached the cluster. It stays in effect even if the command fails.
-        """
-        self._is_undo_pending = False
-        self.verification: Verifier | None = None
-        self.begin_verification: Callable[[Run], Verifier | None] = lambda _run: None
-        """A hook that is called before the first commit that must be verified."""
+        """Whether a change has reached the cluster, where it stays even if the command fails."""
         self.was_overtaken = False
-        """Whether the commit failed because someone else had changed the configuration meanwhile.
-        """
+        """Whether the command failed because someone else changed the configuration meanwhile."""
+        self.before: Cib | None = None
+        """The configuration before the first call of `change`."""
+        self.data: Any = None
+        self.exit_status = 0
+
+        self.wanted = WantedState()
+        self.is_unchecked = False
+        """The guard could not check a change to a running service, which must be verified."""
+        self.verification: Verifier | None = None
+        self._begin_verification = begin_verification
+        self._guard_again: Callable[[Cib], None] | None = None
+        self._is_undo_pending = False
 
     # --- changes
 
@@ -120,7 +133,7 @@ class Run(CommandContext):
             new = review.change.new
         if new == base:
             _require_same_version(base, newest)
-        self.changed = bool(self.changed) or new != base
+        self.mark_changed_if(new != base)
         self.before = self.before or base
         self.wanted.before = self.wanted.before or base
         if self.flag("dry-run"):
@@ -153,8 +166,8 @@ class Run(CommandContext):
             shown += review.findings
             if self.flag("dry-run") or review.change.new == review.change.base:
                 return review
-            if self.guard_again:
-                self.guard_again(review.change.base)
+            if self._guard_again:
+                self._guard_again(review.change.base)
             try:
                 self._commit(review, exact=is_bound, undo_s=undo_s)
                 return review
@@ -175,7 +188,7 @@ class Run(CommandContext):
         self.is_unchecked |= bool(review.unchecked)
         # A command that makes a temporary change verifies the services itself.
         if not self.verification and (self.rollback_s or (self.is_unchecked and undo_s is None)):
-            self.verification = self.begin_verification(self)
+            self.verification = self._begin_verification(self)
         verification = self.verification
         self.is_unchecked = False
         verified_s = verification.prepare_commit(base, new) if verification else None
@@ -185,19 +198,23 @@ class Run(CommandContext):
                 base, new, self.command, force=review.forced_codes, confirm_s=confirm_s, exact=exact
             )
         except (Conflict, Refused):
-            if self.flag("idempotent"):
-                self.was_overtaken = self.source.cib().version.epoch != base.version.epoch
+            self.check_if_overtaken(base)
             raise
         self._cib = new.with_version(version)
         self.has_acted = True
         self.was_overtaken = False
-        self.guard_again = None
+        self._guard_again = None
         if old := self.source.old_schema:
             self.note(f"{self.file} was written for {old}, and was converted to the current schema")
         if verification:
             verification.add(base, self._cib, is_temporary=undo_s is not None)
         if self.confirm_s:
             self.note_new_deadline(f"{version.admin_epoch}.{version.epoch}")
+
+    def check_if_overtaken(self, base: Cib) -> None:
+        """After an error, have `--idempotent` retry if the configuration is no longer *base*."""
+        if self.flag("idempotent"):
+            self.was_overtaken = self.source.cib().version.epoch != base.version.epoch
 
     def note_new_deadline(self, change: str) -> None:
         """Report that the unconfirmed *change* is now undone when `--confirmed` says."""
@@ -258,8 +275,7 @@ class Run(CommandContext):
     def is_settled(self, why: str) -> bool:
         """With `--idempotent`, report "Nothing to do" with the reason *why*, and return True."""
         if self.flag("idempotent"):
-            # Turn None into False, so that the result says "not changed".
-            self.changed = bool(self.changed)
+            self.mark_no_change()
             self.note(f"Nothing to do: {why}")
         return self.flag("idempotent")
 
@@ -271,7 +287,51 @@ class Run(CommandContext):
         """Wait until the cluster has no actions left to run."""
         self.source.settle(wait_s or self.wait_s or WAIT_S)
 
+    # --- guarding and verifying
+
+    def record_guard(self, *, is_unchecked: bool) -> None:
+        """Record whether the guard of an operation had to leave a running service unchecked."""
+        self.is_unchecked = is_unchecked
+
+    def guard_next_commit(self, guard: Callable[[Cib], None]) -> None:
+        """Call *guard* with the configuration that the next commit is based on."""
+        self._guard_again = guard
+
+    def verify_with(self, verifier: Verifier) -> None:
+        """Have *verifier* watch the following commits."""
+        self.verification = verifier
+
+    def end_verification(self) -> None:
+        """Make the following commits ordinary ones, which the cluster does not undo."""
+        self.verification = None
+
+    def pop_wanted(self) -> WantedState:
+        """Return what the command has asked for so far; a later wait covers only later changes."""
+        wanted = self.wanted
+        self.wanted = WantedState()
+        return wanted
+
     # --- the result
+
+    def mark_changed(self) -> None:
+        """Record a change that was made without `change`, or that a dry run would make."""
+        self.changed = True
+
+    def mark_no_change(self) -> None:
+        """Record that a step had nothing to change. The changes of earlier steps still count."""
+        self.changed = bool(self.changed)
+
+    def mark_changed_if(self, has_changed: bool) -> None:
+        """Call `mark_changed` or `mark_no_change`."""
+        self.changed = bool(self.changed) or has_changed
+
+    def mark_acted(self) -> None:
+        """Record that a change is in effect, so that it is reported even if the command fails."""
+        self.has_acted = True
+
+    def set_exit_status(self, status: int) -> None:
+        """Exit with *status* at the end of the command, unless it raises an error."""
+        self.exit_status = status
 
     def give(self, value: Any) -> None:
         """Set the result that `--json` prints as `data`."""

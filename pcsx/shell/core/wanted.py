@@ -56,6 +56,14 @@ class WantedState:
         """Require that *id* is running or stopped; with None, as its `target-role` says."""
         self.expectations.append(Expectation(id, running))
 
+    def start_from(self, cib: Cib) -> None:
+        """Compare the result with *cib*, for a command that does not change the configuration."""
+        self.before = cib
+
+    def mark_verified(self, is_verified: bool = True) -> None:
+        """Record whether the command has found that its services work."""
+        self.is_verified = is_verified
+
     def name_arguments(self, words: list[str]) -> None:
         """Add a command's arguments *words* to the names."""
         self.names.update(takewhile(lambda word: word not in _SECTIONS, words))

@@ -294,7 +294,7 @@ class WordsCommand(click.Command):
         if not run.is_split:
             options, args = split(args, self)
             run.take(options)
-            run.is_split = True
+            run.mark_options_parsed()
         ctx.args = list(args)
         return ctx.args
 
@@ -369,13 +369,12 @@ class Command(WordsCommand):
         for name in run.given:
             if name not in EVERYWHERE and name not in self.options:
                 raise wrong_words(f"Specified option '--{name}' is not supported in this command")
-        run.usage = self.usage_line(ctx)
-        run.path = tuple(ctx.command_path.split()[1:])
+
         ctx.args = self.in_order(ctx.args)
+        path = ctx.command_path.split()[1:]
+        run.enter(path, self.intent, usage=self.usage_line(ctx), arguments=ctx.args)
         self.check_arguments(run, ctx.args)
-        run.arguments = list(ctx.args)
-        run.intent |= self.intent
-        run.admit(run)
+        run.admit()
         self.body(run, ctx.args)
 
     def in_order(self, words: list[str]) -> list[str]:
@@ -556,7 +555,7 @@ class CommandGroup(WordsCommand, click.Group):
         else:
             raise self.unknown(ctx, words)
         assert command is not None, name
-        run.intent |= self.intent
+        run.enter(ctx.command_path.split()[1:], self.intent)
         sub = command.make_context(name, rest, parent=ctx)
         with sub:
             return command.invoke(sub)

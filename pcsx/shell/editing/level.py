@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.errors import Conflict, Finding, NotSupported, PcsxError, Refused, did_you_mean
 from pcsx.shell.base.called import is_called
-from pcsx.shell.core.wanted import WantedState
 from pcsx.shell.core.words import split
 from pcsx.shell.crm.lexer import LogicalLine, lines
 from pcsx.shell.crm.reading import READERS, keyword_of
@@ -74,7 +73,7 @@ class ConfigureLevel:
                 raise Refused([self.unknown(word)])
             return False
         if name not in _READ_ONLY_COMMANDS:
-            self.run.changed = bool(self.run.changed)
+            self.run.mark_no_change()
         handler(self, list(words))
         return True
 
@@ -332,29 +331,30 @@ class ConfigureLevel:
 
         session = self.session
         options = _commit_options(words)
-        saved_options = dict(self.run.given)
         confirm = None if options.keys() & {"yes", "force"} else self.confirm
+        options.pop("yes", None)
+
         if session.changed:
             catch_up(session)
         was_changed = session.changed
-        self.run.take({name: value for name, value in options.items() if name != "yes"})
-        try:
-            if confirm is not None:
-                self._commit_confirmed(confirm)
-            else:
-                session.commit()
-        except (PcsxError, KeyboardInterrupt):
-            follow(session, quietly=True)
-            if was_changed and not session.changed:
-                self.run.note("The changes have been committed.")
-            raise
-        finally:
-            self.run.end_progress()
-            self.run.given = saved_options
-            session.agreement = None
-            self.run.verification = None  # or the cluster would undo a later, ordinary commit
-            if not session.changed:  # a later --wait covers only later changes
-                self.run.wanted = WantedState()
+
+        with self.run.extra_options(options):
+            try:
+                if confirm is not None:
+                    self._commit_confirmed(confirm)
+                else:
+                    session.commit()
+            except (PcsxError, KeyboardInterrupt):
+                follow(session, quietly=True)
+                if was_changed and not session.changed:
+                    self.run.note("The changes have been committed.")
+                raise
+            finally:
+                session.agreement = None
+                self.run.end_progress()
+                self.run.end_verification()  # or the cluster would undo a later, ordinary commit
+                if not session.changed:  # a later --wait covers only later changes
+                    self.run.pop_wanted()
 
     def _commit_confirmed(self, confirm: Callable[[Session], bool]) -> bool:
         """Commit once the user confirms the plan; ask again after a concurrent change."""

@@ -195,7 +195,7 @@ class Session:
         if self.run.wait_s is not None or self.run.verification:
             from pcsx.shell.change.waiting import wait_for_wanted
 
-            self.run.changed = bool(self.run.changed)
+            self.run.mark_no_change()
             wait_for_wanted(self.run)
 
     def begin_with(self, base: Cib, new: Cib | None = None) -> None:
@@ -267,7 +267,7 @@ class Session:
         try:
             if not command(line.words[0], line.words[1:]):
                 definition = read_definition(line, self.find_agent)
-                self.run.changed = bool(self.run.changed)
+                self.run.mark_no_change()
                 # A script that only changes a record by name defines no resources.
                 self._has_saved_text |= self.is_piped and definition.element.tag in RESOURCES
                 if self.run.flag("idempotent") and self._is_already_defined(definition):

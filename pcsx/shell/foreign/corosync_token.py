@@ -47,4 +47,4 @@ def carry_over_timeout(run: Run, timeout_ms: int) -> None:
     """Raise the running cluster's failure timeout to *timeout_ms*, unless it is longer already."""
     if timeout_ms and run.source.call(QuorumInfo()).get("failure_timeout_ms", 0) < timeout_ms:
         run.source.call(QuorumUpdate(((FAILURE_TIMEOUT, format_timeout(timeout_ms)),)))
-        run.changed = True
+        run.mark_changed()

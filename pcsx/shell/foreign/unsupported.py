@@ -39,7 +39,7 @@ def report_no_op(run: Run, text: str) -> None:
 
     run.live_only("it requires a running cluster")
     run.source.call(GetStatus())
-    run.changed = False
+    run.mark_no_change()
     run.print(text)
 
 

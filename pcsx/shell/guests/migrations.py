@@ -85,7 +85,7 @@ def retry_migrations(run: Run, ids: Collection[str]) -> None:
     for id in ids:
         if run.acts(f"retry the live migration of {id}"):
             run.source.call(Cleanup(id, strict=True))
-            run.changed = True
+            run.mark_changed()
 
 
 def hosts_to_drain(cib: Cib, hosts: Collection[str], *, always: bool) -> list[str]:

@@ -37,14 +37,13 @@ _ATTEMPTS: Final = 64
 
 def run_words(root: click.Group, argv: Sequence[str], admit: Admit | None = None) -> int:
     """Run the command that *argv* names in the tree *root*, and return its exit status."""
-    run = Run(argv)
 
     def admit_all(invocation: CommandContext) -> None:
         admit_source(invocation)
         if admit is not None:
             admit(invocation)
 
-    run.admit = admit_all
+    run = Run(argv, admit=admit_all, begin_verification=begin_verification)
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper) and stream.encoding.lower() != "utf-8":
             if stream.isatty():
@@ -64,7 +63,7 @@ def run_words(root: click.Group, argv: Sequence[str], admit: Admit | None = None
                 obj=invocation,
             )
         if type(result) is int:  # the status of `Exit`, which click catches
-            invocation.exit_status = result
+            invocation.set_exit_status(result)
 
     return run_guarded(run, work)
 
@@ -138,7 +137,6 @@ def begin_verification(run: Run) -> Verifier | None:
 
 
 def _run_and_finish(run: Run, work: Callable[[Run], object]) -> int:
-    run.begin_verification = begin_verification
     try:
         _run_with_retries(run, work)
         if run.flag("dry-run") and run.changed and run.wanted.before and not run.is_live:

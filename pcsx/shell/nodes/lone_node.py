@@ -43,7 +43,7 @@ def confirm_off(run: Run, node: str, solo: SoloNode | None) -> dict[str, object]
 
     is_forced = has_started_without(solo, node)
     response = run.source.call(ClusterForceNew((node,)) if is_forced else ConfirmFence(node))
-    run.changed = True
+    run.mark_changed()
     run.print(f"Node: {node} confirmed fenced")
     if is_forced:
         run.print(f"When {node} is back up, run this on that node: pcsx cluster rejoin")

@@ -29,9 +29,9 @@ def set_transient(run: Run, node: str, name: str, value: str | None) -> None:
     """Set the transient attribute *name* of *node* in the running cluster; None deletes it."""
     if transient_value(run.cib(), node, name) == value:
         # Nothing to change; None would mark this as a read-only command.
-        run.changed = bool(run.changed)
+        run.mark_no_change()
         return
-    run.changed = True
+    run.mark_changed()
     action = f"delete {name}" if value is None else f"set {name}={value}"
     if not run.acts(f"{action} (transient attribute on {node})"):
         return

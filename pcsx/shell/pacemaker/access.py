@@ -20,8 +20,7 @@ def open_read_only(run: CommandContext) -> None:
     is_harmless = run.intent & (Intent.READS | Intent.CONFIG) or run.flag("dry-run")
     if not is_harmless or run.flag("fix"):
         raise refuse_change()
-    run.is_read_only = True
-    run.use_source(PacemakerSource(partial(_read, run)))
+    run.use_source(PacemakerSource(partial(_read, run)), is_read_only=True)
 
 
 def _read(run: CommandContext) -> Evidence:
@@ -45,10 +44,12 @@ def _read(run: CommandContext) -> Evidence:
 
 def mark_output(run: CommandContext, evidence: Evidence) -> None:
     """Have *run* say whose cluster it shows, and recommend the commands of pcs or crm."""
-    run.pacemaker = {"version": pacemaker_version(evidence.cib), "origin": evidence.origin}
-    run.private |= private_parameters(evidence.cib)
-    run.reword = partial(
-        reword,
-        tool=preferred_tool(evidence.cib, is_local=bool(evidence.node)),
-        option="--pacemaker" if run.file is None else f"-f {shlex.quote(run.file)}",
+    run.hide_parameters(private_parameters(evidence.cib))
+    run.speak_of_pacemaker(
+        {"version": pacemaker_version(evidence.cib), "origin": evidence.origin},
+        partial(
+            reword,
+            tool=preferred_tool(evidence.cib, is_local=bool(evidence.node)),
+            option="--pacemaker" if run.file is None else f"-f {shlex.quote(run.file)}",
+        ),
     )

@@ -63,7 +63,7 @@ def check_failovers(run: Run, cluster: PacemakerCluster) -> None:
     run.give({"losses": data, "problems": status["problems"], "unknown": readiness["unknown"]})
     is_critical = any(problem["severity"] == "critical" for problem in problems)
     would_fail = any(loss["survives"] is False for loss in losses)
-    run.exit_status = int(is_critical or is_unknown or would_fail)
+    run.set_exit_status(int(is_critical or is_unknown or would_fail))
 
 
 def warn_of_new_risks(run: Run, before: Cib) -> None:

@@ -297,8 +297,8 @@ class CibExplanation:
             return None
         source = MemorySource(self.cib)
         argv = shlex.split(remedy.command)[1:]
-        run = Run(argv, source=source)
-        run.is_read_only = self.sanitized  # no agent is run on behalf of another cluster
+        # No agent is run on behalf of another cluster.
+        run = Run(argv, source=source, is_read_only=self.sanitized)
         try:
             with (
                 contextlib.redirect_stdout(io.StringIO()),

@@ -183,7 +183,7 @@ class Drill:
         inner = Run(["stonith", "fence", node], source=self._session.run.source)
         inner.take({"json": True, "wait": str(round(self._limit_s))})
         fence_node(inner, node)
-        self._session.run.has_acted = True
+        self._session.run.mark_acted()
 
     def _find_offline(self, node: str) -> Blocker | None:
         if blockers.is_online(self._session.status(), node):

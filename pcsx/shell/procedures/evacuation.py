@@ -25,7 +25,7 @@ def evacuated(run: Run, names: Sequence[str], limit_s: float) -> Iterator[None]:
     from pcsx.shell.change.waiting import wait_only_for_affected
 
     run.reread()
-    run.wanted.empty_nodes += names
+    run.wanted.empty_nodes.extend(names)
     wait_only_for_affected(run, run.wanted)  # if they are in standby already
     active = _not_in_standby(run.cib(), names)
 

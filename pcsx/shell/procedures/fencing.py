@@ -34,7 +34,7 @@ def fence_node(run: Run, node: str) -> None:
     run.give(answer)
     if answer.get("ok") is False:
         raise Failed(f"Node '{node}' was not fenced: {answer.get('reason', 'no device succeeded')}")
-    run.changed = True
+    run.mark_changed()
     run.print(f"Node: {node} fenced")
 
 

@@ -67,13 +67,17 @@ class Verification:
         self._unconfirmed: dict[str, Callable[[Cib], Cib]] = {}
         """The edit that undoes each change that is not temporary, by the change's name."""
         self._needs_verifying = False
-        self.final_check: Callable[[], None] = lambda: None
+        self._final_check: Callable[[], None] = lambda: None
         if isinstance(run.source, LiveSource):
             run.source.mark_verified()
 
     @property
     def _remaining_s(self) -> float:
         return max(self._until_s - time.monotonic(), 1)
+
+    def check_finally(self, check: Callable[[], None]) -> None:
+        """Have `verify` call *check* once the services work."""
+        self._final_check = check
 
     def prepare_commit(self, base: Cib, new: Cib) -> float:
         """Watch the services of the next change; return when the cluster must undo it."""
@@ -94,9 +98,9 @@ class Verification:
         """Raise an error unless the services work. If they do, no later error rolls back."""
         if self._needs_verifying:
             self.watch.require_working(self._remaining_s)
-            self.final_check()
+            self._final_check()
             if self._only_moves:  # otherwise `wait_for_wanted` has reported them
-                self._run.wanted.is_verified = not self._run.wanted.expectations
+                self._run.wanted.mark_verified(not self._run.wanted.expectations)
                 for why, hint in map(describe_failure, self.watch.new_failures()):
                     self._run.warn(why, hint=hint)
         self._needs_verifying = False
@@ -113,7 +117,7 @@ class Verification:
     @contextmanager
     def concluding(self) -> Iterator[None]:
         """Keep the changes if the block succeeds and the services work, else roll back."""
-        self._run.verification = self
+        self._run.verify_with(self)
         with interruptible():
             try:
                 yield
@@ -123,7 +127,7 @@ class Verification:
                     raise self._fail(error) from None
                 raise
             finally:
-                self._run.verification = None
+                self._run.end_verification()
 
     def _fail(self, error: PcsxError | KeyboardInterrupt) -> BaseException:
         """Roll back, and return *error* with the outcome."""

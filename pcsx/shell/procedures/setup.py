@@ -38,7 +38,7 @@ def create_cluster(
     """
     began = time.monotonic()
     answer = _run_setup(run, connect(run), _setup_request(run, name, nodes, beside=beside))
-    run.changed = not answer.get("by_another")
+    run.mark_changed_if(not answer.get("by_another"))
     run.give(answer)
     names = " ".join(answer["nodes"])
     seconds = time.monotonic() - began

@@ -64,7 +64,7 @@ def enable_watchdog_fencing(run: Run, search: WatchdogSearch) -> None:
     findings = [NEEDS_WITNESS] if status["cluster"].get("freezes_alone") else []
     run.judge([*findings, *_check_nodes(nodes, hardware, search), *_check_remote_nodes(run)])
     names = listed([*hardware])
-    run.changed = bool(run.changed)
+    run.mark_no_change()
     is_relied_on = options.fencing_enabled and options.watchdog_timeout_ms
     if not (is_relied_on and search is options.watchdog_search):
         if not run.acts(f"arm the watchdogs of {names}, and use them for fencing"):
@@ -85,7 +85,7 @@ def enable_watchdog_fencing(run: Run, search: WatchdogSearch) -> None:
 def disable_watchdog_fencing(run: Run) -> None:
     """Stop relying on watchdogs, and disarm those that the nodes have found themselves."""
     options = cluster_options(run.cib())
-    run.changed = False
+    run.mark_no_change()
     if not options.watchdog_timeout_ms and not options.watchdog_search:
         run.print("Watchdog fencing is already disabled.")
         return

@@ -80,8 +80,7 @@ class Interpreter:
         if self._level is None:
             from pcsx.shell.editing.level import ConfigureLevel
 
-            run = Run([*self.options, "configure"])
-            run.begin_verification = begin_verification
+            run = Run([*self.options, "configure"], begin_verification=begin_verification)
             run.take(split_leading(self.options)[0])
             self._level = ConfigureLevel(run, self.confirm)
         return self._level
@@ -104,7 +103,7 @@ class Interpreter:
     def commit(self, words: Sequence[str] = ()) -> None:
         """Commit the working copy with the options *words*; at a prompt, ask first."""
         level = self.level
-        level.run.argv = [*self.options, "configure", "commit"]
+        level.run.record_as([*self.options, "configure", "commit"])
         if not level.session.changed:
             level.run.note("There is nothing to commit.")
             return
@@ -360,7 +359,7 @@ class Interpreter:
             return 0
         session = self.fresh_session()
         level = self.level
-        level.run.argv = [*self.options, "configure", word, *rest]
+        level.run.record_as([*self.options, "configure", word, *rest])
         words = (word, *rest)
         text = line.raw.partition("xml ")[2] if word == "xml" else ""
         if word == "xml":

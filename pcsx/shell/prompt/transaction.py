@@ -76,7 +76,7 @@ class CommandGate:
     def _stage(self, run: CommandContext) -> None:
         session = self._open_session()
         for option in ("wait", "confirmed", "rollback"):
-            if run.given.pop(option, None) is not None and option not in session.run.given:
+            if run.drop_option(option) is not None and option not in session.run.given:
                 text = f"--{option} has no effect until you commit, so nothing was done"
                 raise Failed(
                     text, f"Omit it here, and pass it to commit instead: commit --{option}"

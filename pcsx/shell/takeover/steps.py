@@ -62,7 +62,7 @@ def _import(context: Context) -> None:
     run.reread()
     is_repeated = run.cib().tree.find("status//lrm_resource") is not None
     imported, _ = takeover.with_members(compare.with_maintenance(imported, "true"), run.cib())
-    run.is_import = True
+    run.treat_as_import()
     run.change(lambda base: with_configuration(base, imported))
     if is_repeated:
         # Pacemaker or an administrator may have moved services since the last probes.

@@ -51,7 +51,7 @@ def set_suite(run: Run, words: list[str]) -> None:
     """
     client = _connect(run)
     suite = words[0]
-    run.changed = bool(client.call(CipherSet(suite))["changed"])
+    run.mark_changed_if(bool(client.call(CipherSet(suite))["changed"]))
     status = _wait_until_settled(client, suite, run.wait_s or WAIT_S)
     run.give(status)
     verb = "now uses" if run.changed else "uses"

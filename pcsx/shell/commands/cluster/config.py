@@ -286,7 +286,7 @@ def update(run: Run, words: list[str]) -> None:
 
 def _write(run: Run, path: Path, root: conf.Section) -> None:
     text = "\n".join(section.text() for section in root.inside if section.keys or section.inside)
-    run.changed = True
+    run.mark_changed()
     if not run.flag("dry-run"):
         write_conf(path, text, overwrite=True)
 

@@ -92,7 +92,8 @@ def _validate_and_commit(run: Run, edit: Callable[[Cib], Cib]) -> None:
     """Commit the result of *edit*, after the same validation that individual commands apply."""
 
     # Scripts for pcs use --force on individual edits of a file, and then push it without.
-    run.is_import = is_called("pcs")
+    if is_called("pcs"):
+        run.treat_as_import()
     run.change(edit, origin=Origin.XML)
 
 
@@ -120,7 +121,7 @@ def cib_push(run: Run, words: list[str]) -> None:
         change = patch.diff(upgrade.read_document(_read_xml(original)), upgrade.read_document(text))
         if not change:
             run.note("The new CIB is the same as the original CIB, nothing to push.")
-            run.changed = False
+            run.mark_no_change()
             return
         _validate_and_commit(run, lambda base: patch.rebase(base, change))
     elif scope:
@@ -177,7 +178,7 @@ def edit(run: Run, words: list[str]) -> None:
     load = "pcsx cluster cib-push {}" + (f" scope={scope}" if scope else "")
     if not editor.edit(before, ".xml", commit, load=load):
         run.note("CIB not updated, no changes detected")
-        run.changed = False
+        run.mark_no_change()
 
 
 def verify(run: Run, words: list[str]) -> None:

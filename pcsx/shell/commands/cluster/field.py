@@ -80,13 +80,13 @@ def restart(run: Run, words: list[str]) -> None:
     from pcsx.shell.commands.cluster_live import VERBS, wait_online
 
     wait_s = run.wait_s
-    run.given.pop("wait", None)
+    run.drop_option("wait")
     with outliving_terminal():  # a node that has stopped does not start again on its own
         VERBS["stop"](run, words)
         if not run.acts("start the stopped nodes again"):
             return
         VERBS["start"](run, words)
-    run.changed = True
+    run.mark_changed()
     if wait_s is not None:
         wait_online(run, wait_s, words)
 

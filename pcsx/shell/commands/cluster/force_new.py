@@ -75,7 +75,7 @@ def force_new(run: Run, words: list[str]) -> None:
     ):
         raise Failed("nothing was changed", advice)
     answer = client.call(ClusterForceNew(tuple(lost)))
-    run.changed = True
+    run.mark_changed()
     run.give(answer)
     run.print(
         f"The cluster {name} is restarting with {me} as its only node (new history ID "
@@ -111,7 +111,7 @@ def rejoin(run: Run, words: list[str]) -> None:
     answer = client.call(
         request, lambda line: run.note(str(line.get("text", ""))), timeout_s=wait_s + 30
     )
-    run.changed = True
+    run.mark_changed()
     run.give(answer)
     run.print(f"This node has rejoined the cluster {answer['cluster']}.")
     warn_if_unarmed(run)

@@ -79,7 +79,7 @@ def _go_forward(run: Run, progress: TakeoverProgress) -> None:
         context = _check(run, progress, shows_report=True)
     if run.flag("dry-run"):
         return
-    run.changed = True
+    run.mark_changed()
     steps.run_steps(context, () if is_pacemaker_stopped else steps.BESIDE_PACEMAKER)
     if not run.flag("yes"):
         question = "Stop Pacemaker on all nodes and let pcsx manage the cluster? [y/N] "
@@ -167,7 +167,7 @@ def _go_back(run: Run, progress: TakeoverProgress) -> None:
         context = _context(run, progress, progress.configuration())
     way_back.check(context, is_finished=is_finished)
     if run.flag("dry-run"):
-        run.changed = True
+        run.mark_changed()
         way_back.preview(context)
         return
     if is_finished and not run.flag("yes") and sys.stdin.isatty():
@@ -175,7 +175,7 @@ def _go_back(run: Run, progress: TakeoverProgress) -> None:
         if not yes(question):
             raise Failed("nothing was changed")
         way_back.check(context, is_finished=True)  # the question may have been open for hours
-    run.changed = True
+    run.mark_changed()
     way_back.give_back(context)
     if parse_bool(progress.maintenance):
         run.print("Pacemaker is running the cluster again.")

@@ -141,7 +141,7 @@ def token(run: Run, words: list[str]) -> None:
     if milliseconds is None:
         raise Failed(f"{words[0]!r} is not a valid duration", "For example: 10min or 1h")
     answer = _client(run).call(ClusterToken(milliseconds // 1000))
-    run.changed = True
+    run.mark_changed()
     run.give(answer)
     run.note(
         f"Run this on the new node within {milliseconds // 60000} min: pcsx cluster join TOKEN"
@@ -170,13 +170,13 @@ def join(run: Run, words: list[str]) -> None:
     except Refused as error:
         if not (run.flag("idempotent") and error.findings[0].code == "in-this-cluster"):
             raise
-        run.changed = False
+        run.mark_no_change()
         run.note(f"Nothing to do: {error.findings[0].text}")
         return
     except KeyboardInterrupt:
         run.note("The daemon is still trying to join. To see the result, run: pcsx cluster info")
         raise
-    run.changed = True
+    run.mark_changed()
     run.give(answer)
     run.print(
         f"This node has joined the cluster {answer['cluster']} (nodes: "
@@ -215,7 +215,7 @@ def rename(run: Run, words: list[str]) -> None:
         pcsx cluster rename shop
     """
     _client(run).call(ClusterRename(words[0]))
-    run.changed = True
+    run.mark_changed()
     run.print(f"Renamed the cluster to {words[0]}.")
 
 
@@ -249,10 +249,10 @@ def _set_autostart(run: Run, words: list[str], word: str) -> None:
 
 def _set_local_autostart(run: Run, word: str) -> None:
     if _is_autostart_enabled() is (word == "enable"):
-        run.changed = bool(run.changed)
+        run.mark_no_change()
         return
     if not run.acts(f"{word} {SERVICE} at boot"):
-        run.changed = True
+        run.mark_changed()
         return
     hint = f"To do it manually, run: systemctl {word} {SERVICE}"
     try:
@@ -265,7 +265,7 @@ def _set_local_autostart(run: Run, word: str) -> None:
         raise Failed(
             f"systemctl {word} {SERVICE}: {result.stderr.strip() or result.returncode}", hint
         )
-    run.changed = True
+    run.mark_changed()
 
 
 def _set_autostart_on_nodes(run: Run, words: list[str], word: str) -> None:
@@ -278,7 +278,7 @@ def _set_autostart_on_nodes(run: Run, words: list[str], word: str) -> None:
             _set_local_autostart(run, word)
         elif run.acts(f"{word} {SERVICE} on {name}"):
             answer = client.call(AtBoot(name, word == "enable"), timeout_s=60)
-            run.changed = run.changed or bool(answer.get("changed", True))
+            run.mark_changed_if(bool(answer.get("changed", True)))
 
 
 def _is_autostart_enabled() -> bool | None:
@@ -307,7 +307,7 @@ def add(run: Run, words: list[str]) -> None:
         pcsx cluster node add
     """
     answer = _client(run).call(ClusterToken())
-    run.changed = True
+    run.mark_changed()
     run.give(answer)
     newcomer = words[0] if words else "the new node"
     run.print(
@@ -345,7 +345,7 @@ def remove(run: Run, words: list[str]) -> None:
     if not run.acts(f"remove {name} from the cluster and rotate the cluster key"):
         return
     client.call(NodeRemove(name, run.force))
-    run.changed = True
+    run.mark_changed()
     run.print(f"{name} was removed from the cluster. The cluster key is being rotated.")
     run.note(
         "The removed node still has the bootstrap key and the passwords of fence devices and "
@@ -440,7 +440,7 @@ def rename_node(run: Run, words: list[str]) -> None:
     if is_repeated(run, request):
         return
     client.call(request)
-    run.changed = True
+    run.mark_changed()
     run.print(f"Renamed {words[0]} to {words[1]}.")
 
 
@@ -514,7 +514,7 @@ def link_add(run: Run, words: list[str]) -> None:
         return
     _verify_addresses(run, addresses)
     client.call(request)
-    run.changed = True
+    run.mark_changed()
 
 
 def link_update(run: Run, words: list[str]) -> None:
@@ -539,7 +539,7 @@ def link_update(run: Run, words: list[str]) -> None:
     addresses, priority = _parse_link_arguments(words[1:])
     _verify_addresses(run, addresses, link)
     answer = _client(run).call(LinkChange("update", link, addresses, priority))
-    run.changed = True
+    run.mark_changed()
     if answer.get("pending"):
         _await_new_addresses(run)
 
@@ -589,7 +589,7 @@ def link_remove(run: Run, words: list[str]) -> None:
     for number in numbers:
         if run.acts(f"remove link {number}"):
             client.call(LinkChange("remove", number))
-    run.changed = True
+    run.mark_changed()
 
 
 def link_status(run: Run, words: list[str]) -> None:
@@ -621,7 +621,7 @@ def key_rotate(run: Run, words: list[str]) -> None:
     """
     client = _client(run)
     client.call(KeyRotate())
-    run.changed = True
+    run.mark_changed()
     if run.wait_s is None:
         run.print("The key is being rotated. To see the progress, run: pcsx cluster authkey status")
         return
@@ -646,7 +646,7 @@ def node_key_rotate(run: Run, words: list[str]) -> None:
         pcsx cluster nodekey rotate n2
     """
     answer = _client(run).call(NodeKeyRotate(words[0] if words else ""))
-    run.changed = True
+    run.mark_changed()
     run.give(answer)
     run.print(
         f"The key of {answer['node']} was rotated. Its fingerprint is {answer['fingerprint']}."
@@ -760,7 +760,7 @@ def _check_names(run: Run, nodes: list[DaemonNode], me: str) -> Iterator[Finding
         except OSError:
             should_fix = run.flag("fix") and configured and run.acts(f"add {name} to {HOSTS}")
             if should_fix and _add_host(name, configured[0]):
-                run.changed = True
+                run.mark_changed()
                 yield Finding.info(
                     "name", name, f"added {name} to {HOSTS} with the address {configured[0]}"
                 )

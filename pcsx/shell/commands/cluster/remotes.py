@@ -92,7 +92,7 @@ def _enroll_machine(run: Run, name: str, host: str, port: str) -> Iterator[None]
 
     If the configuration change that follows is rejected, the enrollment is undone.
     """
-    run.accepted.add(REMOTE_NODES)
+    run.accept_error(REMOTE_NODES)
     if not run.is_live or run.flag("dry-run"):
         yield
         return

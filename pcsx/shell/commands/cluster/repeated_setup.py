@@ -49,7 +49,7 @@ def is_set_up(run: Run, wanted: Setup) -> bool:
         )
         hint = "Use pcsx cluster node add, pcsx cluster node remove, or pcsx cluster link update."
         raise Failed(text, hint)
-    run.changed = bool(options)
+    run.mark_changed_if(bool(options))
     pairs = tuple((name, value) for name, (_, value) in sorted(options.items()))
     if not pairs and not run.option("fencing"):
         run.note(f"Nothing to do: the cluster {wanted.name} already exists with these nodes")

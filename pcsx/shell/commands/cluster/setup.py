@@ -88,7 +88,7 @@ def setup(run: Run, words: list[str]) -> None:
     cluster_uuid = "" if run.flag("no-cluster-uuid") else uuid.uuid4().hex
     text = corosync_conf.render(wanted, cluster_uuid)
     path = Path(run.option("corosync_conf"))
-    run.changed = True
+    run.mark_changed()
     if not run.flag("dry-run"):
         write_conf(path, text, overwrite=run.flag("overwrite"))
 
@@ -130,7 +130,7 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
             Client(timeout_s=run.request_timeout_s).call(QuorumUpdate(pairs))
         carry_over_timeout(run, token_ms)
     if run.flag("enable"):
-        run.given["all"] = True
+        run.take({"all": True})
         enable(run, [])
     if run.option("fencing"):
         setup_fencing.apply_fencing(run)

@@ -121,10 +121,10 @@ def _commit(run: Run, converted: Cib) -> None:
     from pcsx.cib.sections import with_configuration
 
     if run.file is not None and not Path(run.file).exists():
-        run.changed = True
+        run.mark_changed()
         run.write_file(run.file, converted.to_bytes())
         return
-    run.is_import = True
+    run.treat_as_import()
     run.change(lambda base: with_configuration(base, converted), origin=Origin.XML)
 
 

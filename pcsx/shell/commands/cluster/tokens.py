@@ -41,6 +41,6 @@ def revoke(run: Run, client: Client, words: list[str]) -> None:
     for id in ids:
         if run.acts(f"revoke the token {id}"):
             client.call(TokenRevoke(id))
-            run.changed = True
+            run.mark_changed()
             run.print(f"Revoked the token {id}.")
     run.give({"revoked": ids})

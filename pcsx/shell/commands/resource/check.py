@@ -277,4 +277,4 @@ def run_once(run: Run, words: list[str]) -> None:
         word = {True: "passes", False: "fails: ", None: "cannot be run: "}[result.holds]
         answer = "" if result.holds else result.answer
         run.print(f"{result.resource} on {result.node}: {result.check} {word}{answer}")
-    run.exit_status = 0 if all(result.holds for result in results) else 1
+    run.set_exit_status(0 if all(result.holds for result in results) else 1)

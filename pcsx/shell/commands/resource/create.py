@@ -290,7 +290,7 @@ def delete(run: Run, words: list[str]) -> None:
         run.wanted.expect(id, running=False)
     ids = [id for id in words if not run.flag("idempotent") or read.kind_of(run.cib(), id)]
     if not ids:
-        run.changed = False
+        run.mark_no_change()
         return
     run.change(change)
     for line in notes:

@@ -107,7 +107,7 @@ def _print_result(run: Run, what: str, task: str, answer: AgentReply) -> None:
         summary += f": {reason}"
     run.print(summary)
     if rc != 0 or answer["status"]:
-        run.exit_status = 1
+        run.set_exit_status(1)
 
 
 def _describe_exit(answer: AgentReply) -> str:

@@ -94,7 +94,7 @@ def clone(run: Run, words: list[str]) -> None:
     """
     is_clone = len(words) == 1 and read.kind_of(run.cib(), words[0]) in ("clone", "master")
     if is_clone and run.flag("idempotent"):
-        run.changed = False
+        run.mark_no_change()
         text = f"Nothing to do: '{words[0]}' is already a clone resource"
         run.note(text, code="already-a-clone", subject=words[0])
     else:

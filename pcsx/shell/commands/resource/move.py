@@ -93,7 +93,7 @@ def move(run: Run, words: list[str]) -> None:
     until = _parse_lifetime(f"PT{ceil(run.confirm_s)}S") if run.confirm_s else ""
     add_constraint = _make_move_edit(run, id, node, until, temporary=not until)
     if node and _current_nodes(run, id) == [node] and not _is_in_doubt(run, id, node):
-        run.changed = False
+        run.mark_no_change()
         require_members(run, id)
         run.print(f"'{id}' is already running on {node}.")
         return
@@ -120,7 +120,8 @@ def move(run: Run, words: list[str]) -> None:
         if not until:
             run.note("The constraint is temporary, and would be removed after the move.")
         return
-    run.remark = move_remark(sources := _current_nodes(run, id))
+    sources = _current_nodes(run, id)
+    run.add_remark(move_remark(sources))
 
     def require_moved() -> None:
         nodes = _current_nodes(run, id)
@@ -144,7 +145,7 @@ def move(run: Run, words: list[str]) -> None:
         run.settle(wait_s)
         require_moved()
         if run.verification:
-            run.verification.final_check = require_moved
+            run.verification.check_finally(require_moved)
     require_members(run, id)
     run.print(f"'{id}' is now running on {', '.join(_current_nodes(run, id)) or 'no node'}.")
 

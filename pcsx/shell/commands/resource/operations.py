@@ -47,7 +47,7 @@ def add(run: Run, words: list[str]) -> None:
     operation = {"name": words[1], **args.pairs(words[2:])}
     validate_operation_names(run, words[0], words[1:2])
     if run.flag("idempotent") and _has_operation(run.cib(), words[0], operation):
-        run.changed = False
+        run.mark_no_change()
         return
     try:
         run.change(lambda base: operations.add(base, words[0], operation, force=run.force))

@@ -108,7 +108,7 @@ def relocate_now(run: Run, words: list[str]) -> None:
 
         guard_operation(run, PlannedOperation(add_constraints(run.cib())))
     if run.flag("dry-run") or not relocations:
-        run.changed = bool(relocations)
+        run.mark_changed_if(bool(relocations))
         return
     run.live_only("it waits for the resources to move; use relocate dry-run instead")
     with verified(run), temporary_change(run, add_constraints, run.wait_s or WAIT_S):

@@ -92,7 +92,7 @@ def restart(run: Run, words: list[str]) -> None:
         )
     if watch:
         watch.require_working(wait_s)
-        run.wanted.is_verified = True
+        run.wanted.mark_verified()
     require_members(run, id)
     run.print(f"'{id}' is running again on {', '.join(after)}.")
 

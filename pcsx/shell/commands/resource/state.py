@@ -328,11 +328,11 @@ def _preview_cleanup(run: Run, id: str, node: str) -> None:
 def clean_up(run: Run, request: Cleanup) -> None:
     """Send the cleanup *request*. With --wait, the command fails if resources fail again."""
     if run.wait_s is not None:
-        run.wanted.before = run.cib()
+        run.wanted.start_from(run.cib())
     before = run.cib()
     run.give(run.source.call(request))
     _warn_of_forgotten_resources(run, before, request)
-    run.changed = True
+    run.mark_changed()
 
 
 def _warn_of_forgotten_resources(run: Run, cib: Cib, request: Cleanup) -> None:

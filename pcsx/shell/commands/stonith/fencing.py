@@ -115,7 +115,7 @@ def cleanup(run: Run, words: list[str]) -> None:
     run.live_only("it changes the cluster's fencing history")
     answer = run.source.call(ForgetFences(words[0] if words else ""))
     run.give(answer)
-    run.changed = bool(answer["forgotten"])
+    run.mark_changed_if(bool(answer["forgotten"]))
     scope = f"node {words[0]}" if words else "all nodes"
     run.print(f"Removed {answer['forgotten']} entries from the fencing history of {scope}")
 

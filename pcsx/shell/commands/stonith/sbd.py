@@ -81,7 +81,7 @@ def enable(run: Run, words: list[str]) -> None:
             raise _no_disks_error()
     sbd_nodes.on_nodes("check-enable", changed)
     if run.acts(f"start the SBD reader on {', '.join(nodes)}"):
-        run.changed = True
+        run.mark_changed()
         sbd_nodes.on_nodes("enable", changed)
         sbd_nodes.await_readers(run, nodes)
         run.print(f"The SBD readers are running on {', '.join(nodes)}.")
@@ -177,7 +177,7 @@ def disable(run: Run, words: list[str]) -> None:
         )
         nodes = _all_nodes(run)
         if run.acts(f"stop the SBD reader on {', '.join(nodes)}"):
-            run.changed = True
+            run.mark_changed()
             sbd_nodes.on_nodes("disable", {node: {} for node in nodes})
             run.print(f"The SBD readers have been stopped on {', '.join(nodes)}.")
         return
@@ -187,7 +187,7 @@ def disable(run: Run, words: list[str]) -> None:
             f"fencing relies on watchdogs (stonith-watchdog-timeout={value})",
             "To turn that off, run: pcsx stonith watchdog disable",
         )
-    run.changed = False
+    run.mark_no_change()
     run.print("SBD is not in use, and fencing does not rely on watchdogs.")
 
 

@@ -67,7 +67,7 @@ def setup(run: Run, words: list[str]) -> None:
     question = f"Overwrite {', '.join(disks)}? [y/N] "
     if not (run.force or run.flag("yes") or (sys.stdin.isatty() and yes(question))):
         raise Failed(f"this would overwrite {', '.join(disks)}", "To proceed, add --yes.")
-    run.changed = True
+    run.mark_changed()
     run_sbd(disks, *timeouts, "create")
     run.print(f"Initialized for SBD: {', '.join(disks)}")
 
@@ -133,7 +133,7 @@ def message(run: Run, words: list[str]) -> None:
     if not Path(path).is_block_device():
         raise Failed(f"{path} is not a block device", "To list the disks, run: lsblk")
     if run.acts(f"write {text} for {node} to {path}"):
-        run.changed = True
+        run.mark_changed()
         run_sbd([path], "--", "message", node, text)
 
 

@@ -117,12 +117,12 @@ def _evaluate_results(run: Run, results: list[tuple[str, DeviceProbe]], targets:
                 subject=result["device"],
             )
         if not result["ok"]:
-            run.exit_status = 1
+            run.set_exit_status(1)
     for target in targets:
         if not any(
             entry["ok"] and entry["target"] == target and node != target for node, entry in results
         ):
-            run.exit_status = 1
+            run.set_exit_status(1)
             run.warn(
                 f"no other node can reach a fence device for {target}, so fencing that node would "
                 "fail",

@@ -9,7 +9,6 @@ from unittest.mock import Mock
 import pytest
 
 from pcsx.errors import Failed
-from pcsx.shell.commands import cluster_live
 from pcsx.shell.procedures import setup
 
 
@@ -27,6 +26,5 @@ def test_setup_reports_a_missing_answer_unless_a_code_differed(monkeypatch, answ
     monkeypatch.setattr("sys.stdin", io.StringIO(answers))
     monkeypatch.setattr(setup, "COLLECT_CODES_S", 0)
     monkeypatch.setattr(setup, "connect", lambda run: client)
-    monkeypatch.setattr(cluster_live, "connect", lambda run: client)
     with pytest.raises(Failed, match=error):
-        cluster_live._run_setup(Mock(), client, Mock(timeout_ms=1000))
+        setup._run_setup(Mock(), client, Mock(timeout_ms=1000))
