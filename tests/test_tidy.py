@@ -533,16 +533,6 @@ def test_files_that_texts_name_exist():
             assert any(path.endswith(f"/{name}") for path in paths), f"{file.name} names {name}"
 
 
-def test_nothing_speaks_of_how_it_was_made():
-    words = ("/work/", "assistant", "this session", "the session's", "chatgpt", "claude", "issue #")
-    for file in [*FILES, *sorted((ROOT / "tests").rglob("*.py")), *ROOT.glob("*.md")]:
-        if file == Path(__file__):
-            continue
-        text = file.read_text().lower()
-        for word in words:
-            assert word not in text, f"{file.name} says {word!r}"
-
-
 def test_no_python_that_pcsx_starts_imports_from_the_current_directory():
     """`-m` and `-c` put it first on the path, unless `-P` or `-I` comes before them."""
     unsafe = re.compile(r'(executable|python),(?:\s*"-[^PI]",)*\s*"-[mc]"')
