@@ -10,6 +10,7 @@ import pytest
 from pcsx.text import patterns
 from pcsx.text.pattern_syntax import parse
 from pcsx.text.patterns import BadPattern, compiled
+from tests.patterns_support import random_pattern
 
 LONG = "production_database_server_primary_address1"
 
@@ -52,21 +53,6 @@ def test_patterns_with_very_many_ways_are_answered(pattern, text, found):
 def test_other_patterns_are_refused(pattern):
     with pytest.raises(BadPattern):
         compiled(pattern).search("a" * 60)
-
-
-def random_pattern(chance: Random, depth: int = 0) -> str:
-    """Return a pattern in which no repeated part can be empty."""
-    parts = []
-    for _ in range(chance.randint(1, 3)):
-        atom = chance.choice(("a", "b", ".", "[ab]", "[^a]", r"\w", "-"))
-        if depth < 2 and chance.random() < 0.4:
-            inside = "|".join(
-                random_pattern(chance, depth + 1) for _ in range(chance.randint(1, 2))
-            )
-            atom = f"({chance.choice(('', '?:'))}{inside})"
-        optional = ("*", "?", "*?", "{0,2}") if parts else ()
-        parts.append(atom + chance.choice(("", "", "+", "+?", "{2}", "{1,2}", *optional)))
-    return chance.choice(("", "", "^", r"\b")) + "".join(parts) + chance.choice(("", "", "$"))
 
 
 def test_both_matchers_find_the_same():

@@ -11,7 +11,7 @@ import pytest
 from pcsx.checker import main
 from pcsx.cib.resources.health_checks import FAILS, HOLDS, PASSED_PREFIX, configured, parse
 from pcsx.protocol import FailResource
-from tests.shell.procedures.test_plans import pairs, primitive, running
+from tests.shell.procedures.plans_support import pairs, primitive, running
 from tests.waiting import until
 
 

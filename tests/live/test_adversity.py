@@ -5,8 +5,6 @@ Machines boot again after they were fenced, as real ones do.
 
 from __future__ import annotations
 
-import contextlib
-import os
 import random
 import signal
 import time
@@ -14,8 +12,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from tests.live.adversity_support import never_twice, strike_daemons
 from tests.live.cluster import PCSX, SERVICE, Cluster
-from tests.live.lab import Lab, Machine, Seen, until
+from tests.live.lab import Lab, Machine, until
 
 pytestmark = pytest.mark.live
 
@@ -33,11 +32,6 @@ def five() -> Iterator[Cluster]:
         yield made
 
 
-def never_twice(seen: Seen) -> None:
-    assert seen.doubled == [], "two machines had the address"
-    assert seen.two_at_once() == [], "two machines answered for the address"
-
-
 def whole(made: Cluster) -> None:
     """Wait until all are there again and the service runs, on one machine."""
 
@@ -47,14 +41,6 @@ def whole(made: Cluster) -> None:
 
     until(is_whole, 90, "all online, and the service on one machine")
     made.settle()
-
-
-def strike_daemons(machine: Machine, number: signal.Signals) -> None:
-    """Send *number* to every daemon process of *machine*."""
-    for pid, line in machine.processes().items():
-        if "pcsx daemon" in line:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, number)
 
 
 def test_a_minority_that_still_answers_the_outside_is_fenced_first(five: Cluster, figure: Figure):

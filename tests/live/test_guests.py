@@ -10,7 +10,7 @@ import pytest
 
 from tests.live.cluster import Cluster
 from tests.live.lab import HERE, Lab, Machine, sh, until
-from tests.live.test_remotes import pids
+from tests.live.remotes_support import pids
 
 pytestmark = pytest.mark.live
 

@@ -12,7 +12,7 @@ import pytest
 from tests.live import systemd
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, Machine, until
-from tests.live.test_takeover import COMMAND
+from tests.live.takeover_support import COMMAND
 
 pytestmark = [
     pytest.mark.live,

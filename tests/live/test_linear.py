@@ -22,9 +22,9 @@ from pcsx.cib.properties.attributes import property_of
 from pcsx.client import Client
 from pcsx.errors import PcsxError
 from pcsx.protocol import Commit, GetCib
+from tests.live.adversity_support import strike_daemons
 from tests.live.cluster import Cluster
 from tests.live.lab import Lab, Machine, until
-from tests.live.test_adversity import strike_daemons
 from tests.sim.cluster import set_property
 from tests.sim.linear import Change, Operation, Read, first_impossible
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from pcsx.agents.find import UNIT_DIRS, InstalledAgents
+from tests.shell.manual_support import PAGES, commands, run_on_a_file
 from tests.shell.support import Shell, shell
-from tests.shell.test_manual import PAGES, commands, run_on_a_file
 
 __all__ = ["shell"]
 pytestmark = pytest.mark.live

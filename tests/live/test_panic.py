@@ -17,9 +17,9 @@ from pathlib import Path
 import pytest
 
 from pcsx.ring.config import PROFILES
+from tests.live.adversity_support import strike_daemons
 from tests.live.cluster import PCSX, Cluster
 from tests.live.lab import Lab, Machine, until
-from tests.live.test_adversity import strike_daemons
 
 pytestmark = pytest.mark.live
 

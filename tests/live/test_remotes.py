@@ -8,10 +8,11 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
+from tests.live.bundles_support import inside, promoted
 from tests.live.cluster import Cluster
 from tests.live.images import image
 from tests.live.lab import HERE, Lab, Machine, until
-from tests.live.test_bundles import inside, promoted
+from tests.live.remotes_support import pids
 
 pytestmark = pytest.mark.live
 
@@ -47,12 +48,6 @@ def served() -> Iterator[Cluster]:
         made.pcsx("resource enable pair-clone")
         until(lambda: primaries(lab) == ["n5"], 60, "n5 is promoted")
         yield made
-
-
-def pids(machine: Machine) -> set[int]:
-    """Return the processes of the web servers on *machine*."""
-    lines = machine.processes().items()
-    return {pid for pid, line in lines if "http.py" in line and "monitor" not in line}
 
 
 def primaries(lab: Lab) -> list[str]:

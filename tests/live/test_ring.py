@@ -18,10 +18,10 @@ from typing import Any
 import pytest
 
 from pcsx.daemon.state.ledger import Ledger
+from tests.live.adversity_support import never_twice, strike_daemons
 from tests.live.cluster import PCSX, SERVICE, Cluster
+from tests.live.daemon_support import Writers, daemons, signal_to
 from tests.live.lab import HERE, Lab, Machine, sh, until
-from tests.live.test_adversity import never_twice, strike_daemons
-from tests.live.test_daemon import Writers, daemons, signal_to
 from tests.sim.cluster import set_property
 
 pytestmark = pytest.mark.live

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import re
-import sys
 import time
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
@@ -14,6 +12,7 @@ from tests.live import systemd
 from tests.live.cluster import NGINX, SERVICE, Cluster
 from tests.live.lab import NET, Lab, Machine, until
 from tests.live.pacemaker import Pacemaker
+from tests.live.takeover_support import COMMAND
 
 pytestmark = [
     pytest.mark.live,
@@ -59,12 +58,6 @@ RUNNING_STATE = (
 )
 """Without any one of these, a service would be stopped or moved."""
 
-COMMAND = f"""#!{sys.executable}
-import sys
-sys.path.insert(0, {str(Path(__file__).parents[2])!r})
-from pcsx.__main__ import program
-program()
-"""
 HOOK = "env -i PATH=/sbin:/usr/sbin:/bin:/usr/bin crm_attribute -n hooked"
 
 REFUSES = b"[Unit]\nRefuseManualStop=yes\n"

@@ -12,7 +12,7 @@ from tests.bench.peers import absent, pacemaker
 from tests.live.cluster import Cluster
 from tests.live.lab import Lab
 from tests.tools.calls import LIVE, calls_of
-from tests.tools.test_like_pacemaker import plain, schema
+from tests.tools.like_pacemaker_support import plain, schema
 
 pytestmark = pytest.mark.live
 

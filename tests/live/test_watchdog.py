@@ -21,8 +21,8 @@ import pytest
 
 from pcsx.system import watchdog
 from tests.live.cluster import SERVICE, Cluster
+from tests.live.daemon_support import brain_of
 from tests.live.lab import Lab, Machine, until
-from tests.live.test_daemon import brain_of
 from tests.machines.images import kernel
 from tests.rigs import RIGS
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.ring.feature_levels import FEATURES
-from tests.loopback.test_upgrade import HERE, Releases, start_services, town, unpacked, until
+from tests.loopback.upgrade_support import HERE, Releases, start_services, town, unpacked, until
 from tests.rigs import RIGS
 
 pytestmark = pytest.mark.slow

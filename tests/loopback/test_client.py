@@ -2,39 +2,15 @@
 
 from __future__ import annotations
 
-import json
 import socket
-import threading
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from pcsx.client import Client, watch_quorum
 from pcsx.errors import Failed, NoCluster, PcsxError
-from pcsx.protocol import HEADER, StoreGet, pack
-
-
-def serve(path: Path, talk: Callable[[socket.socket], None]) -> threading.Thread:
-    """Have *talk* hold the conversation with one client that comes to *path*."""
-    listening = socket.socket(socket.AF_UNIX)
-    listening.bind(str(path))
-    listening.listen()
-
-    def run() -> None:
-        with listening, listening.accept()[0] as end:
-            talk(end)
-
-    thread = threading.Thread(target=run)
-    thread.start()
-    return thread
-
-
-def heard(end: socket.socket) -> dict[str, Any]:
-    (length,) = HEADER.unpack(end.recv(HEADER.size, socket.MSG_WAITALL))
-    message: dict[str, Any] = json.loads(end.recv(length, socket.MSG_WAITALL))
-    return message
+from pcsx.protocol import StoreGet, pack
+from tests.loopback.client_support import heard, serve
 
 
 def test_as_many_requests_are_under_way_as_the_window_says_and_each_has_its_own_answer(

@@ -12,8 +12,8 @@ import pytest
 
 from pcsx.daemon.io import faults
 from pcsx.daemon.state.crash_records import CRASHES_MAX
-from tests import waiting
 from tests.loopback.conftest import Town
+from tests.loopback.crashes_support import until
 
 pytestmark = pytest.mark.gate
 
@@ -59,10 +59,6 @@ def held_out(cluster: Town, at: str, name: str) -> str:
     """Return what *at* says of the node *name* while it is away."""
     nodes = cluster.json(at, "status")["nodes"]
     return next(str(node["held_out"]) for node in nodes if node["name"] == name)
-
-
-def until(question: Any) -> None:
-    waiting.until(question, 90, "the wanted state", 0.2)
 
 
 @pytest.mark.slow

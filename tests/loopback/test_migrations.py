@@ -7,7 +7,7 @@ import shlex
 import pytest
 
 from tests.loopback.conftest import Town
-from tests.loopback.test_procedures import NODES, done, refused
+from tests.loopback.procedures_support import NODES, done, refused
 from tests.rigs.libvirt import FakeLibvirt, domain_xml, uuid_of
 
 pytestmark = pytest.mark.slow

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.loopback.test_upgrade import HERE, Releases, town, unpacked  # noqa: F401
+from tests.loopback.upgrade_support import HERE, Releases, town, unpacked  # noqa: F401
 from tests.waiting import until
 
 pytestmark = pytest.mark.slow

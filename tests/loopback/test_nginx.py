@@ -10,7 +10,7 @@ import pytest
 from lxml import etree
 
 from tests.loopback.conftest import Town
-from tests.loopback.test_procedures import done
+from tests.loopback.procedures_support import done
 from tests.ports import free_port
 from tests.waiting import until
 

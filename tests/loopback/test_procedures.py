@@ -14,23 +14,10 @@ import pytest
 
 from pcsx.client import Lock
 from tests.loopback.conftest import Town
+from tests.loopback.procedures_support import NODES, done, refused
 from tests.waiting import until
 
 pytestmark = pytest.mark.slow
-
-NODES = ("n1", "n2", "n3")
-
-
-def done(town: Town, line: str, at: str = "n1") -> str:
-    ran = town.run(at, *shlex.split(line))
-    assert ran.returncode == 0, ran.stdout + ran.stderr
-    return ran.stdout
-
-
-def refused(town: Town, line: str, at: str = "n1") -> str:
-    ran = town.run(at, *shlex.split(line))
-    assert ran.returncode, ran.stdout + ran.stderr
-    return ran.stderr
 
 
 def begun(town: Town, line: str, at: str = "n1") -> subprocess.Popen[str]:

@@ -12,7 +12,7 @@ from pcsx.errors import Severity
 from pcsx.protocol import GetCib
 from pcsx.shell.nodes.readiness import check_start_readiness
 from tests.loopback.conftest import Town
-from tests.loopback.test_witness import Stand, stand, until_answers
+from tests.loopback.witness_support import Stand, stand, until_answers
 from tests.waiting import until
 
 __all__ = ["stand"]

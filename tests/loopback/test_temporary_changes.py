@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from pcsx.daemon.state.timers import LEASE_MS
-from tests.loopback.test_mixed_failures import MixedCluster, matrix, mixed  # noqa: F401
+from tests.loopback.mixed_failures_support import MixedCluster, matrix, mixed  # noqa: F401
 from tests.rigs import RIGS
 
 

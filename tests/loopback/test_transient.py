@@ -8,7 +8,7 @@ from pcsx import cli
 from pcsx.protocol import Tool
 from pcsx.shell.nodes.transient import transient_value
 from pcsx.shell.sources.live import LiveSource
-from tests.loopback.test_two_shells import world
+from tests.loopback.two_shells_support import world
 from tests.waiting import until
 
 __all__ = ["world"]

@@ -9,7 +9,7 @@ import pytest
 from lxml import etree
 
 from tests.loopback.conftest import Town
-from tests.loopback.test_crashes import until
+from tests.loopback.crashes_support import until
 
 pytestmark = pytest.mark.gate
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.machines.postgresql import PATIENCE_S, Database, Writer
+from tests.machines.postgresql_support import DATA, database, others, writer
 from tests.machines.rig import until
-from tests.machines.test_postgresql import DATA, database, others, writer
 
 __all__ = ["database", "writer"]
 pytestmark = pytest.mark.live

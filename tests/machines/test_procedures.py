@@ -15,9 +15,9 @@ import pytest
 
 from tests.machines import readme
 from tests.machines.cluster import WEB, Cluster
+from tests.machines.playbook_support import Site
 from tests.machines.rig import Machines, until
 from tests.machines.scenario import repeated, switched_on_again
-from tests.machines.test_playbook import Site
 from tests.machines.watch import Client
 
 pytestmark = pytest.mark.live

@@ -11,8 +11,8 @@ import pytest
 
 from tests.machines import rpms
 from tests.machines.cluster import PATIENT, Cluster
+from tests.machines.playbook_support import PLAYBOOK, Site
 from tests.machines.rig import Machines, until
-from tests.machines.test_playbook import PLAYBOOK, Site
 
 pytestmark = [
     pytest.mark.live,

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.common.releases import OLDEST_LEVEL
-from tests.loopback.test_upgrade import HERE, Releases, town, unpacked
+from tests.loopback.upgrade_support import HERE, Releases, town, unpacked
 from tests.released.tree import COMMITS, RELEASED_VERSION
 
 __all__ = ["town"]

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.test_ways import MACHINE, PATH, ROOT
+from tests.packaging.ways_support import MACHINE, PATH, ROOT
 
 pytestmark = pytest.mark.live
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pcsx.cib.edit import nodes, procedures
 from pcsx.status.alarms import alarms_of, undecided_subjects
 from pcsx.status.build import status_object
-from tests.pe.assign.test_network_checks import checked
+from tests.pe.assign.network_checks_support import checked
 from tests.pe.small import NOON, cluster, primitive, started
 
 HEALTHY = cluster(primitive("web"), histories={"a": started("web")})

@@ -3,7 +3,7 @@
 from pcsx.readiness.reports import UNCHECKED
 from pcsx.readiness.rounds import run_round
 from pcsx.readiness.start_checks import Activity, CheckCache, CheckRemark, StartCheck
-from tests.sim.reporting.test_reached_services import Machine
+from tests.sim.reporting.reached_services_support import Machine
 
 
 def test_a_file_system_is_examined_again_once_its_mirror_has_started():

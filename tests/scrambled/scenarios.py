@@ -27,7 +27,7 @@ from tests.sim.clock import START
 from tests.sim.conftest import Terminal
 from tests.sim.planning import Planning
 from tests.sim.random_clusters import RandomCluster
-from tests.sim.reporting.test_event_history import Outside
+from tests.sim.reporting.event_history_support import Outside
 
 SERVICE = "ocf:test:Plain"
 CONFIGURATION = f"""

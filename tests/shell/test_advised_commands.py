@@ -6,18 +6,15 @@ import ast
 import re
 import shlex
 from collections.abc import Iterator
-from pathlib import Path
 
 import click
 import pytest
 
 from pcsx import cli
 from pcsx.errors import PcsxError
-from pcsx.shell.core.tree import Tree
-from pcsx.shell.core.usage import argument_error
-from pcsx.shell.core.words import EVERYWHERE, Command, CommandGroup, split
+from pcsx.shell.core.words import CommandGroup
+from tests.shell.advised_commands_support import ROOT, TREE, texts, wrong_with
 
-ROOT = Path(__file__).parents[2] / "pcsx"
 VERBS = (
     "adds|and|answers|brings|collects|comes|does?|ends|gives|has|is|keeps|lists|makes|names|removes"
     "|reports|returns|runs|shows|suits|takes|tells|was|would|writes|wrote"
@@ -27,23 +24,6 @@ END = re.compile(
     rf"| (?:{VERBS})(?![\w=-])"
 )
 """What stands behind a command in a sentence."""
-TREE = Tree(cli.root)
-
-
-def texts(node: ast.AST) -> Iterator[str]:
-    """Yield the texts below *node*, but for docstrings; what is filled in becomes `{}`."""
-    for child in ast.iter_child_nodes(node):
-        if isinstance(child, ast.Expr) and isinstance(child.value, ast.Constant):
-            continue
-        if isinstance(child, ast.JoinedStr):
-            parts = (
-                part.value if isinstance(part, ast.Constant) else "{}" for part in child.values
-            )
-            yield "".join(parts)
-        elif isinstance(child, ast.Constant) and isinstance(child.value, str):
-            yield child.value
-        else:
-            yield from texts(child)
 
 
 def advised() -> Iterator[tuple[str, str]]:
@@ -66,28 +46,6 @@ def advised() -> Iterator[tuple[str, str]]:
                     )
                     if not filled and not re.search(r"[$]|-\{\}", words):
                         yield str(path.relative_to(ROOT)), words
-
-
-def wrong_with(words: list[str]) -> str:
-    """Return why the program would refuse *words*, or nothing."""
-    if words == ["--version"]:
-        return ""
-    found = TREE.find((), words)
-    command = found.command
-    rest = list(found.rest)
-    if isinstance(command, CommandGroup) and command.default and "".join(rest[:1])[:1] in ("", "-"):
-        command = command.commands[command.default]
-    if isinstance(command, CommandGroup) and not rest:
-        return ""
-    if isinstance(command, CommandGroup):
-        return f"no command {rest[:1]} in {' '.join(found.path)}"
-    if not isinstance(command, Command):
-        return "" if found.path else "no such command"
-    given, arguments = split(rest, command)
-    unknown = {*given} - EVERYWHERE - {*command.options}
-    if unknown:
-        return f"no option {unknown}"
-    return argument_error(command.usage_text, arguments) if arguments else ""
 
 
 ALL = sorted({*advised()})

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import shutil
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
@@ -15,6 +14,7 @@ from lxml import etree
 from pcsx import cli
 from pcsx.shell.foreign import corosync_conf
 from tests.recorded import RECORDED
+from tests.shell.conformance_support import _parse, crm_verify
 
 BASELINE: Final = Path(__file__).with_name("pcs_baseline.json")
 FREE: Final = (
@@ -50,10 +50,6 @@ def _canonical(root: etree._Element) -> bytes:
             conf.remove(child)
     text: bytes = etree.tostring(conf, method="c14n")
     return text
-
-
-def _parse(path: Path) -> etree._Element:
-    return etree.parse(str(path), etree.XMLParser(remove_blank_text=True)).getroot()
 
 
 def _document(configuration: str) -> bytes:
@@ -98,24 +94,6 @@ def test_crm_verify_is_here_and_judges_what_the_cases_write(tmp_path: Path) -> N
     assert crm_verify(path) == ""
     path.write_bytes(path.read_bytes().replace(b"rsc_", b"no_").replace(b"<op ", b"<no "))
     assert crm_verify(path)
-
-
-def crm_verify(path: Path) -> str:
-    """Return what crm_verify has against a document, but for a missing fence device.
-
-    Where it is not installed it has nothing against any.
-    """
-    if shutil.which("crm_verify") is None:
-        return ""
-    root = _parse(path)
-    crm_config = root.find("configuration/crm_config")
-    assert crm_config is not None
-    if root.find(".//nvpair[@name='stonith-enabled']") is None:
-        quiet = etree.SubElement(crm_config, "cluster_property_set", id="no-device-is-no-fault")
-        etree.SubElement(quiet, "nvpair", id="quiet", name="stonith-enabled", value="false")
-    text = etree.tostring(root)
-    ran = subprocess.run(["crm_verify", "-V", "-p"], input=text, capture_output=True, check=False)
-    return ran.stderr.decode() if ran.returncode else ""
 
 
 def _compare_text(case: dict[str, Any], printed: str) -> None:

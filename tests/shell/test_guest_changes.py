@@ -18,12 +18,7 @@ from pcsx.tools.call import ToolCall, answer
 from pcsx.tools.exits import OK, UNSAFE
 from pcsx.tools.port import ToolFacts
 from tests.pe import small
-from tests.rigs.libvirt import domain_xml
-
-
-def definition(image: str = "/overlay", size_mib: int = 4, device: str = "disk") -> str:
-    disk = f"<disk device='{device}'><source file='{image}'/><target dev='vda'/></disk>"
-    return domain_xml("vm1", size_mib, devices=disk)
+from tests.shell.guest_changes_support import definition
 
 
 def cluster(xml: str, attributes: str = ""):

@@ -20,38 +20,18 @@ import pytest
 
 from pcsx.shell.core.words import split_leading
 from pcsx.shell.crm.recipes.catalog import RECIPES
+from tests.shell.advised_commands_support import ROOT, texts, wrong_with
 from tests.shell.demo_cluster import DemoCluster, demo
+from tests.shell.manual_support import DOCS, PAGES, commands, run_on_a_file
 from tests.shell.support import Shell, shell
-from tests.shell.test_advised_commands import ROOT, texts, wrong_with
 
 pytestmark = pytest.mark.gate
 
 __all__ = ["demo", "shell"]
 
-DOCS = Path(__file__).parents[2] / "docs"
-BACKGROUND = ("reference/", "internals/", "services/postgresql-")
-"""Pages whose commands are fragments. test_advised_commands.py checks their syntax."""
-PAGES = [
-    page
-    for page in sorted(DOCS.rglob("*.md"))
-    if not str(page.relative_to(DOCS)).startswith(BACKGROUND)
-]
 OPERATIONS = [{"name": name, "timeout": "30s"} for name in ("start", "stop", "promote", "demote")]
 OPERATIONS += [{"name": "monitor", "interval": "10s", "timeout": "20s"}]
-BLOCK = re.compile(r"^```sh ?(\w*)(?: \w+)?\n(.*?)^```", re.S | re.M)
 names = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
-
-
-def commands(page: Path, where: str) -> list[list[str]]:
-    """Return the words of each command of *page* that runs there, without `pcsx`."""
-    lines = [
-        line.removeprefix("sudo ").partition(" >")[0]
-        for place, text in BLOCK.findall(page.read_text())
-        if place == where
-        for line in text.replace("\\\n", "").splitlines()
-    ]
-    assert where == "machines" or all(line.startswith("pcsx ") for line in lines)
-    return [shlex.split(line)[1:] for line in lines if line.startswith("pcsx ")]
 
 
 def agents_of(commands: list[list[str]]) -> dict[str, dict]:
@@ -70,19 +50,6 @@ def test_commands_work_on_a_file(page: Path, shell: Shell, monkeypatch, tmp_path
     (tmp_path / "agents.json").write_text(json.dumps(agents_of(commands(page, ""))))
     monkeypatch.chdir(tmp_path)
     run_on_a_file(page, shell)
-
-
-def run_on_a_file(page: Path, shell: Shell) -> None:
-    """Run the commands of *page* on a configuration with four nodes, in the current directory."""
-    Path("cib.xml").write_bytes(shell.path.read_bytes())
-    nodes = "".join(f'<node id="{n}" uname="n{n}"/>' for n in range(1, 5))
-    shell.path.write_text(
-        re.sub("<nodes>.*</nodes>", f"<nodes>{nodes}</nodes>", shell.path.read_text(), flags=re.S)
-    )
-    for words in commands(page, ""):
-        at_once = [word for word in words if word != "--wait"]  # a file has nothing to wait for
-        ran = shell.bare("-f", str(shell.path), *at_once)
-        assert ran.status == 0, (" ".join(words), ran.err)
 
 
 @names

@@ -11,8 +11,8 @@ from pcsx.errors import PcsxError
 from pcsx.shell.compat import pcs_status
 from pcsx.shell.foreign.crm_words import as_pcsx, split_by_name
 from pcsx.shell.foreign.pcs_words import translate_pcs_command
+from tests.shell.advised_commands_support import wrong_with
 from tests.shell.support import EMPTY, shell
-from tests.shell.test_advised_commands import wrong_with
 
 __all__ = ["shell"]
 

@@ -6,8 +6,8 @@ from pcsx.cib.changes import running_state
 from pcsx.cib.edit import nodes, procedures
 from pcsx.cib.edit.procedures import RUNNING, Turn
 from tests.pe.small import cluster, primitive
+from tests.shell.validation.every_way_in_support import store
 from tests.shell.validation.support import live
-from tests.shell.validation.test_every_way_in import store
 
 __all__ = ["live"]
 

@@ -13,20 +13,14 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.protocol import Fence, GroupJoin, GroupSend, KeyRotate, LockAcquire
 from pcsx.ring.port import Damage
 from pcsx.values import earlier
-from tests.sim.chaos import EXCLUSIVE, RESOURCES, Chaos
+from tests.sim.chaos import RESOURCES, Chaos
 from tests.sim.cluster import Cluster
+from tests.sim.cluster_support import cluster
 from tests.sim.faults import Faults
 from tests.sim.judge import Judge, Violation
 from tests.sim.swarm.generator import draw
 from tests.sim.swarm.workloads import holds, write_note
 from tests.sim.trouble import Scene
-
-
-def cluster(seed: int = 1, count: int = 3, **more: object) -> Cluster:
-    made = Cluster(seed, count, resources=RESOURCES, **more)  # type: ignore[arg-type]
-    made.judge.exclusive = set(EXCLUSIVE)
-    made.boot()
-    return made
 
 
 def runs(made: Cluster, resource: str) -> bool:

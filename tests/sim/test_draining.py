@@ -8,16 +8,9 @@ from random import Random
 import pytest
 from lxml import etree
 
+from tests.sim.draining_support import set_memory
 from tests.sim.faults import Faults
 from tests.sim.guests import Hosts, guest
-
-
-def set_memory(tree: etree._Element, sizes_mib: dict[str, int]) -> None:
-    for node in tree.iterfind("configuration/nodes/node"):
-        name = node.get("uname")
-        block = etree.SubElement(node, "utilization", id=f"{name}-capacity")
-        pair = {"id": f"{name}-mib", "name": "guest-memory", "value": str(sizes_mib[name])}
-        etree.SubElement(block, "nvpair", pair)
 
 
 @pytest.mark.slow

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.sim.chaos import Chaos
+from tests.sim.seeds_support import CORPUS
 from tests.sim.swarm.enumeration import enumerated
 from tests.sim.swarm.generator import draw
 from tests.sim.swarm.scenario import Scenario
@@ -18,7 +19,6 @@ SEEDS = [pytest.param(seed, marks=pytest.mark.slow if seed > 20 else ()) for see
 NEW_FROM = 100_000_000
 BATCH = 10
 PACKAGE = Path(__file__).parents[2] / "pcsx"
-CORPUS = sorted(Path(__file__).with_name("corpus").glob("*.json"))
 ENUMERATED = enumerated()
 
 

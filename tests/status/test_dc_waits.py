@@ -11,7 +11,7 @@ from pcsx.status.build import status_object
 from pcsx.status.dc_waits import fencing_wait, operation_wait, plain_wait
 from tests.pe.small import NOON, cluster, primitive
 from tests.sim.faults import Faults
-from tests.sim.reporting.test_recovery_status import made_of
+from tests.sim.reporting.recovery_status_support import made_of
 
 CIB = cluster("")
 

@@ -17,13 +17,13 @@ from pcsx.status.build import status_object
 from pcsx.status.model import Status, StatusReply
 from pcsx.text.typed_json import decode
 from tests.generate import ROOT, STATUS_SCHEMA
-from tests.pe.assign.test_network_checks import checked
+from tests.pe.assign.network_checks_support import checked
 from tests.pe.small import NOON
 from tests.shell.support import Shell, shell
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster, set_property
 from tests.sim.faults import Faults
-from tests.sim.fencing import test_fencing_loops as loops
+from tests.sim.fencing import fencing_loops_support as loops
 from tests.sim.planning import Planning
 
 __all__ = ["shell"]

@@ -15,10 +15,10 @@ from pcsx.protocol import Fence, TicketSet, Tool
 from pcsx.tools.local.files import facts_of
 from tests.pe import small
 from tests.sim.cluster import Cluster
+from tests.tools.like_pacemaker_support import SCHEMA, schema
 from tests.tools.sample import SAMPLE
 from tests.tools.support import answer
-from tests.tools.test_like_pacemaker import SCHEMA, schema
-from tests.tools.test_tools import FACTS, fencing
+from tests.tools.tools_support import FACTS, fencing
 
 
 def call(line: str, cib: str = SAMPLE, **facts):

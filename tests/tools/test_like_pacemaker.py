@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import io
-import re
 import subprocess
 import sys
 import time
-from functools import cache
 from pathlib import Path
 
 import pytest
@@ -15,30 +13,11 @@ from lxml import etree
 
 from pcsx.tools.main import main
 from tests.tools.calls import ON_FILE, Compared, calls_of
+from tests.tools.like_pacemaker_support import SCHEMA, plain, schema
 from tests.tools.sample import SAMPLE
 
 THEIRS = Path("/usr/sbin")
-SCHEMA = Path("/usr/share/pacemaker/api/api-result-2.25.rng")
 pytestmark = pytest.mark.skipif(not SCHEMA.exists(), reason="Pacemaker is not installed")
-
-_VARYING = re.compile(
-    r"(?<=Last updated: ).*|(?<=<last_update time=\")[^\"]*|(?<=<pacemaker-result )[^>]*"
-    r"|(?<=<crm_mon version=\")[^\"]*|(?<= end=\")202[6-9][^\"]*|(?<= end=\")20[3-8][^\"]*"
-    r"| feature_set=\"[^\"]*\"|<\?xml [^>]*>\s*"
-)
-
-
-@cache
-def schema() -> etree.RelaxNG:
-    return etree.RelaxNG(file=str(SCHEMA))
-
-
-def plain(text: str) -> str:
-    """Return *text* without times and versions; XML also without its layout."""
-    text = _VARYING.sub("", text)
-    if text.startswith("<"):
-        return etree.canonicalize(f"<all>{text}</all>", strip_text=True).replace("><", ">\n<")
-    return "\n".join(line.rstrip() for line in text.strip().splitlines())
 
 
 def content(path: Path) -> str:

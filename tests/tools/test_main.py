@@ -16,8 +16,8 @@ from pcsx.shell.foreign import crm_words
 from pcsx.tools.main import main
 from tests import waiting
 from tests.pe import small
+from tests.shell.advised_commands_support import wrong_with
 from tests.shell.support import EMPTY, Shell, shell
-from tests.shell.test_advised_commands import wrong_with
 
 __all__ = ["shell"]
 

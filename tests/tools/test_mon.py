@@ -10,7 +10,7 @@ from lxml import etree
 from pcsx.tools.local.files import facts_of
 from tests.pe import small
 from tests.tools.support import answer
-from tests.tools.test_tools import fencing
+from tests.tools.tools_support import fencing
 
 TAGS = (
     '<tags><tag id="some"><obj_ref id="p1"/><obj_ref id="g1"/></tag>'

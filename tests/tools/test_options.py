@@ -14,7 +14,7 @@ from pcsx.tools.exits import ToolError
 from pcsx.tools.table import TOOLS
 from tests.tools.calls import LIVE, ON_FILE, calls_of
 from tests.tools.support import answer
-from tests.tools.test_tools import FACTS
+from tests.tools.tools_support import FACTS
 
 WITH_OPTIONS = [name for name in TOOLS if program_of(name).options is not None]
 OF_PACEMAKER = [name for name in WITH_OPTIONS if not name.startswith(("corosync", "crm_report"))]

@@ -12,11 +12,11 @@ from pcsx.web.keys import TabKeys
 from pcsx.web.live import LiveCluster
 from pcsx.web.overview import overview_of
 from pcsx.web.server import PageServer, start_server
-from tests.readiness.test_verdict import TESTED, verdict
+from tests.readiness.verdict_support import TESTED, verdict
 from tests.web.browser import Browser, chromium
+from tests.web.server_support import PaperHelper
 from tests.web.states import FAILOVER, node, service, state
 from tests.web.stories import LOSS, event, loss, records_of
-from tests.web.test_server import PaperHelper
 
 pytestmark = [
     pytest.mark.live,

@@ -7,11 +7,13 @@ from functools import wraps
 
 import pytest
 
+from tests.web.server_support import PaperHelper
+
 pytest.importorskip("aiohttp", reason="the page needs aiohttp")
 
 from aiohttp import ClientSession, Fingerprint
 
-from pcsx.errors import Failed, Usage
+from pcsx.errors import Usage
 from pcsx.web.certificate import server_context
 from pcsx.web.keys import TabKeys, is_allowed_host, is_same_origin, permanent_secret_of
 from pcsx.web.live import LiveCluster
@@ -19,31 +21,6 @@ from pcsx.web.overview import overview_of
 from pcsx.web.program import parse_listen_address
 from pcsx.web.server import PAGE, PageServer, start_server
 from tests.web.states import node, service, state
-
-
-class PaperHelper:
-    """Answers as the helper would, and remembers what it was asked."""
-
-    def __init__(self):
-        self.asked = []
-
-    def ask(self, words, *, settle=False):
-        self.asked.append(words)
-        if "broken" in words:
-            raise Failed("it broke", "Mend it.")
-        return {"ok": True, "text": "because"}
-
-    def definition(self, resource):
-        part = {
-            "id": resource,
-            "kind": "primitive",
-            "agent": "ocf:pcsx:dummy",
-            "description": "",
-            "parameters": [["fake", resource, ""]],
-            "meta": [],
-            "operations": [],
-        }
-        return {"ok": True, "parts": [part], "constraints": []}
 
 
 class Visit:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from pcsx.protocol import pack
 from pcsx.web.watcher import Watcher
-from tests.loopback.test_client import heard, serve
+from tests.loopback.client_support import heard, serve
 
 
 def test_each_change_is_seen(tmp_path: Path):

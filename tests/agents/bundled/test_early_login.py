@@ -13,8 +13,8 @@ import pytest
 from pcsx.agents import Exit, Invocation
 from pcsx.daemon.io.children import Children
 from tests.agents.bundled.fake_bmc import FakeBmc
-from tests.agents.bundled.test_fence_agents import call
-from tests.daemon.io.test_held_input import run
+from tests.agents.bundled.fence_agents_support import call
+from tests.daemon.io.held_input_support import run
 
 AGENT = "fence_pcsx_redfish"
 

@@ -16,42 +16,21 @@ import pytest
 from pcsx.agents import (
     AgentName,
     Exit,
-    Host,
     Invocation,
-    fence_invocation,
     metadata_invocation,
     parse_metadata,
 )
 from pcsx.agents.bundled import FENCE_AGENTS
+from tests.agents.bundled.fence_agents_support import HOST, Asked, call
 from tests.agents.bundled.warm import Warm
 from tests.agents.running import run
 from tests.ports import free_port
 from tests.rigs import RIGS
 from tests.waiting import in_time
 
-HOST = Host(node="n1")
-
-
-def call(agent: str, action: str, target: str = "", **params: str) -> Invocation:
-    made = fence_invocation(agent, action, params, HOST, timeout_ms=60_000, target=target)
-    assert isinstance(made, Invocation)
-    return made
-
 
 def fence(agent: str, action: str, target: str = "", **params: str) -> Exit:
     return run(call(agent, action, target, **params))
-
-
-class Asked:
-    """An agent that is loaded once; what its calls have in common."""
-
-    def __init__(self, agent: str, warm: Warm, **common: str) -> None:
-        self.agent = agent
-        self.warm = warm
-        self.common = common
-
-    def __call__(self, action: str, target: str = "", **params: str) -> Exit:
-        return self.warm.run(call(self.agent, action, target, **{**self.common, **params}))
 
 
 @pytest.mark.parametrize("agent", sorted(FENCE_AGENTS))

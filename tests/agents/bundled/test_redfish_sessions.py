@@ -13,7 +13,7 @@ import pytest
 
 from pcsx.agents import Host, fence_invocation
 from tests.agents.bundled.fake_bmc import FakeBmc
-from tests.agents.bundled.test_fence_agents import Asked, call
+from tests.agents.bundled.fence_agents_support import Asked, call
 from tests.agents.bundled.warm import Warm
 from tests.agents.running import run
 

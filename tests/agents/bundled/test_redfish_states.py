@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.agents.bundled.fake_bmc import ROOT, SYSTEM, FakeBmc
-from tests.agents.bundled.test_fence_agents import Asked, call
+from tests.agents.bundled.fence_agents_support import Asked, call
 from tests.agents.bundled.warm import Warm
 
 AGENT = "fence_pcsx_redfish"

@@ -10,7 +10,7 @@ from pcsx.cib.changes.patch import rebase
 from pcsx.cib.changes.replica import Change, Replica
 from pcsx.errors import Conflict, Failed
 
-from .test_replica import names, start, wish, with_resource
+from .replica_support import names, start, wish, with_resource
 
 
 def lived(*resources: str, limit: int = 100) -> tuple[Replica, ChangeHistory]:

@@ -5,45 +5,15 @@ from dataclasses import replace
 import pytest
 
 from pcsx.cib import Cib, Version
-from pcsx.cib.changes.replica import Change, ChangeCommitted, Diverged, Proposal, Replica, propose
-from pcsx.cib.new_cluster import first_document
+from pcsx.cib.changes.replica import Change, ChangeCommitted, Diverged, Proposal, Replica
 from pcsx.errors import Conflict, Failed, Finding, Refused
-
-
-def start() -> Cib:
-    return first_document("web", "0" * 32, [("1", "a"), ("2", "b")])
-
-
-def with_resource(cib: Cib, name: str, kind: str = "Dummy") -> Cib:
-    def add(tree):  # type: ignore[no-untyped-def]
-        tree.find("configuration/resources").append(
-            tree.makeelement("primitive", {"id": name, "class": "ocf", "type": kind})
-        )
-
-    return cib.edited(add)
-
-
-def wish(base: Cib, new: Cib, seq: int = 1, client: str = "shell", **more: object) -> Proposal:
-    made = propose(
-        base,
-        new,
-        user="root",
-        command="pcsx resource create",
-        wall="2026-01-01T00:00:00Z",
-        client_id=client,
-        seq=seq,
-    )
-    return replace(made, **more)  # type: ignore[arg-type]
+from tests.cib.changes.replica_support import names, start, wish, with_resource
 
 
 def judged(replica: Replica, proposal: Proposal) -> Change:
     change = replica.judge(proposal)
     assert isinstance(change, Change)
     return change
-
-
-def names(cib: Cib) -> list[str | None]:
-    return [e.get("id") for e in cib.tree.iter("primitive")]
 
 
 def test_a_change_leads_every_node_to_the_same_document() -> None:

@@ -11,7 +11,7 @@ from pcsx.cib.security.access import Mode, can, readable
 from pcsx.cib.security.change_rights import forbidden_places
 from pcsx.cib.security.subject import Subject
 from pcsx.errors import NotAuthorised
-from tests.cib.changes.test_replica import wish
+from tests.cib.changes.replica_support import wish
 
 LISTS = """
 <acls>

@@ -14,7 +14,7 @@ from pcsx.cib.security.change_rights import forbidden_places
 from pcsx.cib.security.subject import Subject
 from pcsx.cib.validation.change_check import check_change
 from pcsx.errors import Conflict, NotAuthorised
-from tests.cib.changes.test_replica import wish
+from tests.cib.changes.replica_support import wish
 
 ROLES = """
 <acl_role id="look"><acl_permission id="l" kind="read" xpath="/"/></acl_role>

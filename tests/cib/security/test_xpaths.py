@@ -3,23 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from lxml import etree
 
 from pcsx.cib.security.xpaths import BadXPath, select
-
-
-def cib_of(count: int) -> etree._Element:
-    resources = "".join(
-        f'<primitive id="r{n}"><meta_attributes id="m{n}"><nvpair id="t{n}" name="target-role"/>'
-        f'</meta_attributes><instance_attributes id="i{n}"><nvpair id="p{n}" name="password"/>'
-        f'</instance_attributes><operations><op id="o{n}"/></operations></primitive>'
-        for n in range(count)
-    )
-    return etree.fromstring(
-        f"<cib><configuration><resources>{resources}</resources><constraints>"
-        '<rsc_location id="l" rsc="r1"/></constraints></configuration></cib>'
-    )
-
+from tests.cib.security.xpaths_support import cib_of
 
 LARGE = cib_of(3000)
 

@@ -15,7 +15,7 @@ from pcsx.cib.validation.configuration import new_findings
 from pcsx.cib.validation.leader_checks import CHECKS
 from pcsx.cib.validation.touched import touched_children
 from pcsx.errors import NotAuthorised, Refused
-from tests.cib.changes.test_replica import start, wish
+from tests.cib.changes.replica_support import start, wish
 from tests.cib.strategies import cibs
 
 

@@ -21,7 +21,7 @@ from pcsx.daemon.state.remote_registry import REMOTES_FROM, RemoteAdded
 from pcsx.pe import ActionKind, GraphAction
 from pcsx.ring.transport.frames import Boot
 from pcsx.values import Now
-from tests.daemon.state.test_ownership import STOP
+from tests.daemon.state.ownership_support import STOP
 from tests.sim.cluster import configuration
 
 GUEST = REMOTES_FROM + 1

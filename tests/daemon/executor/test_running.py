@@ -5,36 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.daemon.executor.running import running_on
-from pcsx.daemon.state.records import OpRecord
-
-
-def records(*story: str) -> list[OpRecord]:
-    """Return records of `TASK RC` each, in order; a status other than done is a third word."""
-    made = []
-    for call, line in enumerate(story, 1):
-        task, rc, *status = line.split()
-        made.append(
-            OpRecord(
-                "r",
-                ("ocf", "x", "y"),
-                f"r_{task}_0",
-                task,
-                0,
-                call,
-                int(rc),
-                int(status[0]) if status else 0,
-                "",
-                1,
-                1,
-                call,
-                0,
-                0,
-                0,
-                0,
-                "",
-            )
-        )
-    return made
+from tests.daemon.executor.running_support import records
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.daemon.effects import Spawn
-from tests.daemon.executor.test_executor import Rig
+from tests.daemon.executor.executor_support import Rig
 from tests.pe.small import cluster, decided, history, operation, primitive
 
 

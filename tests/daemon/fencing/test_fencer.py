@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.agents import AgentDescription, Exit, Host, parse_metadata
+from pcsx.agents import Exit, Host, parse_metadata
 from pcsx.cib.nodes.fencing import Device, DeviceLevel, Devices
-from pcsx.daemon.effects import Kill, Spawn
+from pcsx.daemon.effects import Kill
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.fencer import (
     POWER_ON_CASE_MAX,
@@ -21,98 +21,13 @@ from pcsx.daemon.fencing.fencer import (
     CancelFencing,
     FenceDone,
     Fencer,
-    FencerEffect,
-    FencerEvent,
     FenceTarget,
     HandOverFencing,
 )
 from pcsx.daemon.fencing.known_devices import FAILURE_CACHE_MS, REACH_CACHE_MS
 from pcsx.daemon.state.messages import CEDED
 from pcsx.values import Now, Tick
-
-HOST = Host(node="a", python="/usr/bin/python3")
-AGENT = "fence_x"
-
-
-def agent(*actions: str, plug: str = "plug") -> AgentDescription:
-    listed = "".join(f'<action name="{name}"/>' for name in actions)
-    parameter = f'<parameter name="{plug}"/>' if plug else ""
-    text = (
-        f'<resource-agent name="{AGENT}"><parameters>{parameter}</parameters>'
-        f"<actions>{listed}</actions></resource-agent>"
-    )
-    return parse_metadata(text.encode())
-
-
-FULL = agent("on", "off", "reboot", "list", "monitor")
-SAYS = agent("on", "off", "reboot", "status", "list", "monitor")
-"""It can tell the state of a plug, too."""
-
-
-def device(id: str, hosts: str = "b c", **params: str) -> Device:
-    pairs = {"pcmk_host_list": hosts} if hosts else {}
-    return Device(id, AGENT, tuple(sorted({**pairs, **params}.items())))
-
-
-class Rig:
-    """A fencer, its clock, and what it began."""
-
-    def __init__(
-        self,
-        *devices: Device,
-        levels: tuple[DeviceLevel, ...] = (),
-        metadata: AgentDescription | None = FULL,
-        timeout_ms: int = 60_000,
-    ) -> None:
-        self.ms = 1000
-        self.leased = True
-        self.heard = False
-        self.elsewhere = False
-        self.later_boot = 0
-        known = {} if metadata is None else {("stonith", "", AGENT): metadata}
-        self.fencer = Fencer(
-            HOST,
-            children=count(1),
-            metadata=known,
-            sees_lease=lambda term, now: self.leased,
-            has_heartbeats=lambda case, target: self.heard,
-            is_peer_fencing=lambda case, target: self.elsewhere,
-            later_boot=lambda case, target: self.later_boot,
-        )
-        self.fencer.known.devices = Devices(devices, levels, timeout_ms=timeout_ms)
-        self.effects: list[FencerEffect] = []
-
-    @property
-    def now(self) -> Now:
-        return Now(self.ms, datetime(2026, 1, 1, tzinfo=UTC))
-
-    def step(self, event: FencerEvent) -> list[FencerEffect]:
-        self.effects = self.fencer.step(event, self.now)
-        return self.effects
-
-    def fence(self, target: str = "b", action: str = "off", case: int = 7, **more: Any) -> None:
-        self.step(FenceTarget(case, target, action, more.pop("timeout_ms", 60_000), **more))
-
-    def end(self, code: int | None = 0, *, child: int = 0, **more: Any) -> None:
-        self.step(ChildExited(child or self.child, Exit(code=code, **more)))
-
-    @property
-    def spawned(self) -> list[Spawn]:
-        return [effect for effect in self.effects if isinstance(effect, Spawn)]
-
-    @property
-    def child(self) -> int:
-        return self.spawned[-1].child
-
-    @property
-    def options(self) -> dict[str, str]:
-        """What the last agent was told on stdin."""
-        lines = self.spawned[-1].invocation.stdin.decode().splitlines()
-        return {key: value for key, _, value in (line.partition("=") for line in lines)}
-
-    @property
-    def done(self) -> list[FenceDone]:
-        return [effect for effect in self.effects if isinstance(effect, FenceDone)]
+from tests.daemon.fencing.fencer_support import AGENT, HOST, SAYS, Rig, agent, device
 
 
 def test_the_agent_is_told_action_plug_and_node_and_its_success_is_the_answer():

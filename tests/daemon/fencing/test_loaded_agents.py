@@ -7,7 +7,7 @@ from pcsx.daemon.effects import Kill, LoadAgent
 from pcsx.daemon.fencing.loaded_agents import AGENTS_MAX, WAIT_MS
 from pcsx.daemon.fencing.power_watch import LostNodes
 from pcsx.values import Tick
-from tests.daemon.fencing.test_fencer import Rig, device
+from tests.daemon.fencing.fencer_support import Rig, device
 
 
 class Early(Rig):

@@ -11,7 +11,7 @@ from pcsx.daemon.fencing.fencer import AGENT_EXIT_GRACE_MS, FenceDone
 from pcsx.daemon.fencing.off_watch import QUERIES_MAX
 from pcsx.daemon.fencing.power_watch import HealthyNodes, LostNodes
 from pcsx.values import Tick
-from tests.daemon.fencing.test_power_watch import OFF, ON, Watch, bmc
+from tests.daemon.fencing.power_watch_support import OFF, ON, Watch, bmc
 
 CALL_MS = 2000
 

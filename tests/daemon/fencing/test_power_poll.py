@@ -7,7 +7,7 @@ import pytest
 from pcsx.daemon.effects import Kill
 from pcsx.daemon.fencing.power_poll import PollPower
 from pcsx.daemon.fencing.power_watch import HealthyNodes, Power
-from tests.daemon.fencing.test_fencer import SAYS, Rig, device
+from tests.daemon.fencing.fencer_support import SAYS, Rig, device
 
 
 def polling() -> Rig:

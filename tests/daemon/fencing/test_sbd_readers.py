@@ -9,7 +9,7 @@ import pytest
 from pcsx.cib.nodes.fencing import Device
 from pcsx.common.sbd_report import ATTRIBUTE, ReaderReport
 from pcsx.daemon.state.sbd_readers import SbdReaders
-from tests.daemon.fencing.test_fencer import Rig
+from tests.daemon.fencing.fencer_support import Rig
 from tests.sim.cluster import configuration
 
 READS = {ATTRIBUTE: str(ReaderReport(120, ("a1", "b2"), "/dev/c: it does not answer"))}

@@ -11,7 +11,7 @@ from pcsx.daemon.fencing.fence_race import DeviceTiming, FenceTurn, RaceParticip
 from pcsx.daemon.fencing.fencer import CancelFencing
 from pcsx.daemon.fencing.turn_guard import DROPPED, NO_ANSWER, OVERRAN, TOO_LATE, TurnGuard
 from pcsx.values import Tick
-from tests.daemon.fencing.test_fencer import SAYS, Rig, device
+from tests.daemon.fencing.fencer_support import SAYS, Rig, device
 
 SCHEDULE = turns_of(
     RaceParticipant(DeviceTiming(), True), RaceParticipant(DeviceTiming(), False)

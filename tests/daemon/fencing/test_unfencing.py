@@ -11,7 +11,7 @@ from pcsx.cib.nodes.fencing import DeviceLevel
 from pcsx.daemon.fencing.fencer import RECHECK_MS
 from pcsx.daemon.fencing.unfencing import unfencers
 from pcsx.values import Tick
-from tests.daemon.fencing.test_fencer import Rig, device
+from tests.daemon.fencing.fencer_support import Rig, device
 
 MARKS = {"disk": 'on_target="1" automatic="1"', "fabric": 'automatic="1"'}
 

@@ -12,7 +12,7 @@ import pytest
 from pcsx.agents import Exit, Host, Invocation
 from pcsx.daemon.io import agent_forks
 from pcsx.daemon.io.children import Children
-from tests.daemon.io.test_children import wait_gone
+from tests.daemon.io.children_support import wait_gone
 
 PARENT = "print(os.getppid())"
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import os
-import queue
 import threading
 import tracemalloc
 from dataclasses import replace
@@ -16,7 +15,6 @@ import pytest
 from pcsx.daemon.io import disk
 from pcsx.errors import Failed
 from pcsx.ring.cipher_suites import CipherSuite
-from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.log import wal
 from pcsx.ring.port import (
     Damage,
@@ -29,28 +27,7 @@ from pcsx.ring.port import (
     Snapshot,
     SoloIntent,
 )
-from pcsx.values import NodeName
-
-CONFIG = RingConfig(
-    "0" * 32, "test", 7, (RingNode(1, NodeName("a"), (Address("127.0.0.1", 5450),), bytes(32)),)
-)
-FOUNDING = Snapshot(1, 0, CONFIG, b"founded")
-
-
-class Running:
-    """A disk with its answers in a queue."""
-
-    def __init__(self, path: Path) -> None:
-        self.answers: queue.Queue[Persisted | PersistFailed] = queue.Queue()
-        self.disk = disk.Disk(path, self.answers.put)
-
-    def perform(self, *persists: Persist) -> list[Persisted | PersistFailed]:
-        for persist in persists:
-            self.disk.perform(persist)
-        return [self.answers.get(timeout=30) for _ in persists]
-
-    def close(self) -> None:
-        self.disk.close()
+from tests.daemon.io.disk_support import CONFIG, FOUNDING, Running, app
 
 
 @pytest.fixture
@@ -58,13 +35,6 @@ def place(tmp_path: Path) -> Path:
     path = tmp_path / "cluster"
     disk.create(path, FOUNDING)
     return path
-
-
-def app(first: int, last: int, term: int = 1, size: int = 10) -> tuple[LogEntry, ...]:
-    return tuple(
-        LogEntry(index, term, EntryKind.APP, b"%d" % index * size)
-        for index in range(first, last + 1)
-    )
 
 
 def test_a_founding_is_found(place: Path) -> None:

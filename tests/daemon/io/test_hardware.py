@@ -9,14 +9,16 @@ from random import Random
 import pytest
 
 from pcsx.agents import Host
+from pcsx.agents.types import Exit
 from pcsx.daemon.effects import Reply, StartNewBoot
 from pcsx.daemon.events import Requested
 from pcsx.daemon.io import hardware, stored_node
 from pcsx.daemon.io.state import StateDirectory
 from pcsx.daemon.node import Brain
 from pcsx.protocol import GetStatus, NodeStart
-from tests.daemon.io.test_stored_node import CLUSTER, read, state
-from tests.daemon.joining.test_managers import ROOT, Exit, asked, me, now
+from tests.daemon.io.stored_node_support import CLUSTER, read, state
+from tests.daemon.joining.key_recovery_support import me, now
+from tests.daemon.joining.managers_support import ROOT, asked
 
 __all__ = ["state"]
 

@@ -9,7 +9,6 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
 
@@ -20,7 +19,8 @@ from pcsx.agents.invoke import fence_argv
 from pcsx.daemon.io import children as io
 from pcsx.daemon.io import held_input
 from pcsx.daemon.io.children import Children
-from tests.daemon.io.test_children import is_alive, wait_gone
+from tests.daemon.io.children_support import is_alive, wait_gone
+from tests.daemon.io.held_input_support import run
 
 LIBRARY = """
 import os, sys, time
@@ -88,32 +88,6 @@ def loaded(agent: Path) -> int:
     while not file.exists() and time.monotonic() < limit:
         time.sleep(0.005)
     return int(file.read_text())
-
-
-def run(act: Callable[[Children, asyncio.Queue[Exit]], Awaitable[None]]) -> list[tuple[str, int]]:
-    """Run *act* with children whose exits it gets; return what the supervisor was told."""
-    groups: list[tuple[str, int]] = []
-
-    async def main() -> None:
-        exits: asyncio.Queue[Exit] = asyncio.Queue()
-        children = Children(
-            asyncio.get_running_loop(),
-            lambda _, exit: exits.put_nowait(exit),
-            group_begins=lambda group: groups.append(("+", group)),
-            group_ends=lambda group: groups.append(("-", group)),
-        )
-        try:
-            async with asyncio.timeout(30):
-                await act(children, exits)
-        finally:
-            children.close()
-
-    asyncio.run(main())
-    for _, group in groups:  # the daemon itself would reap them later, or end
-        with suppress(ChildProcessError):
-            while True:
-                os.waitpid(-group, 0)
-    return groups
 
 
 def test_loaded_agent_acts_once_it_has_its_options(agent: Path):

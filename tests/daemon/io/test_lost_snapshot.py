@@ -16,7 +16,7 @@ from pcsx.errors import Failed
 from pcsx.ring.config_changes import without_node
 from pcsx.ring.log import wal
 from pcsx.ring.port import Damage, EntryKind, LogEntry, Persist, Snapshot
-from tests.daemon.io.test_stored_node import write
+from tests.daemon.io.stored_node_support import write
 from tests.sim.cluster import configuration
 
 FOUNDED = configuration(3)

@@ -20,7 +20,7 @@ from pcsx.ring.config import Address
 from pcsx.ring.transport.death_notice import DEATH_NOTICES, open_panic_notice, panic_key
 from pcsx.ring.transport.frames import Boot, ConfigureHeart, PeerState, Pulse, Reach, ReachReason
 from pcsx.ring.transport.heart_port import DeathNotice, StoreDeathNotices
-from tests.daemon.io.test_heart import Hearts
+from tests.daemon.io.heart_support import Hearts
 from tests.ring.network import PSK, secret_of
 from tests.waiting import in_time
 

@@ -12,7 +12,7 @@ from pcsx.daemon.io.start_checks import check_all
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.prechecks import find_start_faults, run_precheck
 from pcsx.readiness.start_checks import Activity, CheckCache, ServiceRun, StartCheck
-from tests.daemon.io.test_start_checks import AGENT, VALIDATES, Machine
+from tests.daemon.io.start_checks_support import AGENT, VALIDATES, Machine
 
 NEEDS_FILE = 'test -e "$OCF_RESKEY_x" || { echo "$OCF_RESKEY_x is missing" >&2; exit %d; }'
 

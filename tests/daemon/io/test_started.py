@@ -8,7 +8,7 @@ import pytest
 from pcsx.agents.invoke import Host, recorded_operation
 from pcsx.agents.types import Exit, StartRecord
 from pcsx.daemon.io import started
-from tests.daemon.io.test_children import run, shell
+from tests.daemon.io.children_support import run, shell
 
 WEB = StartRecord(("ocf", "heartbeat", "nginx"), (("conf", "/etc/ä b"), ("password", "x")))
 

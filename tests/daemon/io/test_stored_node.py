@@ -8,44 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.daemon.effects import StoreNewCluster, WriteDecision
-from pcsx.daemon.io import disk, stored_node
+from pcsx.daemon.io import stored_node
 from pcsx.daemon.io.state import StateDirectory
 from pcsx.errors import Failed
-from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.log import wal
-from pcsx.ring.port import Damage, EntryKind, HardState, LogEntry, Persist, Persisted, Snapshot
-from pcsx.ring.transport.first_trust import public_of
-from pcsx.values import NodeName
+from pcsx.ring.port import Damage, Persist
+from tests.daemon.io.stored_node_support import CLUSTER, ENTRIES, read, state, write
 
-CLUSTER = "0" * 32
-ENTRIES = tuple(LogEntry(index, 1, EntryKind.APP, b"x" * 100) for index in range(2, 6))
+__all__ = ["state"]  # fixtures
+
 SEGMENT = f"{CLUSTER}/wal/00000001.seg"
 HARMS = ("missing", "empty", "cut short")
-
-
-def write(place: Path, *persists: Persist) -> None:
-    answers = []
-    for persist in persists:
-        thread = disk.Disk(place, answers.append)
-        thread.perform(persist)
-        thread.close()
-    assert all(isinstance(answer, Persisted) for answer in answers), answers
-
-
-@pytest.fixture
-def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StateDirectory:
-    monkeypatch.setattr(wal, "SEGMENT_BYTES", 8192)
-    monkeypatch.setattr(disk, "BALLAST_BYTES", 4096)
-    made = StateDirectory(str(tmp_path / "state"))
-    node = RingNode(1, NodeName("a"), (Address("127.0.0.1", 5450),), public_of(made.identity()))
-    snapshot = Snapshot(1, 1, RingConfig(CLUSTER, "test", 7, (node,)), b"founded")
-    made.create_cluster(StoreNewCluster(1, CLUSTER, 1, (("psk", bytes(32)),), snapshot))
-    made.open(CLUSTER)
-    batches = (Persist(1, entries=(entry,)) for entry in ENTRIES)
-    write(made.path / CLUSTER, Persist(1, HardState(term=1, boot_counter=1)), *batches)
-    made.write_decision(WriteDecision(1, b"{}", b"body"))
-    return made
 
 
 def harm(file: Path, how: str) -> None:
@@ -54,10 +27,6 @@ def harm(file: Path, how: str) -> None:
     else:
         used = len(file.read_bytes().rstrip(b"\0"))
         file.write_bytes(file.read_bytes()[: used // 2 if how == "cut short" else 0])
-
-
-def read(state: StateDirectory) -> stored_node.StoredNode:
-    return stored_node.read(state, lambda *_: None)
 
 
 @pytest.mark.parametrize(

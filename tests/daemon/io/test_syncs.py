@@ -18,7 +18,7 @@ import pytest
 from pcsx.daemon.io import disk
 from pcsx.ring.log import wal
 from pcsx.ring.port import HardState, Persist, Persisted, Snapshot, SoloIntent
-from tests.daemon.io.test_disk import CONFIG, FOUNDING, Running, app
+from tests.daemon.io.disk_support import CONFIG, FOUNDING, Running, app
 
 WRITES = ("write", "writev", "pwrite64", "pwritev", "pwritev2")
 SYNCS = ("fsync", "fdatasync")

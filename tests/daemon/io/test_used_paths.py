@@ -15,8 +15,8 @@ from pcsx.readiness.decoding import decode_start_report
 from pcsx.readiness.reports import collect_remarks
 from pcsx.readiness.start_checks import Activity, CheckCache, ServiceRun
 from pcsx.tools.local import local_facts
-from tests.daemon.io.test_service_setup import NGINX, WebServer
-from tests.daemon.io.test_start_checks import AGENT, VALIDATES
+from tests.daemon.io.service_setup_support import NGINX, WebServer
+from tests.daemon.io.start_checks_support import AGENT, VALIDATES
 
 AGENT_A = ("ocf", "test", "a")
 FILE_SYSTEM = ("ocf", "heartbeat", "Filesystem")

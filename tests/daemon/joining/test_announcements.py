@@ -12,7 +12,7 @@ from pcsx.errors import Failed
 from pcsx.ring.config import Address
 from pcsx.ring.config_changes import with_link_moved, without_node
 from pcsx.values import Now
-from tests.ring.test_admission_proofs import FIRST, admit, key
+from tests.ring.admission_proofs_support import FIRST, admit, key
 
 ELSEWHERE = (Address("192.0.2.3", 5450),)
 QUESTION = {"addresses": {"3": ["192.0.2.3 5450"]}}

@@ -6,7 +6,7 @@ from pcsx.protocol import ClusterToken, NodeAdmit, NodeRemove
 from pcsx.ring.transport.first_trust import Token, public_of
 from tests.sim.cluster import Call, Cluster, identity_of
 from tests.sim.faults import Faults
-from tests.sim.membership.test_cluster_key_rotation import POWER
+from tests.sim.membership.cluster_key_rotation_support import POWER
 
 
 def asked(made: Cluster, id: int, request: object) -> Call:

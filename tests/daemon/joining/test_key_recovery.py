@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import hashlib
 from dataclasses import replace
-from datetime import UTC, datetime
 from itertools import count
 from random import Random
 from typing import Any
@@ -22,32 +20,12 @@ from pcsx.daemon.joining.key_recovery import (
     NewKeys,
 )
 from pcsx.daemon.joining.outcomes import PeerRequest
-from pcsx.daemon.ports.dialogue import Credentials, LocalEndpoint
-from pcsx.ring.config import Address, RingConfig, RingNode, next_lineage
+from pcsx.daemon.ports.dialogue import Credentials
+from pcsx.ring.config import RingConfig, next_lineage
 from pcsx.ring.port import Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched
-from pcsx.values import NodeName, Now
+from tests.daemon.joining.key_recovery_support import KEYS, THREE, identity, me, now
 
-KEYS = (b"n" * 32, b"o" * 32)
-
-
-def identity(name: str) -> bytes:
-    return hashlib.sha256(name.encode()).digest()
-
-
-def me(name: str) -> LocalEndpoint:
-    return LocalEndpoint(name, "", 5450, identity(name), "0.1.0")
-
-
-def config(*names: str) -> RingConfig:
-    nodes = tuple(
-        RingNode(id, NodeName(name), (Address(f"192.0.2.{id}", 5450),), public_of(identity(name)))
-        for id, name in enumerate(names, 1)
-    )
-    return RingConfig("c" * 32, "web", 7, nodes)
-
-
-THREE = config("n1", "n2", "n3")
 OFFERED = Snapshot(40, 3, THREE, b"state")
 
 
@@ -63,10 +41,6 @@ def answer_to(
         offered=lambda: OFFERED,
         here=OFFERED,
     )
-
-
-def now(ms: int) -> Now:
-    return Now(ms, datetime(2030, 1, 1, tzinfo=UTC))
 
 
 # --- the end that answers -------------------------------------------------------------------------

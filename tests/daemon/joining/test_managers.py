@@ -13,17 +13,14 @@ import pytest
 
 from pcsx.agents import Host
 from pcsx.agents.types import Exit
-from pcsx.daemon.effects import InspectHardware, OpenStream, Reply, Spawn, StartNewBoot
-from pcsx.daemon.events import Caller, ChildExited, HardwareInspected, Requested
+from pcsx.daemon.effects import OpenStream, Reply, StartNewBoot
 from pcsx.daemon.joining import managers
 from pcsx.daemon.node import Brain
 from pcsx.protocol import ClusterJoin, NodeInfo, NodeStart
 from pcsx.ring.transport.first_trust import Token
-from tests.daemon.joining.test_key_recovery import THREE, me, now
+from tests.daemon.joining.key_recovery_support import THREE, me, now
+from tests.daemon.joining.managers_support import asked
 from tests.daemon.joining.town import Town
-
-ROOT = Caller(0, 0, 1, "root")
-RUNS = Exit(code=0, stdout=b"corosync\npacemakerd\n")
 
 
 @pytest.fixture
@@ -68,15 +65,6 @@ def node(*, stopped: bool = False) -> Brain:
     )
     made.begin(now(0))
     return made
-
-
-def asked(made: Brain, request: Any, found: Exit = RUNS) -> list[Any]:
-    """Ask *request*, and let the look at the machine end with *found*."""
-    effects = made.step(Requested(1, 1, request.to_json(), ROOT), now(1))
-    if isinstance(effects[0], InspectHardware):
-        effects = made.step(HardwareInspected(effects[0].ticket, {}), now(1))
-    (search_command,) = [each for each in effects if isinstance(each, Spawn)]
-    return made.step(ChildExited(search_command.child, found), now(2))
 
 
 TOKEN = Token(THREE.cluster, bytes(16), bytes(16), ("192.0.2.2 5450",)).to_text()

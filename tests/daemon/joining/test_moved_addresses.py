@@ -20,7 +20,7 @@ from pcsx.daemon.joining.moved_addresses import (
     probe_command,
 )
 from pcsx.ring.config import Address
-from tests.daemon.joining.test_key_recovery import THREE
+from tests.daemon.joining.key_recovery_support import THREE
 
 N3 = THREE.nodes[2]
 

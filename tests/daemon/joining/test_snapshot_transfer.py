@@ -25,7 +25,7 @@ from pcsx.daemon.joining.snapshot_transfer import (
 )
 from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.ring.port import FetchSnapshot, Snapshot
-from tests.daemon.joining.test_key_recovery import KEYS, THREE, me, now
+from tests.daemon.joining.key_recovery_support import KEYS, THREE, me, now
 
 OFFERED = Snapshot(40, 3, THREE, bytes(range(256)) * 20_000)
 ORDER = FetchSnapshot(1, 40)

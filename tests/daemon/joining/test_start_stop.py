@@ -20,7 +20,7 @@ from pcsx.daemon.joining.start_stop import (
 from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.ring.transport.first_trust import public_of
 from pcsx.text.released_texts import PeerError
-from tests.daemon.joining.test_key_recovery import THREE, config, identity, me, now
+from tests.daemon.joining.key_recovery_support import THREE, config, identity, me, now
 
 
 class Street:

@@ -10,7 +10,7 @@ from pcsx.daemon.events import StreamData
 from pcsx.daemon.joining.unknown_callers import RETRY_MS, UnknownCallers
 from pcsx.daemon.ports.dialogue import Dialogue, DialogueStep
 from pcsx.ring.config import Address
-from tests.daemon.witness.test_witness import PAIR, Stand
+from tests.daemon.witness.witness_support import PAIR, Stand
 
 
 @pytest.mark.parametrize(

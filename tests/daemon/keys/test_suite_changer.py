@@ -16,7 +16,7 @@ from pcsx.errors import Failed
 from pcsx.ring.cipher_suites import ALL_SUITES, CipherSuite
 from pcsx.values import Now
 from tests.ring.network import ring_of, secret_of
-from tests.ring.transport.test_cipher_suites import AFTER, BEFORE, OVERLAP, PREPARE
+from tests.ring.transport.cipher_suites_support import AFTER, BEFORE, OVERLAP, PREPARE
 
 DEFAULT, FIPS = CipherSuite
 NOW = Now(0, datetime(2026, 1, 1, tzinfo=UTC))

@@ -9,7 +9,7 @@ from pcsx.cib.properties.attributes import property_of
 from pcsx.daemon.member.state_repair import ABSENT_WAIT_MS
 from pcsx.daemon.state.node_states import LOG
 from tests.sim.cluster import Cluster, set_property
-from tests.sim.membership.test_cluster_key_rotation import members_of
+from tests.sim.membership.cluster_key_rotation_support import members_of
 
 BAD = b"a-change-that-ends-daemons"
 

@@ -15,7 +15,7 @@ from pcsx.daemon.joining.outcomes import HandshakeLimitReached, PeerRequest
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, DialogueStep
 from pcsx.ring.config import Address
 from pcsx.ring.transport.first_trust import RefusalCause, public_of
-from tests.daemon.joining.test_key_recovery import THREE, identity, me, now
+from tests.daemon.joining.key_recovery_support import THREE, identity, me, now
 
 PLACES = (Address("192.0.2.8", 5450), Address("192.0.2.9", 5450))
 

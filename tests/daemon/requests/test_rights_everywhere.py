@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from lxml import etree
 
 from pcsx import protocol as ask
 from pcsx.cib import Cib
@@ -19,32 +18,14 @@ from pcsx.daemon.state.stored_cib import stored_cib
 from pcsx.pe.schedule import schedule
 from pcsx.ring.port import Recovered
 from tests.daemon.requests.asking import ROOT, asked, code_of, user
-from tests.sim.cluster import Cluster, set_property
+from tests.daemon.requests.rights_everywhere_support import CAROL, DENIED, enable_lists, tool
+from tests.sim.cluster import Cluster
 from tests.sim.remotes.world import RemoteCluster
 
 RESOURCES = """<primitive id="power" class="stonith" type="fence_pcsx_demo">
 <instance_attributes id="i"><nvpair id="p" name="password" value="MARKER"/></instance_attributes>
 </primitive><primitive id="web" class="ocf" provider="pcsx" type="dummy"/>"""
-LISTS = """<acls><acl_role id="admin"><acl_permission id="a" kind="write" xpath="/cib"/></acl_role>
-<acl_role id="operator"><acl_permission id="o1" kind="read" xpath="/cib"/>
-<acl_permission id="o2" kind="deny" reference="power"/>
-<acl_permission id="o3" kind="write" xpath="//nvpair[@name='target-role' or @name='mine']"/>
-<acl_permission id="o4" kind="deny" xpath="//nvpair[@name='hidden']"/></acl_role>
-<acl_target id="carol"><role id="operator"/></acl_target>
-<acl_group id="admins"><role id="admin"/></acl_group></acls>"""
-DENIED = "not-authorised"
-CAROL = user("carol")
 BOB = user("bob")
-
-
-def enable_lists(tree):
-    tree.find("configuration").append(etree.fromstring(LISTS))
-    set_property(tree, "enable-acl", "true")
-
-
-def tool(made, at, caller, line):
-    name, *words = line.split()
-    return asked(made, at, ask.Tool(name, tuple(words)), caller)
 
 
 @pytest.fixture(scope="module")

@@ -14,7 +14,7 @@ from pcsx.cib.security import access
 from pcsx.cib.validation import acl_checks
 from pcsx.daemon import effects, events
 from tests.daemon.requests.asking import ROOT, asked, code_of, user
-from tests.daemon.requests.test_rights_everywhere import CAROL, DENIED, enable_lists, tool
+from tests.daemon.requests.rights_everywhere_support import CAROL, DENIED, enable_lists, tool
 from tests.sim.cluster import Cluster
 
 RESOURCES = """<primitive id="power" class="stonith" type="fence_pcsx_demo"/>

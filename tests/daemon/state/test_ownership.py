@@ -18,30 +18,11 @@ from pcsx.daemon.state.ownership import (
     shows_active,
     shows_inactive,
 )
-from pcsx.daemon.state.records import OpRecord
+from tests.daemon.state.ownership_support import STOP
 
 HERE = Claim("db", False, 1, term=3, transition=10)
 THERE = replace(HERE, node=2)
 INCOMING = replace(HERE, is_incoming=True)
-STOP = OpRecord(
-    "db",
-    ("ocf", "pcsx", "dummy"),
-    "db_stop_0",
-    "stop",
-    interval_ms=0,
-    call=1,
-    rc=0,
-    status=0,
-    reason="",
-    term=3,
-    transition=10,
-    action=1,
-    target_rc=0,
-    changed_s=0,
-    exec_ms=0,
-    queue_ms=0,
-    digest="",
-)
 OLD_STOP = replace(STOP, transition=9)
 
 

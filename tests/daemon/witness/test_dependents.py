@@ -8,7 +8,7 @@ import pytest
 
 from pcsx.daemon.witness.dependents import TcpPeer, dependent_clusters
 from pcsx.ring.config import Address
-from tests.daemon.witness.test_witness import PAIR, WITNESS_CONFIG, config
+from tests.daemon.witness.witness_support import PAIR, WITNESS_CONFIG, config
 
 N1 = "192.0.2.1"
 N2 = "192.0.2.2"

@@ -18,7 +18,7 @@ from pcsx.ring.config import Address
 from pcsx.ring.messages import Vote, encode
 from pcsx.ring.transport.first_trust import TrustChannel
 from tests.daemon.joining.town import Town
-from tests.daemon.witness.test_witness import PAIR, TOKEN, Stand
+from tests.daemon.witness.witness_support import PAIR, TOKEN, Stand
 from tests.fuzz.inputs.odd import spoiled_bytes, spoiled_json
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import identity_of

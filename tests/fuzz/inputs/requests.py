@@ -15,7 +15,7 @@ from pcsx.daemon.io.listener import DEPTH_MAX
 from pcsx.errors import InternalError, PcsxError
 from pcsx.protocol import REQUESTS, Commit, Tool, pack
 from pcsx.text.json_input import json_object
-from tests.daemon.requests.test_hostile_requests import ENDS, Spelled, value_of
+from tests.daemon.requests.hostile_requests_support import ENDS, Spelled, value_of
 from tests.fuzz.inputs.dialogues import with_remote
 from tests.fuzz.inputs.odd import IN_XML, TEXTS, spoil_xml, spoiled_json
 from tests.fuzz.inputs.tools import call_of

@@ -23,11 +23,11 @@ from pcsx.cib.security.xpaths import BadXPath, select
 from pcsx.errors import PcsxError
 from pcsx.shell.crm import Workspace, read, show
 from pcsx.text.patterns import BadPattern, Pattern
-from tests.cib.security.test_xpaths import cib_of
+from tests.cib.security.xpaths_support import cib_of
+from tests.fuzz.input_support import CRM, NODES
 from tests.fuzz.inputs.odd import IN_XML, TEXTS, spoil_xml, spoiled_words
 from tests.fuzz.language import Language
-from tests.fuzz.test_input import CRM, NODES
-from tests.test_patterns import random_pattern
+from tests.patterns_support import random_pattern
 
 NOON = datetime(2030, 1, 31, 12, tzinfo=UTC)
 CONDITIONS = (

@@ -15,7 +15,7 @@ from pcsx.tools.call import program_of
 from pcsx.tools.table import IN_THE_DAEMON as TOOLS
 from tests.fuzz.inputs.odd import TEXTS, spoil_xml
 from tests.tools.support import answer
-from tests.tools.test_tools import FACTS
+from tests.tools.tools_support import FACTS
 
 NAMES = (
     "standby",

@@ -7,6 +7,7 @@ import pytest
 from pcsx.cib.edit import checks
 from pcsx.cib.resources.health_checks import parse
 from pcsx.status.build import status_object
+from tests.pe.assign.network_checks_support import ON_A, SERVICE, checked
 from tests.pe.small import (
     NOON,
     Decision,
@@ -19,20 +20,6 @@ from tests.pe.small import (
     primitive,
     started,
 )
-
-LINK = parse("link:eth1")
-SERVICE = group("service", primitive("vip"), primitive("web"))
-ON_A = {"a": started("vip") + started("web")}
-
-
-def checked(results, resources=SERVICE, *, id="vip", histories=ON_A, more="", **given):
-    """Return a cluster whose nodes a, b and c have these *results* of a check of *id*."""
-    attributes = {
-        node: more if result == "-" else f"{LINK.attribute}={result} {more}"
-        for node, result in zip("abc", results.split(), strict=True)
-    }
-    made = cluster(resources, nodes="a b c", histories=histories, attributes=attributes, **given)
-    return checks.add(made, id, LINK)
 
 
 def actions(*words, **given) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pcsx.ring.log.state import Leading
-from tests.ring.log.test_proposals import cut_off_leader
+from tests.ring.log.proposals_support import cut_off_leader
 
 
 def test_entries_of_an_older_term_are_not_committed_when_a_quorum_has_them() -> None:

@@ -18,20 +18,8 @@ from pcsx.ring.port import (
     RecordFenceIntent,
 )
 from pcsx.ring.quorum import keep_ms
+from tests.ring.log.proposals_support import cut_off_leader
 from tests.ring.world import World
-
-
-def cut_off_leader(seed: int) -> tuple[World, int]:
-    """Return three nodes, and the leader, which reaches neither of the others any more."""
-    world = World(3, seed)
-    world.start()
-    world.settle()
-    world.run(1000)
-    leader = world.leader()
-    assert leader is not None
-    others = set(world.sites) - {leader}
-    world.cut = {pair for other in others for pair in ((leader, other), (other, leader))}
-    return world, leader
 
 
 @pytest.mark.parametrize("seed", range(4))

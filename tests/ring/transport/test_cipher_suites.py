@@ -10,7 +10,6 @@ import pytest
 
 from pcsx.ring.cipher_suites import ALL_SUITES, CipherSuite
 from pcsx.ring.config import RingConfig
-from pcsx.ring.suite_change import advance_change, begin_change
 from pcsx.ring.transport import direct
 from pcsx.ring.transport.first_trust import (
     Token,
@@ -23,16 +22,19 @@ from pcsx.ring.transport.frames import Boot, ConfigureHeart
 from pcsx.ring.transport.packets import BEAT, FIPS_FLAG, FLAGS_AT, Dropped
 from pcsx.ring.transport.seal import AES_256_GCM, CHACHA20_POLY1305, EXPIRE_PACKETS, PACKET_CIPHERS
 from pcsx.ring.transport.session import Association, Gate, LocalIdentity, _cookie_cipher, _mac
-from tests.ring.network import PSK, ring_of, secret_of
-from tests.ring.transport.test_direct import TO_2, packets_of, path_with
-from tests.ring.transport.test_first_trust import talk
-from tests.ring.transport.test_session import HERE, header, joined
+from tests.ring.network import PSK, secret_of
+from tests.ring.transport.cipher_suites_support import (
+    AFTER,
+    BEFORE,
+    DEFAULT,
+    FIPS,
+    OVERLAP,
+    PREPARE,
+)
+from tests.ring.transport.direct_support import TO_2, packets_of, path_with
+from tests.ring.transport.first_trust_support import talk
+from tests.ring.transport.session_support import HERE, header, joined
 
-DEFAULT, FIPS = CipherSuite
-BEFORE = ring_of(2)
-PREPARE = begin_change(BEFORE, {id: public_of(secret_of(id), FIPS) for id in (1, 2)})
-OVERLAP = advance_change(PREPARE)
-AFTER = advance_change(OVERLAP)
 STAGES = (BEFORE, PREPARE, OVERLAP, AFTER)
 
 

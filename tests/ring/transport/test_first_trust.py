@@ -18,6 +18,7 @@ from pcsx.ring.transport.first_trust import (
     token_id,
 )
 from tests.ring.network import secret_of
+from tests.ring.transport.first_trust_support import talk
 
 KEY = bytes(range(32))
 
@@ -35,16 +36,6 @@ def ends(
     opener = TrustChannel(opener=True, identity=a, shared=ours, entropy=chance.randbytes, way=way)
     other = TrustChannel(opener=False, identity=b, shared=theirs, entropy=chance.randbytes)
     return opener, other
-
-
-def talk(opener: TrustChannel, other: TrustChannel) -> None:
-    to_other = [opener.start()]
-    to_opener = []
-    while to_other or to_opener:
-        if to_other:
-            to_opener += other.take(to_other.pop(0))[0]
-        if to_opener:
-            to_other += opener.take(to_opener.pop(0))[0]
 
 
 def test_equal_keys_open_a_channel_both_ways():

@@ -21,7 +21,6 @@ from pcsx.ring.transport.packets import (
     INIT,
     RESPONSE,
     Dropped,
-    Header,
 )
 from pcsx.ring.transport.seal import (
     AES_256_GCM,
@@ -44,8 +43,7 @@ from pcsx.ring.transport.session import (
     LocalIdentity,
 )
 from tests.ring.network import PSK, ring_of, secret_of
-
-HERE = Address("10.0.0.1", 5450)
+from tests.ring.transport.session_support import HERE, header, joined
 
 
 def association(
@@ -71,22 +69,6 @@ def association(
     )
     directory: Directory = {}
     return Association(local, ring_of(2).node(3 - me), directory, count(1))
-
-
-def header(packet: bytes) -> Header:
-    return Header(*HEADER.unpack_from(packet))
-
-
-def joined(one: Association, two: Association) -> tuple[SealedChannel, SealedChannel]:
-    call = one.start_attempt(0)[0]
-    answer = two.answer(call, header(call), 0)
-    attempt = one._directory[header(answer.packet).session]
-    assert isinstance(attempt, Attempt)
-    outcome = one.finish(attempt, answer.packet, 0)
-    assert outcome.channel is not None
-    there = two._directory[outcome.channel.theirs]
-    assert isinstance(there, SealedChannel)
-    return outcome.channel, there
 
 
 def test_both_sides_have_the_same_keys_crosswise() -> None:

@@ -15,7 +15,7 @@ from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.crm.lexer import lines
 from pcsx.shell.editing.level import ConfigureLevel
 from tests.recorded import RECORDED
-from tests.shell.test_conformance import crm_verify
+from tests.shell.conformance_support import crm_verify
 
 CASES = RECORDED / "crmsh"
 NAMES = sorted(path.stem for path in CASES.glob("*.crm"))

@@ -6,7 +6,7 @@ from pcsx.cib.edit import procedures
 from pcsx.shell.output.metrics import metrics
 from pcsx.shell.output.status import screen
 from pcsx.status.build import status_object
-from tests.pe.assign.test_network_checks import checked
+from tests.pe.assign.network_checks_support import checked
 from tests.pe.small import NOON, cluster, group, primitive, started
 
 SIGNS = {"warning": "!", "critical": "x"}

@@ -16,7 +16,7 @@ from pcsx.shell.procedures.canary import (
     with_update_begun,
     with_update_proven,
 )
-from tests.shell.procedures.test_plans import NOON, location, pairs, primitive, running
+from tests.shell.procedures.plans_support import NOON, location, pairs, primitive, running
 
 
 def checked(id: str, check: str = "tcp://127.0.0.1:80") -> str:

@@ -10,8 +10,8 @@ import pytest
 from pcsx.errors import Failed
 from pcsx.protocol import Changes, GetStatus, QuorumInfo, Request
 from pcsx.readiness.machine.facts import MachineFacts
+from tests.shell.change_check_support import Cluster
 from tests.shell.support import AGENTS, Ran, Shell
-from tests.shell.test_change_check import Cluster
 
 MORE_AGENTS = {
     "stonith:fence_watchdog": {**AGENTS["stonith:fence_test"], "parameters": {}},

@@ -14,18 +14,18 @@ from pcsx.daemon import events
 from pcsx.protocol import ClusterForceNew, SearchCopies, TicketSet
 from tests.sim import agents
 from tests.sim.advice.site import SERVICE, Site
-from tests.sim.commands.test_beside_pacemaker import run_pacemaker
+from tests.sim.commands.beside_pacemaker_support import run_pacemaker
 from tests.sim.configurations import CLONE, POWER
+from tests.sim.draining_support import set_memory
 from tests.sim.faults import Faults
 from tests.sim.guests import guest
-from tests.sim.membership import test_new_network as new_network
+from tests.sim.membership import new_network_support as new_network
 from tests.sim.outages import answer_to, restart_all
 from tests.sim.planning import Planning
-from tests.sim.remotes.test_unseen import restart_cluster_nodes
-from tests.sim.resources.test_left_running import stop_daemon
-from tests.sim.resources.test_ownership import forget
-from tests.sim.resources.test_scheduler_faults import Poisoned, add_poison
-from tests.sim.test_draining import set_memory
+from tests.sim.remotes.unseen_support import restart_cluster_nodes
+from tests.sim.resources.left_running_support import stop_daemon
+from tests.sim.resources.ownership_support import forget
+from tests.sim.resources.scheduler_faults_support import Poisoned, add_poison
 
 CASES: list[tuple[kinds.ProblemKind, Callable[[Site], None]]] = []
 DEVICE = ("NAME AGENT NAME=VALUE...", "power fence_pcsx_demo")

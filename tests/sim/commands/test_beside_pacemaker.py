@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from pcsx.daemon.events import PacemakerChecked
 from tests.sim.cluster import Cluster
+from tests.sim.commands.beside_pacemaker_support import run_pacemaker
 from tests.sim.planning import POWER, WEB
 
 UNFENCED = (("stonith-enabled", "false"),)
@@ -19,12 +19,6 @@ def started(count: int = 3, **settings) -> tuple[Cluster, int]:
     cluster.boot()
     cluster.until(lambda: cluster.at_rest() and bool(cluster.active("web")), 30_000)
     return cluster, int(cluster.active("web")[0][1:])
-
-
-def run_pacemaker(cluster: Cluster, *ids: int, is_running: bool = True) -> None:
-    for id in ids:
-        cluster.hand(cluster.machines[id], PacemakerChecked(is_running))
-    cluster.run(2000)
 
 
 @pytest.mark.parametrize("node", [1, 2, 3])

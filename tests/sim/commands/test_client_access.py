@@ -10,18 +10,11 @@ import pytest
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.procedures import clients, health, machine, rolling, rolling_plan
-from tests.sim.commands.test_rollback import DATABASE, RESOURCES, Site
+from tests.sim.commands.client_access_support import WEBSITE
+from tests.sim.commands.rollback_support import DATABASE, RESOURCES, Site
 
 slow = pytest.mark.slow
 
-WEBSITE = """
-<primitive id="power" class="stonith" type="fence_pcsx_demo"/>
-<group id="site"><meta_attributes id="site-m">
-<nvpair id="site-s" name="resource-stickiness" value="100"/></meta_attributes>
-<primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2"><instance_attributes id="vip-i">
-<nvpair id="vip-ip" name="ip" value="192.0.2.9"/></instance_attributes></primitive>
-<primitive id="web" class="ocf" provider="heartbeat" type="nginx"/></group>
-"""
 MONITORED = DATABASE.replace(
     'type="dummy"/>',
     'type="dummy"><operations><op id="sql-m" name="monitor" role="Promoted" interval="2s"/>'

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.sim.commands.test_removals import DATABASE, Site, call_cibadmin
+from tests.sim.commands.removals_support import DATABASE, Site, call_cibadmin
 
 ID = "drbd-fence-by-handler-r0-db-clone"
 FENCE = f"""<rsc_location rsc="db-clone" id="{ID}">

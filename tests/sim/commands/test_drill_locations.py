@@ -7,7 +7,7 @@ import pytest
 from pcsx.cib.changes.patch import diff
 from pcsx.cib.edit import nodes, procedures
 from pcsx.protocol import Commit, GetStatus
-from tests.sim.reporting.test_event_history import Outside, answer, started, state
+from tests.sim.reporting.event_history_support import Outside, answer, started, state
 
 
 def commit_unconfirmed(cluster, at: int, edit, name: str) -> None:

@@ -14,7 +14,7 @@ from pcsx.shell.nodes.checks import CheckResult
 from pcsx.shell.procedures import clients, drill
 from pcsx.shell.procedures.drill_plan import MOVE, DrillStep
 from pcsx.shell.procedures.session import ProcedureSession
-from tests.sim.reporting.test_event_history import started
+from tests.sim.reporting.event_history_support import started
 
 
 class Meter:

@@ -14,8 +14,8 @@ from pcsx.protocol import CheckReadiness, Cleanup, LockAcquire, RunAgent, RunMon
 from pcsx.shell.agents.precheck import check_starts
 from pcsx.shell.procedures.lock import DisruptionLock
 from pcsx.shell.sources.live import LiveSource
-from tests.sim.commands.test_client_access import WEBSITE
-from tests.sim.commands.test_rollback import NOT_CONFIGURED, Site
+from tests.sim.commands.client_access_support import WEBSITE
+from tests.sim.commands.rollback_support import NOT_CONFIGURED, Site
 from tests.sim.planning import started
 
 OPERATOR = "write xpath //rsc_location"

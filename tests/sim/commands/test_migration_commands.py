@@ -8,7 +8,7 @@ from pcsx.protocol import NodeStop
 from tests.sim.faults import Faults
 from tests.sim.guests import Hosts, guest
 from tests.sim.moves import REFUSAL
-from tests.sim.resources.test_failed_migrations import ON_STORAGE, STORAGE, failing
+from tests.sim.resources.failed_migrations_support import ON_STORAGE, STORAGE, failing
 
 pytestmark = pytest.mark.slow
 

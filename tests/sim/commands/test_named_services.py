@@ -8,8 +8,8 @@ import pytest
 
 from pcsx.agents import invocation_of
 from pcsx.protocol import Cleanup
-from tests.sim.commands.test_removals import Site
-from tests.sim.remotes.test_bundles import bundled
+from tests.sim.commands.removals_support import Site
+from tests.sim.remotes.bundles_support import bundled
 
 APP = "ocf:pcsx:app command=/bin/true"
 PODMAN = "ocf:heartbeat:podman image=job"

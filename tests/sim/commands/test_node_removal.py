@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.resources.health_checks import HOLDS, configured
 from pcsx.errors import Failed
 from pcsx.shell.commands.cluster import members
-from pcsx.shell.nodes.checks import CheckResult
-from pcsx.shell.procedures import health
-from tests.sim.commands.test_rollback import ERROR, Site
+from tests.sim.commands.node_removal_support import add_check_that_fails_elsewhere
+from tests.sim.commands.rollback_support import ERROR, Site
 
 slow = pytest.mark.slow
 REMOVE = "cluster node remove {home}"
@@ -22,15 +20,6 @@ def site(typed, monkeypatch) -> Site:
 
 def node_names(site: Site) -> list[str]:
     return sorted(node["name"] for node in site.run("status --json").json["data"]["nodes"])
-
-
-def add_check_that_fails_elsewhere(site: Site, monkeypatch) -> None:
-    site.must("resource meta web pcsx-check-1=tcp://127.0.0.1:80 --force")
-    (check,) = configured(site.ledger.replica.cib)
-    failing = CheckResult("web", "", "", False, "refused")
-    monkeypatch.setattr(health, "try_on_node", lambda *_: failing)
-    site.cluster.run(2000)
-    site.set_attribute(site.home, check.attribute, HOLDS)
 
 
 def test_node_stays_if_its_service_is_unhealthy_elsewhere(site, monkeypatch):

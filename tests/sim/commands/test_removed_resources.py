@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.commands.test_removals import Site
+from tests.sim.commands.removals_support import Site
 
 
 @pytest.mark.sample(4)
@@ -57,7 +57,7 @@ def test_deletion_reports_only_the_final_state_of_a_constraint(typed, ids, note)
 
 
 def test_recipe_does_not_wait_for_an_unrelated_slow_stop(typed, monkeypatch):
-    monkeypatch.setattr("tests.sim.commands.test_removals.SLOW_MS", 40_000)
+    monkeypatch.setattr("tests.sim.commands.removals_support.SLOW_MS", 40_000)
     monkeypatch.setattr("pcsx.shell.nodes.readiness.check_start_readiness", lambda *args: [])
     site = Site(typed)
     site.type("resource disable app")

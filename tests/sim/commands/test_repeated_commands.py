@@ -7,7 +7,7 @@ import pytest
 from pcsx import cli
 from pcsx.protocol import GetStatus
 from pcsx.shell.sources.live import LiveSource
-from tests.shell.prompt.test_working_copy import Person
+from tests.shell.prompt.working_copy_support import Person
 from tests.sim.cluster import Cluster, set_property
 from tests.sim.remotes.world import RemoteCluster
 

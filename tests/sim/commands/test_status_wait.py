@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.resources.test_left_running import made_of
+from tests.sim.resources.left_running_support import made_of
 
 
 @pytest.mark.sample(2)

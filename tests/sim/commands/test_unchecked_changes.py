@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.readiness.reports import EXCUSED, LATE, empty_report
 from pcsx.shell.agents import precheck
-from tests.sim.commands.test_rollback import NOT_CONFIGURED, Site
+from tests.sim.commands.rollback_support import NOT_CONFIGURED, Site
 from tests.sim.planning import started, texts
 
 NODES = ("n1", "n2", "n3")

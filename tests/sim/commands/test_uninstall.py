@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.errors import Failed
 from pcsx.shell.commands import install_unit
-from tests.sim.fencing.test_watchdog_commands import ENABLE, unarmed
+from tests.sim.fencing.watchdog_commands_support import ENABLE, unarmed
 
 REMOVE = "install-unit --remove"
 STOPPING = "the daemon would be stopped now"

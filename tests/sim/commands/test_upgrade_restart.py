@@ -14,12 +14,12 @@ from pcsx.shell.install import restarting
 from pcsx.shell.install.restart_blockers import OnlinePeer, QuorumOutlook, quorum_blocker
 from pcsx.shell.sources.live import LiveSource
 from tests.sim.cluster import Cluster, set_property
-from tests.sim.membership.test_daemon_restart import UNFENCED, settle
-from tests.sim.membership.test_daemon_restart import started as with_primary
-from tests.sim.membership.test_feature_levels import stored_at
-from tests.sim.remotes.test_guests import hosted
-from tests.sim.remotes.test_remotes import served
-from tests.sim.resources.test_left_running import stop_daemon
+from tests.sim.membership.daemon_restart_support import UNFENCED, settle
+from tests.sim.membership.daemon_restart_support import started as with_primary
+from tests.sim.membership.feature_levels_support import stored_at
+from tests.sim.remotes.guests_support import hosted
+from tests.sim.remotes.remotes_support import served
+from tests.sim.resources.left_running_support import stop_daemon
 
 RESOURCES = """
 <primitive id="power" class="stonith" type="fence_pcsx_demo"/>

@@ -10,8 +10,8 @@ from pcsx.cib.edit import nodes, resources
 from pcsx.shell.procedures import drill, health, machine, rolling, rolling_plan
 from pcsx.shell.sources.live import LiveSource
 from tests.sim.cluster import Cluster
-from tests.sim.commands.test_node_removal import add_check_that_fails_elsewhere
-from tests.sim.commands.test_rollback import ERROR, Site
+from tests.sim.commands.node_removal_support import add_check_that_fails_elsewhere
+from tests.sim.commands.rollback_support import ERROR, Site
 from tests.sim.machine import Machine
 
 MOVES = [

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pcsx.agents import Exit
-from tests.sim.fencing.test_watchdog import place_of, watched
+from tests.sim.fencing.watchdog_support import place_of, watched
 from tests.sim.machine import Machine
 from tests.sim.outages import problems_on
 from tests.sim.trouble import set_standby

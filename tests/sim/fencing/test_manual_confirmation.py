@@ -7,12 +7,7 @@ import pytest
 from pcsx.protocol import ConfirmFence, FenceHistory
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
-
-DEVICE = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
-HOSTS = '<nvpair id="power-hosts" name="pcmk_host_list" value="other names"/>'
-COVERS_NOBODY = DEVICE.replace(
-    "/>", f'><instance_attributes id="power-options">{HOSTS}</instance_attributes></primitive>'
-)
+from tests.sim.fencing.manual_confirmation_support import COVERS_NOBODY, DEVICE
 
 
 @pytest.mark.parametrize("device", [DEVICE, COVERS_NOBODY])

@@ -9,7 +9,7 @@ from pcsx.daemon import events
 from pcsx.daemon.fencing.pair import total_priority
 from pcsx.daemon.state.node_states import NodeHistory
 from pcsx.protocol import Fence, Tool
-from tests.daemon.executor.test_running import records
+from tests.daemon.executor.running_support import records
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults

@@ -7,7 +7,7 @@ import pytest
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 from tests.sim.outages import problems_on, started
-from tests.sim.resources.test_left_running import maintain, prefer, stop_daemon
+from tests.sim.resources.left_running_support import maintain, prefer, stop_daemon
 
 LEFT = "was stopped and left"
 

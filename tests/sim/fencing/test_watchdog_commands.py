@@ -6,24 +6,12 @@ import pytest
 
 from pcsx.protocol import ClusterJoin, ClusterToken
 from tests.sim.cluster import Cluster
-from tests.sim.configurations import DB
 from tests.sim.faults import Faults
-from tests.sim.fencing.test_watchdog import BITE_MS, bites, cut_off, notes_of, place_of
+from tests.sim.fencing.watchdog_commands_support import ENABLE, unarmed
+from tests.sim.fencing.watchdog_support import BITE_MS, bites, cut_off, notes_of, place_of
 from tests.sim.planning import Planning
 
-ENABLE = "stonith watchdog enable"
 DISABLE = "stonith watchdog disable"
-
-
-def unarmed(count: int = 3, kind: type[Cluster] = Cluster) -> Cluster:
-    """Return a cluster without fencing, whose machines have watchdogs that no file names."""
-    properties = (("stonith-enabled", "false"),)
-    cluster = kind(1, count, resources=DB, properties=properties, watchdog_ms=BITE_MS)
-    cluster.discovers_watchdogs = True
-    cluster.judge.exclusive = {"db"}
-    cluster.boot()
-    cluster.until(cluster.at_rest, 40_000)
-    return cluster
 
 
 def armed_nodes(cluster: Cluster) -> list[int]:

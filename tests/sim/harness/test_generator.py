@@ -9,13 +9,13 @@ import pytest
 from tests.sim import __main__ as runner
 from tests.sim.batches import Result, Results
 from tests.sim.chaos import Chaos
+from tests.sim.seeds_support import CORPUS
 from tests.sim.swarm.coverage import aim_at
 from tests.sim.swarm.events import EVENTS
 from tests.sim.swarm.features import FEATURES, LASTING_FAULTS
 from tests.sim.swarm.generator import TRAITS, complete, draw
 from tests.sim.swarm.scenario import Scenario, Step
 from tests.sim.swarm.shrink import shrink
-from tests.sim.test_seeds import CORPUS
 
 
 def test_traits_are_unique_and_refer_to_traits_that_exist():

@@ -6,12 +6,10 @@ import pytest
 
 from pcsx.daemon.joining.key_recovery import ISOLATION_DELAY_MS
 from pcsx.daemon.keys.cluster_key import BORROWED_MS, OVERLAP_MS
-from pcsx.daemon.member.member import Member
 from pcsx.protocol import KeyRotate
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
-
-POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
+from tests.sim.membership.cluster_key_rotation_support import POWER, members_of
 
 
 def rotated(seed: int, away: int, *, retired: bool) -> Cluster:
@@ -32,12 +30,6 @@ def rotated(seed: int, away: int, *, retired: bool) -> Cluster:
     if retired:
         cluster.until(lambda: not any(m.ledger.trust.overlaps for m in members_of(cluster)), 20_000)
     return cluster
-
-
-def members_of(cluster: Cluster) -> list[Member]:
-    """Return the nodes that live."""
-    nodes = [machine.node for machine in cluster.members()]
-    return [node.member for node in nodes if node and node.member]
 
 
 def keys_of(cluster: Cluster) -> set[tuple[bytes, ...]]:

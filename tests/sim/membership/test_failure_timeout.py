@@ -7,9 +7,9 @@ import pytest
 from pcsx.protocol import QuorumUpdate
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
-from tests.sim.fencing.test_watchdog import cut_off, place_of, watched
-from tests.sim.membership.test_feature_levels import member_of
-from tests.sim.remotes.test_remotes import served
+from tests.sim.fencing.watchdog_support import cut_off, place_of, watched
+from tests.sim.membership.feature_levels_support import member_of
+from tests.sim.remotes.remotes_support import served
 from tests.sim.trouble import _hang
 
 WITHOUT_DEVICES = pytest.mark.parametrize(

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from itertools import takewhile
 
 import pytest
 
 from pcsx.common.releases import OLDEST_LEVEL
-from pcsx.daemon.member.member import Member
 from pcsx.protocol import GetStatus, RingStatus
 from pcsx.ring.feature_levels import Range
 from tests.sim.cluster import NEW, PREVIOUS, Cluster, set_property
 from tests.sim.faults import Faults
+from tests.sim.membership.feature_levels_support import POWER, member_of, stored_at
 
-POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
 TOO_OLD = f"it only supports feature levels up to {NEW[0]}, but the cluster is at level {NEW[1]}"
 
 
@@ -28,12 +26,6 @@ def old_cluster(seed: int = 1, count: int = 3) -> Cluster:
     made.boot()
     made.until(made.at_rest, 20_000)
     return made
-
-
-def member_of(made: Cluster, id: int) -> Member:
-    node = made.machines[id].node
-    assert node is not None and node.member is not None
-    return node.member
 
 
 def levels(made: Cluster) -> set[int]:
@@ -153,14 +145,6 @@ def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
 def _is_reported(made: Cluster, id: int) -> bool:
     node = made.machines[id].node
     return node is not None and node.member is None and bool(node.life_cycle.rejection_reason)
-
-
-def stored_at(level: int) -> Cluster:
-    cluster = Cluster(1, 3, profile="fast", resources=POWER)
-    for machine in cluster.machines.values():
-        snapshot = machine.disk.snapshot
-        machine.disk.snapshot = replace(snapshot, config=replace(snapshot.config, level=level))
-    return cluster
 
 
 @pytest.mark.parametrize("level", [1, OLDEST_LEVEL - 1])

@@ -8,7 +8,7 @@ from pcsx.daemon import events
 from pcsx.protocol import ClusterToken, Fence, NodeStop, WaitIdle
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster, set_property
-from tests.sim.membership.test_quorum import cluster
+from tests.sim.membership.quorum_support import cluster
 
 
 def test_a_daemon_that_is_ended_while_it_stops_its_node_ends():

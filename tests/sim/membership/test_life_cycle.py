@@ -8,7 +8,7 @@ from pcsx.daemon.effects import ExitDaemon
 from pcsx.daemon.events import Stored, Terminate
 from pcsx.daemon.phases import IN_RING, TRANSITIONS, NodePhase, NodeTrigger
 from pcsx.protocol import Destroy, NodeRemove, NodeStop
-from tests.sim.resources.test_left_running import made_of
+from tests.sim.resources.left_running_support import made_of
 
 
 def reachable(start: NodePhase) -> set[NodePhase]:

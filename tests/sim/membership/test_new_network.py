@@ -8,6 +8,7 @@ from pcsx.daemon.events import Load
 from pcsx.protocol import ClusterToken, LinkChange, NodeStop, QuorumInfo
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
+from tests.sim.membership.new_network_support import move
 from tests.sim.outages import (
     answer_to,
     is_complete,
@@ -16,15 +17,6 @@ from tests.sim.outages import (
     restart_all,
     started,
 )
-
-
-def move(cluster: Cluster, *, boot: tuple[int, ...] = ()) -> None:
-    for machine in cluster.machines.values():
-        cluster.power_off(machine.id)
-        cluster.readdress(machine)
-        machine.out = ""
-    cluster.boot(*boot)
-    cluster.run(7000)
 
 
 def update(cluster: Cluster, on: int, **hosts: str) -> dict:

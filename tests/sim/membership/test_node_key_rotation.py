@@ -11,7 +11,7 @@ from pcsx.ring.transport.first_trust import public_of
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster, identity_of, set_property
 from tests.sim.faults import Faults
-from tests.sim.membership.test_cluster_key_rotation import members_of
+from tests.sim.membership.cluster_key_rotation_support import members_of
 
 SOON_MS = 5000
 

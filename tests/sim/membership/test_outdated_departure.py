@@ -6,8 +6,8 @@ import pytest
 
 from pcsx.common import problem_kinds as kinds
 from tests.sim.advice.site import SERVICE, Site
-from tests.sim.remotes.test_hands_off import ended, maintain, terminate
-from tests.sim.remotes.test_unseen import lose_power, restart_cluster_nodes
+from tests.sim.remotes.hands_off_support import ended, maintain, terminate
+from tests.sim.remotes.unseen_support import lose_power, restart_cluster_nodes
 
 pytestmark = pytest.mark.slow
 

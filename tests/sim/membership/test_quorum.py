@@ -2,27 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from pcsx.protocol import QuorumExpect, QuorumInfo, QuorumUnblock, QuorumUpdate
-from tests.sim.chaos import EXCLUSIVE, RESOURCES
-from tests.sim.cluster import Cluster
-
-
-def cluster(count: int = 3, **more: Any) -> Cluster:
-    made = Cluster(3, count, resources=RESOURCES, **more)
-    made.judge.exclusive = set(EXCLUSIVE)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    return made
-
-
-def asked(made: Cluster, id: int, request: Any) -> dict[str, Any]:
-    call = made.ask(id, request)
-    made.until(lambda: call.done, 10_000, 10)
-    return call.replies[-1]
+from tests.sim.membership.quorum_support import asked, cluster
 
 
 def test_options_and_votes_change_while_the_cluster_runs():

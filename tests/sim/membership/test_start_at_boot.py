@@ -9,7 +9,7 @@ import pytest
 from pcsx.agents.types import Exit
 from pcsx.daemon import events
 from pcsx.protocol import AtBoot
-from tests.sim.membership.test_quorum import cluster
+from tests.sim.membership.quorum_support import cluster
 
 
 @pytest.mark.parametrize(("code", "outcome"), [(0, "ok"), (1, "error")])

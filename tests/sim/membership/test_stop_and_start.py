@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.agents import Exit
 from pcsx.protocol import NodeStop
-from tests.sim.resources.test_left_running import made_of
+from tests.sim.resources.left_running_support import made_of
 
 
 def test_a_lost_node_counts_as_stopped_only_once_it_is_fenced(typed):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.protocol import NodeRemove, QuorumInfo, QuorumUpdate
-from tests.sim.membership.test_quorum import asked, cluster
+from tests.sim.membership.quorum_support import asked, cluster
 
 
 @pytest.mark.parametrize("pairs", [(("votes.n2", "0"),), (("votes.n3", "5"),)])

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.remotes.test_guests import host_of, hosted
-from tests.sim.remotes.test_remotes import UNFENCED, served
-from tests.sim.resources.test_ownership import holders, holds
+from tests.sim.remotes.guests_support import host_of, hosted
+from tests.sim.remotes.remotes_support import UNFENCED, served
+from tests.sim.resources.ownership_support import holders, holds
 
 pytestmark = pytest.mark.slow
 

@@ -7,9 +7,9 @@ import pytest
 from pcsx.agents.types import Exit
 from pcsx.protocol import Cleanup, RemoteRemove
 from tests.sim.machine import Machine
-from tests.sim.remotes.test_guests import host_of, hosted
-from tests.sim.remotes.test_remotes import UNFENCED, calls_of, served
-from tests.sim.resources.test_left_running import set_meta
+from tests.sim.remotes.guests_support import host_of, hosted
+from tests.sim.remotes.remotes_support import UNFENCED, calls_of, served
+from tests.sim.resources.left_running_support import set_meta
 
 
 def delete(made, id):

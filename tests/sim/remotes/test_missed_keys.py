@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pcsx.protocol import NodeKeyRotate
-from tests.sim.remotes.test_remotes import served
-from tests.sim.remotes.test_unseen import set_role
+from tests.sim.remotes.remotes_support import served
+from tests.sim.remotes.unseen_support import set_role
 
 
 def rotate_key(made, name: str) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.chaos import RESOURCES
-from tests.sim.remotes.test_bundles import host_of, promoted
-from tests.sim.remotes.test_remotes import UNFENCED
+from tests.sim.remotes.bundles_support import host_of, promoted
+from tests.sim.remotes.remotes_support import UNFENCED
 from tests.sim.remotes.world import RemoteCluster
 
 

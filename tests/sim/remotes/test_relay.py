@@ -7,7 +7,7 @@ import pytest
 from pcsx.daemon.remote.cluster_side import relay
 from pcsx.protocol import Tool
 from tests.sim.faults import Faults
-from tests.sim.remotes.test_remotes import UNFENCED, calls_of, served
+from tests.sim.remotes.remotes_support import UNFENCED, calls_of, served
 from tests.sim.remotes.world import RemoteCluster
 
 

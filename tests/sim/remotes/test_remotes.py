@@ -2,31 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 from lxml import etree
 
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from pcsx.protocol import ConfirmFence, ForgetFences, NodeRemove, RemoteRecord, RemoteRemove, Tool
-from tests.sim.chaos import EXCLUSIVE, RESOURCES
+from tests.sim.chaos import RESOURCES
 from tests.sim.faults import Faults
+from tests.sim.remotes.remotes_support import UNFENCED, calls_of, served
 from tests.sim.remotes.world import RemoteCluster
-
-UNFENCED = (("stonith-enabled", "false"),)
-
-
-def served(seed: int = 1, count: int = 3, **more: Any) -> RemoteCluster:
-    """Return a cluster with one remote node that runs `db`."""
-    made = RemoteCluster(seed, count, resources=RESOURCES, **more)
-    made.judge.exclusive = set(EXCLUSIVE)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    remote = made.add_remote()
-    made.prefer("db", remote.name)
-    made.until(lambda: made.active("db") == [remote.name], 20_000)
-    made.until(made.at_rest, 10_000)
-    return made
 
 
 def test_a_remote_node_is_added_and_runs_resources():
@@ -46,18 +30,6 @@ def test_member_that_catches_up_with_the_log_learns_the_status_of_a_remote_node(
     made.boot(3)
     made.until(made.at_rest, 20_000)
     made.remote_judge.at_rest()
-
-
-def boot_of(made: RemoteCluster, name: str) -> int:
-    remote = next(machine for machine in made.machines.values() if machine.name == name)
-    assert remote.node is not None
-    return remote.node.boot.counter  # type: ignore[attr-defined,no-any-return]
-
-
-def calls_of(made: RemoteCluster, name: str, since: int) -> list[str]:
-    """Return the starts, stops and probes that agents did on *name*, by its journal."""
-    lines = [line.split(maxsplit=3) for line in made.story[since:]]
-    return [text for _, who, part, text in lines if (who, part) == (name, "executor")]
 
 
 def test_a_connection_moves_without_touching_resources():

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from tests.sim.remotes.test_remotes import calls_of, served
+from tests.sim.remotes.remotes_support import calls_of, served
 from tests.sim.remotes.world import append_to
 
 STORE = """<clone id="stores"><meta_attributes id="m">

@@ -12,12 +12,13 @@ from pcsx.daemon.io.supervisor import EXIT_RESTART_AT_ONCE
 from pcsx.protocol import ConfirmFence
 from pcsx.ring.transport.frames import Boot, ReachReason
 from tests.sim.faults import Faults
-from tests.sim.remotes.test_hands_off import maintain
-from tests.sim.remotes.test_migration import migrating_to_remote
-from tests.sim.remotes.test_remotes import UNFENCED, boot_of, served
+from tests.sim.remotes.hands_off_support import maintain
+from tests.sim.remotes.migration_support import migrating_to_remote
+from tests.sim.remotes.remotes_support import UNFENCED, boot_of, served
+from tests.sim.remotes.unseen_support import lose_power, restart_cluster_nodes, set_role
 from tests.sim.remotes.world import RemoteCluster, append_to
-from tests.sim.reporting.test_recovery_status import state, texts
-from tests.sim.resources.test_left_running import set_meta
+from tests.sim.reporting.recovery_status_support import state, texts
+from tests.sim.resources.left_running_support import set_meta
 
 PROMOTABLE = """<clone id="store">
   <meta_attributes id="store-meta"><nvpair id="store-p" name="promotable" value="true"/>
@@ -27,21 +28,6 @@ PROMOTABLE = """<clone id="store">
 ROUTE = '<primitive id="route" class="ocf" provider="pcsx" type="dummy"/>'
 ROUTE_NOT_ON_N4 = '<rsc_location id="route-on-n4" rsc="route" node="n4" score="-INFINITY"/>'
 PROMOTE_ON = '<rsc_location id="lead-{0}" rsc="store" role="Promoted" node="{0}" score="{1}"/>'
-
-
-def restart_cluster_nodes(made: RemoteCluster) -> None:
-    for id in (1, 2, 3):
-        made.kill(id)
-    made.run(300)
-    made.boot(1, 2, 3)
-
-
-def lose_power(made: RemoteCluster) -> None:
-    """Switch off all machines, and the cluster nodes on again."""
-    for machine in made.machines.values():
-        made.switch_off(machine)
-    for id in (1, 2, 3):
-        made.switch_on(made.machines[id])
 
 
 def cut_off_and_not_fenced() -> RemoteCluster:
@@ -102,10 +88,6 @@ def test_without_fencing_an_unseen_node_is_taken_over_after_the_usual_wait() -> 
     made.partition((1, 2, 3), (4,))
     restart_cluster_nodes(made)
     made.until(lambda: made.active("db") not in ([], ["n4"]), 40_000)
-
-
-def set_role(made: RemoteCluster, role: str, id: str = "n4") -> None:
-    made.edit(lambda tree: set_meta(tree, "primitive", id, "target-role", role))
 
 
 @pytest.mark.parametrize("reason", ["left", "disabled", "cluster stopped"])

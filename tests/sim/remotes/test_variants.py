@@ -7,9 +7,9 @@ import pytest
 from pcsx.daemon.member.remote_reports import RemoteReports
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from tests.sim.judge import Violation
-from tests.sim.remotes.test_bundles import bundled, promoted
-from tests.sim.remotes.test_bundles import host_of as bundle_host
-from tests.sim.remotes.test_remotes import served
+from tests.sim.remotes.bundles_support import bundled, promoted
+from tests.sim.remotes.bundles_support import host_of as bundle_host
+from tests.sim.remotes.remotes_support import served
 from tests.sim.remotes.variants import AnyClaim, EarlyLost
 from tests.sim.remotes.world import RemoteCluster
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pcsx.daemon.status.change_waiters import ChangeWaiters
 from pcsx.protocol import NextChange
 from tests.sim.cluster import set_property
-from tests.sim.reporting.test_recovery_status import made_of
+from tests.sim.reporting.recovery_status_support import made_of
 
 
 def asked(made, revision="", timeout_ms=30_000):

@@ -6,7 +6,7 @@ from lxml import etree
 
 from pcsx.protocol import GetCib
 from tests.sim.cluster import Cluster
-from tests.sim.resources.test_remote_node_configuration import REMOTE
+from tests.sim.resources.remote_node_configuration_support import REMOTE
 
 
 def shown(made: Cluster, id: int) -> etree._Element:

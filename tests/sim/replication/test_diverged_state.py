@@ -9,7 +9,8 @@ from pcsx.daemon.state.node_states import LOG
 from pcsx.protocol import GetCib
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster, set_property
-from tests.sim.membership.test_cluster_key_rotation import members_of
+from tests.sim.membership.cluster_key_rotation_support import members_of
+from tests.sim.replication.diverged_state_support import leader_of
 
 SOON_MS = 3000
 
@@ -29,10 +30,6 @@ def spoil(cluster: Cluster, *ids: int) -> None:
         assert node is not None and node.member is not None
         replica = node.member.ledger.replica
         replica._committed = replica.cib.edited(lambda tree: set_property(tree, "odd", "1"))
-
-
-def leader_of(cluster: Cluster) -> int:
-    return members_of(cluster)[0].cluster_state.leader
 
 
 def written(cluster: Cluster, by: int, name: str) -> None:

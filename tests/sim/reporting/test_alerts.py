@@ -10,7 +10,7 @@ from pcsx.daemon.alerts import problem_events
 from pcsx.daemon.executor.alerts import DEFERRED, REFUSED, REJECTED
 from pcsx.status.alarms import alarms_of
 from tests.sim.outages import problems_on
-from tests.sim.reporting.test_event_history import Outside, lines, started, state, texts
+from tests.sim.reporting.event_history_support import Outside, lines, started, state, texts
 
 
 @pytest.fixture

@@ -6,8 +6,9 @@ import pytest
 
 from pcsx.daemon import effects, events
 from pcsx.readiness.rounds import run_round
-from pcsx.readiness.start_checks import Examination, start_checks
+from pcsx.readiness.start_checks import start_checks
 from tests.sim.planning import POWER, Planning
+from tests.sim.reporting.reached_services_support import Machine
 
 ADDRESS = "192.0.2.9"
 VIP = (
@@ -17,25 +18,6 @@ VIP = (
 )
 WEB = '<primitive id="web" class="ocf" provider="pcsx" type="dummy"/>'
 WITH_VIP = '<rsc_colocation id="c" rsc="vip" with-rsc="web" score="INFINITY"/>'
-
-
-class Machine:
-    """The checks of one resource on a machine where everything is in order."""
-
-    def __init__(self, listeners, dead_interface: str) -> None:
-        self._listeners = listeners
-        self._dead_interface = dead_interface
-
-    def examine(self) -> Examination:
-        return Examination((), (), "", (), self._listeners, True)
-
-    def find_dead_interface(self) -> str:
-        return self._dead_interface
-
-    def check_network(self, *_) -> tuple:
-        return ()
-
-    describe_paths = check_network
 
 
 class Site(Planning):

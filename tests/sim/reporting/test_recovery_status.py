@@ -3,42 +3,17 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 from pcsx.daemon import events
 from pcsx.daemon.requests.tools import facts_of
-from pcsx.daemon.status.answers import cluster_of, nodes_of
 from pcsx.protocol import ConfirmFence
 from pcsx.shell.output.status import screen
-from pcsx.status.build import state_of
 from pcsx.status.model import leaves
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster, set_property
 from tests.sim.faults import Faults
-from tests.sim.fencing.test_manual_confirmation import COVERS_NOBODY, DEVICE
-
-
-def state(made: Cluster, id: int) -> dict[str, Any]:
-    """Return the state as node *id* tells it, with the lines of what runs where."""
-    machine = made.machines[id]
-    member = machine.node.member
-    devices = member.fences.fencer.known.devices
-    cluster = cluster_of(member.cluster_state, member.controller, devices=devices, version="x")
-    live = {"cluster": cluster, "nodes": nodes_of(member.cluster_state)}
-    shown = state_of(member.cluster_state.document(), live, machine.clock.now(made.now_ms).wall)
-    return shown["state"] | {"lines": "\n".join(shown["resources"])}
-
-
-def texts(shown: dict[str, Any]) -> str:
-    return "\n".join(f"{problem['text']} [{problem['next']}]" for problem in shown["problems"])
-
-
-def made_of(resources: str = RESOURCES, **properties: str) -> Cluster:
-    words = tuple((name.replace("_", "-"), value) for name, value in properties.items())
-    made = Cluster(1, 3, resources=resources, properties=words)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    return made
+from tests.sim.fencing.manual_confirmation_support import COVERS_NOBODY, DEVICE
+from tests.sim.reporting.recovery_status_support import made_of, state, texts
 
 
 def test_a_lost_node_is_shown_as_lost_with_the_time_until_takeover():

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from pcsx.protocol import Transitions
-from tests.sim.test_cluster import cluster
+from tests.sim.cluster_support import cluster
 
 
 def test_any_node_tells_the_decisions_of_the_one_in_charge_also_after_a_restart() -> None:

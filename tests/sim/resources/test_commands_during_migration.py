@@ -9,7 +9,7 @@ from pcsx.protocol import Cleanup, NodeStop
 from tests.sim.cluster import set_property
 from tests.sim.faults import Faults
 from tests.sim.guests import Hosts, guest
-from tests.sim.resources.test_failed_migrations import ON_STORAGE, STORAGE
+from tests.sim.resources.failed_migrations_support import ON_STORAGE, STORAGE
 
 
 def locate(hosts, id, host, score):

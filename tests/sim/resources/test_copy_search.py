@@ -10,10 +10,10 @@ from pcsx.agents import invocation_of
 from pcsx.daemon.status import copy_search
 from pcsx.protocol import Cleanup, SearchCopies
 from tests.sim.outages import problems_on
-from tests.sim.remotes.test_bundles import bundled, promoted
-from tests.sim.remotes.test_remotes import served
-from tests.sim.resources.test_left_running import set_meta
-from tests.sim.resources.test_reprobes import Site, leave_alone, slow
+from tests.sim.remotes.bundles_support import bundled, promoted
+from tests.sim.remotes.remotes_support import served
+from tests.sim.resources.left_running_support import set_meta
+from tests.sim.resources.reprobes_support import Site, leave_alone, slow
 from tests.sim.roles import RoleCluster
 from tests.sim.trouble import set_standby
 

@@ -14,19 +14,9 @@ from tests.sim import moves
 from tests.sim.cluster import set_property
 from tests.sim.faults import Faults
 from tests.sim.guests import Hosts, guest
+from tests.sim.resources.failed_migrations_support import ON_STORAGE, STORAGE, failing
 
-STORAGE = (
-    '<clone id="storage"><primitive id="fs" class="ocf" provider="pcsx" type="dummy"/></clone>'
-)
 VIP = '<primitive id="vip" class="ocf" provider="pcsx" type="dummy"/>'
-ON_STORAGE = """
-<rsc_order id="storage-first" first="storage" then="{0}"/>
-<rsc_colocation id="on-storage" rsc="{0}" with-rsc="storage" score="INFINITY"/>
-"""
-
-
-def failing(*ways: str, **faults) -> Faults:
-    return Faults(migration_fails=1.0, migration_failures=ways, **faults)
 
 
 def stuck(resources: str = "", **options) -> tuple[Hosts, str]:

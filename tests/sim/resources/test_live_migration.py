@@ -10,17 +10,10 @@ from pcsx.daemon.member.received_orders import ReceivedOrders
 from pcsx.daemon.state.messages import Orders
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
+from tests.sim.resources.live_migration_support import DB
 from tests.sim.trouble import set_standby
 
 pytestmark = pytest.mark.gate
-
-DB = """
-<primitive id="db" class="ocf" provider="pcsx" type="dummy">
-  <meta_attributes id="m"><nvpair id="m-m" name="allow-migrate" value="true"/></meta_attributes>
-  <operations><op id="o" name="migrate_to" interval="0" timeout="60s" {}/></operations>
-</primitive>
-<primitive id="power" class="stonith" type="fence_pcsx_demo"/>
-"""
 
 
 @pytest.mark.parametrize("options", ["", 'record-pending="false"'])

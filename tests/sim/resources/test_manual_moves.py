@@ -7,8 +7,8 @@ from lxml import etree
 
 from pcsx.protocol import Cleanup, ConfirmFence
 from tests.sim.cluster import set_property
-from tests.sim.resources.test_left_running import prefer, shown, stop_daemon
-from tests.sim.resources.test_reprobes import Site, leave_alone, slow
+from tests.sim.resources.left_running_support import prefer, shown, stop_daemon
+from tests.sim.resources.reprobes_support import Site, leave_alone, slow
 
 
 def move_to_second_choice(site: Site, *resources: str) -> str:

@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.daemon.effects import LeftRing
 from pcsx.protocol import NodeStop
-from tests.sim.resources.test_left_running import made_of, maintain, prefer, shown, where_db_runs
+from tests.sim.resources.left_running_support import made_of, maintain, prefer, shown, where_db_runs
 
 
 def starting_db():

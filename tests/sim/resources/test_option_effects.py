@@ -8,7 +8,7 @@ from lxml import etree
 from pcsx.daemon.effects import PlanTransition
 from pcsx.daemon.events import Terminate
 from tests.sim.cluster import set_property
-from tests.sim.resources.test_scheduler_faults import answered, delete, running
+from tests.sim.resources.scheduler_faults_support import answered, delete, running
 
 
 def test_a_node_that_boots_slowly_has_dc_deadtime_before_it_is_fenced():

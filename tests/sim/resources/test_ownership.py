@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from pcsx.daemon.controller import controller
@@ -16,8 +14,8 @@ from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 from tests.sim.judge import Violation
 from tests.sim.remotes.world import append_to
-from tests.sim.reporting.test_recovery_status import state
-from tests.sim.resources.test_left_running import set_meta
+from tests.sim.resources.left_running_support import set_meta
+from tests.sim.resources.ownership_support import forget, holders, holds
 from tests.sim.roles import RoleCluster
 
 
@@ -28,23 +26,6 @@ def started(kind=Cluster, count=3, **more) -> Cluster:
     made.until(made.at_rest, 20_000)
     made.run(1200)
     return made
-
-
-def holders(made: Cluster, resource: str, *, promoted: bool = False) -> list[str]:
-    """Return the nodes that have a committed claim to *resource*."""
-    known = made.members()[0].node.member.cluster_state
-    claims = known.ledger.claims.claims_to((resource, promoted))
-    return sorted(known.name_of(claim.node) for claim in claims)
-
-
-def holds(made: Cluster) -> list[tuple[list[str], str]]:
-    """Return the resources and the advice of each hold in the status, on which all nodes agree."""
-    first, *others = (
-        [(p["resources"], p["next"]) for p in state(made, m.id)["problems"] if p["code"] == "held"]
-        for m in made.members()
-    )
-    assert all(other == first for other in others)
-    return first
 
 
 def entries(made: Cluster) -> list[ClaimsChanged]:
@@ -61,20 +42,6 @@ def home_and_other(made: Cluster, resource: str):
 def move(made: Cluster, resource: str, node: str, role: str = "Started") -> None:
     wish = f'<rsc_location id="move" rsc="{resource}" node="{node}" role="{role}" score="900"/>'
     made.commit(1, lambda tree: append_to(tree, "configuration/constraints", wish))
-
-
-def forget(monkeypatch, resource: str, node: str, rc: int = 7) -> None:
-    """Show the scheduler only a probe with *rc* in place of the history of *resource* on *node*."""
-    xml = NodeHistory.xml
-
-    def forgetful(history, name, cluster):
-        if name != node or (last := history.last_action(resource)) is None:
-            return xml(history, name, cluster)
-        probe = replace(last, task="monitor", key=f"{resource}_monitor_0", rc=rc, status=0)
-        others = (record for record in history.records() if record.resource != resource)
-        return xml(NodeHistory((*others, replace(probe, target_rc=rc))), name, cluster)
-
-    monkeypatch.setattr(NodeHistory, "xml", forgetful)
 
 
 def move_forgotten_service(monkeypatch):

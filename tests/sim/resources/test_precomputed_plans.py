@@ -10,7 +10,7 @@ from pcsx.daemon.effects import PlanTransition
 from pcsx.pe.incremental.loss_plans import LossPlans
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
-from tests.sim.replication.test_diverged_state import leader_of
+from tests.sim.replication.diverged_state_support import leader_of
 
 
 @pytest.mark.parametrize("seed", range(2))

@@ -11,10 +11,8 @@ from pcsx.cib.changes.replica import Replica
 from pcsx.daemon.state.ledger import Ledger
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
+from tests.sim.resources.remote_node_configuration_support import REMOTE
 
-REMOTE = """<primitive id="rem1" class="ocf" provider="pacemaker" type="remote">
-<instance_attributes id="rem1-o"><nvpair id="rem1-s" name="server" value="127.0.0.9"/>
-</instance_attributes></primitive>"""
 GUEST = """<primitive id="vm" class="ocf" provider="pcsx" type="dummy"><meta_attributes id="vm-m">
 <nvpair id="vm-r" name="remote-node" value="guest1"/></meta_attributes></primitive>"""
 

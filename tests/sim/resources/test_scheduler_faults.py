@@ -5,74 +5,26 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 import pytest
-from lxml import etree
 
 from pcsx.cib import Cib
-from pcsx.daemon import events
 from pcsx.daemon.controller.scheduler_faults import HANG_MS
-from pcsx.daemon.effects import PlanTransition, TryPlan
 from pcsx.pe.read import working_set
 from pcsx.protocol import GetStatus, WaitIdle
 from pcsx.status.build import status_object
-from tests.sim.cluster import Cluster, set_property
-from tests.sim.replication.test_diverged_state import leader_of
-
-TWO = """
-<primitive id="a" class="ocf" provider="pcsx" type="dummy"/>
-<primitive id="b" class="ocf" provider="pcsx" type="dummy"/>
-<primitive id="power" class="stonith" type="fence_pcsx_demo"/>
-"""
-
-
-class Poisoned(Cluster):
-    """Its scheduler fails, or hangs for ever, while a resource is called `poison`."""
-
-    tries = True
-    hangs = False
-
-    def _perform_one(self, machine, effect):
-        if isinstance(effect, TryPlan) and self.tries and b"poison" in effect.cib.packed():
-            self._give(machine, 2, self._node, events.PlanTried(effect.job, "ValueError: x"))
-        elif (
-            isinstance(effect, PlanTransition) and b"poison" in effect.situation.document().packed()
-        ):
-            if not self.hangs:
-                self._give(
-                    machine, 2, self._node, events.Planned(effect.job, None, "ValueError: x")
-                )
-        else:
-            super()._perform_one(machine, effect)
-
-
-def running(count=3, **more):
-    made = Poisoned(1, count, resources=TWO, profile="fast", **more)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    return made
-
-
-def answered(made, call):
-    made.until(lambda: call.done, 10_000)
-    return call
+from tests.sim.cluster import set_property
+from tests.sim.replication.diverged_state_support import leader_of
+from tests.sim.resources.scheduler_faults_support import (
+    add_poison,
+    answered,
+    delete,
+    running,
+)
 
 
 def critical(made, id):
     live = answered(made, made.ask(id, GetStatus())).ok
     value, _ = status_object(Cib.from_bytes(live["cib"].encode()), live, datetime.now(UTC))
     return " ".join(each["text"] for each in value["problems"] if each["severity"] == "critical")
-
-
-def add_poison(tree):
-    agent = {"class": "ocf", "provider": "pcsx", "type": "dummy"}
-    etree.SubElement(tree.find("configuration/resources"), "primitive", agent, id="poison")
-
-
-def delete(id):
-    def change(tree):
-        (element,) = tree.xpath("//*[@id=$id]", id=id)
-        element.getparent().remove(element)
-
-    return change
 
 
 @pytest.mark.parametrize("id", [1, 2, 3])

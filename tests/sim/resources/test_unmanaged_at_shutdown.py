@@ -7,7 +7,7 @@ import pytest
 from pcsx.cib import Cib
 from pcsx.cib.resources.left_alone import instances_of, left_alone
 from pcsx.daemon import events
-from tests.sim.resources.test_left_running import made_of, maintain, prefer, shown
+from tests.sim.resources.left_running_support import made_of, maintain, prefer, shown
 
 
 @pytest.mark.parametrize("scope", ["resource", "node"])

@@ -6,8 +6,8 @@ import pytest
 from lxml import etree
 
 from pcsx.daemon import events
-from tests.sim.resources.test_left_running import prefer, set_meta
-from tests.sim.resources.test_reprobes import Site
+from tests.sim.resources.left_running_support import prefer, set_meta
+from tests.sim.resources.reprobes_support import Site
 
 
 @pytest.mark.parametrize(("kind", "is_kept"), [("Mandatory", True), ("Optional", False)])

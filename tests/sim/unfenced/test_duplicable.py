@@ -6,7 +6,7 @@ import pytest
 
 from tests.sim.cluster import Cluster
 from tests.sim.configurations import BALANCER, CLONE, DB, POWER
-from tests.sim.fencing.test_watchdog import cut_off, place_of
+from tests.sim.fencing.watchdog_support import cut_off, place_of
 from tests.sim.provisioning import append_to
 
 FAILOVER_MS = 3600

@@ -1,0 +1,22 @@
+"""Helpers that `test_adversity.py` shares with other tests."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+
+from tests.live.lab import Machine, Seen
+
+
+def never_twice(seen: Seen) -> None:
+    assert seen.doubled == [], "two machines had the address"
+    assert seen.two_at_once() == [], "two machines answered for the address"
+
+
+def strike_daemons(machine: Machine, number: signal.Signals) -> None:
+    """Send *number* to every daemon process of *machine*."""
+    for pid, line in machine.processes().items():
+        if "pcsx daemon" in line:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)

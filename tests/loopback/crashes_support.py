@@ -1,0 +1,11 @@
+"""Helpers that `test_crashes.py` shares with other tests."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from tests import waiting
+
+
+def until(question: Any) -> None:
+    waiting.until(question, 90, "the wanted state", 0.2)

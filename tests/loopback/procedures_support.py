@@ -1,0 +1,21 @@
+"""Helpers that `test_procedures.py` shares with other tests."""
+
+from __future__ import annotations
+
+import shlex
+
+from tests.loopback.conftest import Town
+
+NODES = ("n1", "n2", "n3")
+
+
+def done(town: Town, line: str, at: str = "n1") -> str:
+    ran = town.run(at, *shlex.split(line))
+    assert ran.returncode == 0, ran.stdout + ran.stderr
+    return ran.stdout
+
+
+def refused(town: Town, line: str, at: str = "n1") -> str:
+    ran = town.run(at, *shlex.split(line))
+    assert ran.returncode, ran.stdout + ran.stderr
+    return ran.stderr

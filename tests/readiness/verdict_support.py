@@ -1,0 +1,39 @@
+"""Helpers that `test_verdict.py` shares with other tests."""
+
+from __future__ import annotations
+
+from pcsx.readiness.assessment import Assessment, Grade
+from pcsx.readiness.decoding import decode_facts
+from pcsx.readiness.forecast import forecast
+from pcsx.readiness.reports import empty_report, find_failing_starts
+from pcsx.readiness.verdict import assess_readiness
+from tests.pe.small import NOON, cluster, primitive, started
+
+TESTED_S = 1_700_000_000
+PREFER_B = '<rsc_location id="b" rsc="web" node="b" score="1"/>'
+STICKY = primitive("web", meta="resource-stickiness=100")
+TESTED = {"tested": {"web": TESTED_S}}
+
+
+def verdict(b=None, c=None, resources=STICKY, health=None, facts=None, **more) -> dict:
+    """Return the readiness of web on a, where *b* and *c* are the reports of its standbys."""
+    sound = empty_report() | {"validated": ["web"]}
+    reports = {"a": sound, "b": sound | (b or {}), "c": sound | (c or {})}
+    more = {"histories": {"a": started("web")}, "constraints": PREFER_B} | more
+    cib = cluster(resources, nodes="a b c", **more)
+    node = {"remote": False, "obstacle": None, "fence_ways": [], "faulty_devices": []}
+    fencing = Assessment(Grade.TESTED, tested_s=TESTED_S + 86_400)
+    return assess_readiness(
+        decode_facts(
+            {
+                "nodes": [node | {"name": n, "fencing": fencing} for n in "abc"],
+                "faults": {},
+                "readiness": reports,
+                "checked": [*reports],
+                "forecast": forecast(cib, NOON, find_failing_starts(reports))
+                | {"basis": "", "fault": ""},
+                "health": health or {},
+            }
+            | (facts or {})
+        )
+    )

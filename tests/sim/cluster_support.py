@@ -1,0 +1,13 @@
+"""Helpers that `test_cluster.py` shares with other tests."""
+
+from __future__ import annotations
+
+from tests.sim.chaos import EXCLUSIVE, RESOURCES
+from tests.sim.cluster import Cluster
+
+
+def cluster(seed: int = 1, count: int = 3, **more: object) -> Cluster:
+    made = Cluster(seed, count, resources=RESOURCES, **more)  # type: ignore[arg-type]
+    made.judge.exclusive = set(EXCLUSIVE)
+    made.boot()
+    return made

@@ -1,0 +1,35 @@
+"""Helpers that `test_remotes.py` shares with other tests."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from tests.sim.chaos import EXCLUSIVE, RESOURCES
+from tests.sim.remotes.world import RemoteCluster
+
+UNFENCED = (("stonith-enabled", "false"),)
+
+
+def served(seed: int = 1, count: int = 3, **more: Any) -> RemoteCluster:
+    """Return a cluster with one remote node that runs `db`."""
+    made = RemoteCluster(seed, count, resources=RESOURCES, **more)
+    made.judge.exclusive = set(EXCLUSIVE)
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    remote = made.add_remote()
+    made.prefer("db", remote.name)
+    made.until(lambda: made.active("db") == [remote.name], 20_000)
+    made.until(made.at_rest, 10_000)
+    return made
+
+
+def boot_of(made: RemoteCluster, name: str) -> int:
+    remote = next(machine for machine in made.machines.values() if machine.name == name)
+    assert remote.node is not None
+    return remote.node.boot.counter  # type: ignore[attr-defined,no-any-return]
+
+
+def calls_of(made: RemoteCluster, name: str, since: int) -> list[str]:
+    """Return the starts, stops and probes that agents did on *name*, by its journal."""
+    lines = [line.split(maxsplit=3) for line in made.story[since:]]
+    return [text for _, who, part, text in lines if (who, part) == (name, "executor")]
