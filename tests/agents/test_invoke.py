@@ -29,14 +29,14 @@ def call(task: str = "start", **more: Any) -> Call:
     return Call(**given)
 
 
-def made(call: Call, host: Host = HOST) -> Invocation:
+def build_invocation(call: Call, host: Host = HOST) -> Invocation:
     invocation = invocation_of(call, host)
     assert isinstance(invocation, Invocation)
     return invocation
 
 
 def env(call: Call, host: Host = HOST) -> dict[str, str]:
-    return dict(made(call, host).env)
+    return dict(build_invocation(call, host).env)
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ def env(call: Call, host: Host = HOST) -> dict[str, str]:
 def test_an_agent_is_its_file_and_one_word(
     agent: tuple[str, str, str], task: str, argv: tuple[str, ...]
 ):
-    assert made(call(task, agent=agent)).argv == argv
+    assert build_invocation(call(task, agent=agent)).argv == argv
 
 
 def test_units_services_and_our_own_are_run_by_an_interpreter():
@@ -63,10 +63,14 @@ def test_units_services_and_our_own_are_run_by_an_interpreter():
         (("service", "", "nginx"), "system_service.sh", ("nginx", "start")),
         (("ocf", "pcsx", "dummy"), "dummy.sh", ("start",)),
     ):
-        argv = made(call(agent=agent)).argv
+        argv = build_invocation(call(agent=agent)).argv
         assert argv[0] == "/bin/sh" and argv[1].endswith(f"/bundled/{file}")
         assert argv[2:] == words
-    assert made(call(agent=("ocf", "pcsx", "http"))).argv[:3] == ("/usr/bin/python3", "-I", "-S")
+    assert build_invocation(call(agent=("ocf", "pcsx", "http"))).argv[:3] == (
+        "/usr/bin/python3",
+        "-I",
+        "-S",
+    )
 
 
 @pytest.mark.parametrize(
@@ -167,7 +171,7 @@ def test_trace_can_be_asked_for_by_a_parameter():
 def test_whatever_a_parameter_is_called_the_environment_can_be_given_to_a_child(
     params: list[tuple[str, str]],
 ):
-    for name, value in made(call(params=tuple(params))).env:
+    for name, value in build_invocation(call(params=tuple(params))).env:
         assert name and "=" not in name and "\0" not in name + value
 
 
@@ -207,7 +211,9 @@ def test_passwords_are_hidden_from_all_but_the_agent():
     assert isinstance(off, Invocation) and isinstance(listed, Invocation)
     assert off.hidden == ("s3same",) and b"passwd=s3same" in off.stdin
     assert listed.hidden == ()
-    of_ocf = made(call(params=(("rep_password", "open"), ("key", "lrm://"), ("port", "5432"))))
+    of_ocf = build_invocation(
+        call(params=(("rep_password", "open"), ("key", "lrm://"), ("port", "5432")))
+    )
     assert of_ocf.hidden == ("open",)
 
 

@@ -98,21 +98,21 @@ def _run(words: list[str], **environment: str) -> None:
 def on_clusters(program: str, runs: int) -> None:
     """Compare commands and footprint on running clusters of 3 nodes and 23 resources."""
     with Lab(3) as lab, pacemaker(3) as peer:
-        made = Cluster(lab)
-        made.form()
-        made.fencing()
-        made.pcsx(
+        cluster = Cluster(lab)
+        cluster.form()
+        cluster.fencing()
+        cluster.pcsx(
             "resource create vip ocf:heartbeat:IPaddr2 ip=10.79.0.200 cidr_netmask=24 "
             "op monitor interval=10s --group g"
         )
-        made.pcsx("resource create dum ocf:pacemaker:Dummy op monitor interval=10s --group g")
+        cluster.pcsx("resource create dum ocf:pacemaker:Dummy op monitor interval=10s --group g")
         for number in range(EXTRA):
-            made.pcsx(f"resource create r{number} ocf:pacemaker:Dummy op monitor interval=60s")
-        made.settle()
+            cluster.pcsx(f"resource create r{number} ocf:pacemaker:Dummy op monitor interval=60s")
+        cluster.settle()
         _fill(peer)
         time.sleep(5)
         # As long as the longest monitor, so that each of them runs once in both clusters.
-        idle = idle_rows(made, peer, 60.0)
+        idle = idle_rows(cluster, peer, 60.0)
         node = lab.machines[0]
         theirs = peer.nodes[0]
         installed = f"PYTHONPATH= exec {program}"
@@ -130,7 +130,7 @@ def on_clusters(program: str, runs: int) -> None:
                 mine.take(lambda c=ours: node.run(c))
                 its.take(lambda c=other: theirs.sh(["bash", "-c", f"exec {c}"]))
             rows.append((name, mine.wall, other, its.wall, goal))
-        rows.append(_created(made, peer, runs))
+        rows.append(_created(cluster, peer, runs))
         print("\nOn running clusters of 3 nodes with 23 resources, wall time:\n")
         print(compared(rows))
         print("\nIdle, a node:\n")
@@ -148,7 +148,7 @@ def _fill(peer: Any) -> None:
 
 
 def _created(
-    made: Cluster, peer: Any, runs: int
+    cluster: Cluster, peer: Any, runs: int
 ) -> tuple[str, list[float], str, list[float], float]:
     """Time `resource create` from its start until the agent's start has left its state file."""
     ours = []
@@ -156,11 +156,13 @@ def _created(
     for number in range(runs):
         state = f"/run/Dummy-c{number}.state"
         began = time.time()
-        made.lab.machines[0].spawn(
+        cluster.lab.machines[0].spawn(
             f"{PCSX} resource create c{number} ocf:pacemaker:Dummy", "create.log"
         )
-        ours.append(until(lambda s=state: _has(made.lab.machines, s), 30, "started", 0.002) - began)
-        made.settle()
+        ours.append(
+            until(lambda s=state: _has(cluster.lab.machines, s), 30, "started", 0.002) - began
+        )
+        cluster.settle()
         began = time.time()
         peer.nodes[0].spawn(f"pcs resource create c{number} ocf:pacemaker:Dummy")
         theirs.append(until(lambda s=state: _has(peer.nodes, s), 30, "started", 0.002) - began)

@@ -85,29 +85,29 @@ def measured_ours(count: int) -> dict[str, float]:
     """Return our figures."""
     found: dict[str, float] = {}
     with Lab(3) as lab:
-        made = Cluster(lab)
-        made.form()
-        made.fencing()
+        cluster = Cluster(lab)
+        cluster.form()
+        cluster.fencing()
         if count > MONITORED_MAX:
-            made.pcsx("property set enable-startup-probes=false")
-        made.pcsx("property set stop-all-resources=true")
+            cluster.pcsx("property set enable-startup-probes=false")
+        cluster.pcsx("property set stop-all-resources=true")
         base = Path(lab.machines[0].place / "root/etc/pcsx/cib.xml")
-        made.pcsx("cluster cib /etc/pcsx/cib.xml")
+        cluster.pcsx("cluster cib /etc/pcsx/cib.xml")
         text = base.read_text()
         inside = dummies(count).removeprefix("<resources>").removesuffix("</resources>")
         base.write_text(text.replace("</resources>", f"{inside}</resources>", 1))
-        made.pcsx("cluster cib-push /etc/pcsx/cib.xml --force")
-        made.pcsx("status wait 300")
+        cluster.pcsx("cluster cib-push /etc/pcsx/cib.xml --force")
+        cluster.pcsx("status wait 300")
         began = time.time()
-        made.pcsx("property set stop-all-resources=false")
+        cluster.pcsx("property set stop-all-resources=false")
         found["all started"] = waited(lambda: lab.machines, count, "all started") - began
-        made.pcsx("status wait 300")
+        cluster.pcsx("status wait 300")
         found["PSS, MB"] = max(machine.pss_kb() for machine in lab.machines) / 1024
-        found[OPERATION] = _operation(made)
+        found[OPERATION] = _operation(cluster)
         found[BY_HAND] = _by_hand(lab)
         if count <= MONITORED_MAX:
-            found[RECOVERED] = _recovered(made)
-        victim = next(m for m in lab.machines if m is not made.dc())
+            found[RECOVERED] = _recovered(cluster)
+        victim = next(m for m in lab.machines if m is not cluster.dc())
         moment = victim.power_off()
         alive = [machine for machine in lab.machines if machine.is_on]
         until(lambda: lab.power_log, 60, "fencing is asked for", 0.005)
@@ -118,11 +118,11 @@ def measured_ours(count: int) -> dict[str, float]:
     return found
 
 
-def _operation(made: Cluster) -> float:
+def _operation(cluster: Cluster) -> float:
     """Return the median time of a start as the daemon saw it, from its own diary."""
     import json
 
-    timing = json.loads(made.pcsx("resource timing --json").out)["data"]
+    timing = json.loads(cluster.pcsx("resource timing --json").out)["data"]
     return median([each["p50_ms"] / 1000 for each in timing if each["task"] == "start"])
 
 
@@ -137,10 +137,10 @@ def _by_hand(lab: Lab) -> float:
     return median([int(each) / 1e6 for each in re.findall(r"took (\d+)", ran.out)])
 
 
-def _recovered(made: Cluster) -> float:
+def _recovered(cluster: Cluster) -> float:
     """Return how long it takes from a monitor's failure until the resource was started again."""
-    (node,) = made.where("r0")
-    machine = made.lab[node]
+    (node,) = cluster.where("r0")
+    machine = cluster.lab[node]
     Path(machine.path("/run/Dummy-r0.state")).unlink()
     log = machine.place / "daemon.log"
     pattern = re.compile(r"^(\S+) executor r0 (monitor failed|start ok)", re.M)

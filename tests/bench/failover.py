@@ -80,18 +80,18 @@ def _ours(count: int, profile: str, runs: int) -> dict[str, list[float]]:
         print(f"  pcsx, {count} nodes, {profile}: {what}: {value:.2f} s", flush=True)
 
     with Lab(count) as lab:
-        made = Cluster(lab)
-        take(FIRST, made.form(profile))
-        made.fencing()
-        made.web()
+        cluster = Cluster(lab)
+        take(FIRST, cluster.form(profile))
+        cluster.fencing()
+        cluster.web()
         for _ in range(runs):
-            take(AGAIN, made.form_again())
-            made.settle()
+            take(AGAIN, cluster.form_again())
+            cluster.settle()
             for what, at_dc, strike in BLOWS:
-                _place(made, at_dc=at_dc)
-                victim = made.holder()
-                take(what, lose(made, strike).away_s)
-                back_s = come_back(made, victim)
+                _place(cluster, at_dc=at_dc)
+                victim = cluster.holder()
+                take(what, lose(cluster, strike).away_s)
+                back_s = come_back(cluster, victim)
                 if what == POWER:
                     take(REJOIN, back_s)
     return took
@@ -104,13 +104,13 @@ BLOWS: Final[tuple[tuple[str, bool, Callable[[Machine], float]], ...]] = (
 )
 
 
-def _place(made: Cluster, *, at_dc: bool) -> None:
+def _place(cluster: Cluster, *, at_dc: bool) -> None:
     """See that the service is on the DC, or is not."""
-    dc = made.dc()
-    if (made.holder() is dc) != at_dc:
-        to = dc if at_dc else next(each for each in made.lab.machines if each is not dc)
-        made.pcsx(f"resource move web {to.name} --wait=30")
-        made.settle()
+    dc = cluster.dc()
+    if (cluster.holder() is dc) != at_dc:
+        to = dc if at_dc else next(each for each in cluster.lab.machines if each is not dc)
+        cluster.pcsx(f"resource move web {to.name} --wait=30")
+        cluster.settle()
 
 
 def _theirs(count: int, setting: str, runs: int) -> dict[str, list[float]]:
@@ -132,18 +132,18 @@ def _theirs(count: int, setting: str, runs: int) -> dict[str, list[float]]:
 def _idle() -> list[Row]:
     """Return what both cost at rest with a group and its monitors, at 3 nodes."""
     with Lab(3) as lab, pacemaker(3) as peer:
-        made = Cluster(lab)
-        made.form()
-        made.fencing()
+        cluster = Cluster(lab)
+        cluster.form()
+        cluster.fencing()
         # The same group as theirs: what its agents cost is the same then.
-        made.pcsx(
+        cluster.pcsx(
             f"resource create vip ocf:heartbeat:IPaddr2 ip={SERVICE} cidr_netmask=24 "
             "op monitor interval=10s --group g"
         )
-        made.pcsx("resource create dum ocf:pacemaker:Dummy op monitor interval=10s --group g")
-        made.settle()
+        cluster.pcsx("resource create dum ocf:pacemaker:Dummy op monitor interval=10s --group g")
+        cluster.settle()
         time.sleep(10)
-        return idle_rows(made, peer, 30.0)
+        return idle_rows(cluster, peer, 30.0)
 
 
 if __name__ == "__main__":

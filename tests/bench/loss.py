@@ -37,24 +37,24 @@ def hogs(count: int = 2) -> Iterator[None]:
             process.join()
 
 
-def views(made: Cluster) -> set[tuple[int, ...]]:
+def views(cluster: Cluster) -> set[tuple[int, ...]]:
     """Return the views that the machines are in."""
     return {
         tuple(status["cluster"]["view"])
-        for m in made.lab.machines
-        if (status := made.raw_status(m))
+        for m in cluster.lab.machines
+        if (status := cluster.raw_status(m))
     }
 
 
-def lived_through(made: Cluster, *, seconds: float, percent: float) -> dict[str, Any]:
+def lived_through(cluster: Cluster, *, seconds: float, percent: float) -> dict[str, Any]:
     """Let *made* live with loss and hogs for so long; return the views and fencings since."""
-    made.lab.power_log.clear()
-    before = views(made)
+    cluster.lab.power_log.clear()
+    before = views(cluster)
     with hogs():
-        made.lab.loss(percent)
+        cluster.lab.loss(percent)
         time.sleep(seconds)
-        made.lab.loss(0)
-    return {"before": before, "after": views(made), "fencings": list(made.lab.power_log)}
+        cluster.lab.loss(0)
+    return {"before": before, "after": views(cluster), "fencings": list(cluster.lab.power_log)}
 
 
 def main(minutes: float, percent: float) -> int:
@@ -62,11 +62,11 @@ def main(minutes: float, percent: float) -> int:
     if os.geteuid() != 0:
         sys.exit("loss is measured on real nodes, which needs root")
     with Lab(5) as lab:
-        made = Cluster(lab)
-        made.form()
-        made.fencing()
-        made.settle()
-        seen = lived_through(made, seconds=60 * minutes, percent=percent)
+        cluster = Cluster(lab)
+        cluster.form()
+        cluster.fencing()
+        cluster.settle()
+        seen = lived_through(cluster, seconds=60 * minutes, percent=percent)
     same = seen["before"] == seen["after"] and len(seen["after"]) == 1 and not seen["fencings"]
     summary = f"views {seen['before']} then {seen['after']}, fencings {seen['fencings']}"
     met = "met" if same else "MISSED"

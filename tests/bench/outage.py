@@ -84,28 +84,28 @@ def _compare_suites(case: Case) -> None:
 def _ours(case: Case, cipher: str = "") -> float:
     with Lab(3) as lab:
         shutil.copy(AGENT, _directory(lab.agents) / "fence_bmc")
-        made = Cluster(lab)
+        cluster = Cluster(lab)
         dies = lab.place / "dies"
-        made.form(cipher=cipher)
+        cluster.form(cipher=cipher)
         hosts = " ".join(machine.name for machine in lab.machines)
         options = f'sockets={lab.place}/power call={case.call_s} pcmk_host_list="{hosts}"'
-        made.pcsx(f"stonith create bmc fence_bmc {options} dies={dies}")
+        cluster.pcsx(f"stonith create bmc fence_bmc {options} dies={dies}")
         if case.dies:
-            made.pcsx(f"stonith create pdu fence_bmc {options}")
+            cluster.pcsx(f"stonith create pdu fence_bmc {options}")
             for machine in lab.machines:
-                made.pcsx(f"stonith level add 1 {machine.name} bmc")
-                made.pcsx(f"stonith level add 2 {machine.name} pdu")
-        made.pcsx(
+                cluster.pcsx(f"stonith level add 1 {machine.name} bmc")
+                cluster.pcsx(f"stonith level add 2 {machine.name} pdu")
+        cluster.pcsx(
             f"resource create vip ocf:heartbeat:IPaddr2 ip={SERVICE} cidr_netmask=24 nic=eth0 "
             "op monitor interval=10s --wait=60"
         )
-        dc = made.dc()
-        if made.holder() is dc:  # of a lost leader the cluster waits for its promises
+        dc = cluster.dc()
+        if cluster.holder() is dc:  # of a lost leader the cluster waits for its promises
             other = next(machine for machine in lab.machines if machine is not dc)
-            made.pcsx(f"resource move vip {other.name} --wait=30")
-        made.settle()
+            cluster.pcsx(f"resource move vip {other.name} --wait=30")
+        cluster.settle()
         time.sleep(WELL_S)
-        victim = made.holder()
+        victim = cluster.holder()
         probe = lab.probe(SERVICE)
         time.sleep(1)
         if case.dies:

@@ -239,11 +239,11 @@ def _changes(socket: str, _number: int, seconds: float, window: int) -> list[flo
     with Client(socket) as client:
         at = Cib.from_bytes(client.call(GetCib(bare=True))["cib"].encode())
         names = [f"bench{os.getpid()}.{slot}" for slot in range(window)]
-        first = _made(at, names, 0)
+        first = _build_change(at, names, 0)
         patch = diff(at, first).to_bytes().decode()
         client.call(Commit((0, 0, 0), "", patch, "bench", client_id, 1))
         # Round and round, and the same for all but the name.
-        states = [_made(at, names[:1], value) for value in range(11)]
+        states = [_build_change(at, names[:1], value) for value in range(11)]
         ring = [diff(states[n], states[(n + 1) % 11]).to_bytes().decode() for n in range(11)]
         rings = [[text.replace(names[0], name) for text in ring] for name in names]
 
@@ -254,7 +254,7 @@ def _changes(socket: str, _number: int, seconds: float, window: int) -> list[flo
         return _again(client, wish, seconds, window)
 
 
-def _made(at: Cib, names: Sequence[str], value: int) -> Cib:
+def _build_change(at: Cib, names: Sequence[str], value: int) -> Cib:
     """Return *at* with a set of defaults called each of *names*, with one *value* in it."""
 
     def edit(tree: Any) -> None:
@@ -360,8 +360,8 @@ class Views:
 
 def _new_view(count: int, profile: str) -> Views:
     with Lab(count) as lab:
-        made = Cluster(lab)
-        made.form(profile, gently=count > len(os.sched_getaffinity(0)))
+        cluster = Cluster(lab)
+        cluster.form(profile, gently=count > len(os.sched_getaffinity(0)))
         victim = lab.machines[-1]
         streams = [watch_quorum(path=str(_socket_of(machine))) for machine in lab.machines[:-1]]
         for stream in streams:
@@ -376,10 +376,10 @@ def _new_view(count: int, profile: str) -> Views:
             stream.close()
         victim.power_on()
         began = time.time()
-        made.start(victim)
-        made.wait_online(count)
+        cluster.start(victim)
+        cluster.wait_online(count)
         back = time.time() - began
-        return Views(took, back, made.form_again())
+        return Views(took, back, cluster.form_again())
 
 
 def _socket_of(machine: Any) -> Path:

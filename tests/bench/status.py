@@ -24,17 +24,17 @@ def main(runs: int) -> None:
     """Measure and print."""
     with tempfile.TemporaryDirectory(prefix="pcsx-installed-") as place, Lab(NODES) as lab:
         program = install(Path(place))
-        made = Cluster(lab)
-        made.form(gently=True)
-        made.fencing()
+        cluster = Cluster(lab)
+        cluster.form(gently=True)
+        cluster.fencing()
         node = lab.machines[0]
         count = RESOURCES - 1  # and the fence device
         text = "".join(
             f"primitive s{n} ocf:pacemaker:Dummy op monitor interval=60s\n" for n in range(count)
         )
         node.put("/etc/pcsx/forty.crm", text.encode())
-        made.pcsx("configure load update /etc/pcsx/forty.crm")
-        until(lambda: _running(made) == RESOURCES, 90, "all run")
+        cluster.pcsx("configure load update /etc/pcsx/forty.crm")
+        until(lambda: _running(cluster) == RESOURCES, 90, "all run")
         ours = Figure()
         nothing = Figure()
         for _ in range(runs):
@@ -46,8 +46,8 @@ def main(runs: int) -> None:
         print(f"pcsx status: {cost:.3f} s (goal: 0.10), {len(shown.splitlines())} lines (goal: 12)")
 
 
-def _running(made: Cluster) -> int:
-    return sum(bool(one["nodes"]) for one in made.status().get("resources", []))
+def _running(cluster: Cluster) -> int:
+    return sum(bool(one["nodes"]) for one in cluster.status().get("resources", []))
 
 
 if __name__ == "__main__":

@@ -16,11 +16,11 @@ def inside(machine: Machine, command: str) -> str:
     return machine.run(f"/usr/sbin/podman exec {name} {command}", check=False).out.strip()
 
 
-def states(made: Cluster) -> dict[str, str]:
+def states(cluster: Cluster) -> dict[str, str]:
     """Return the state of the service on each machine that runs a replica."""
     found = {}
-    with made.lab.lock:
-        for machine in made.lab.machines:
+    with cluster.lab.lock:
+        for machine in cluster.lab.machines:
             if not machine.is_on:
                 continue
 
@@ -50,5 +50,5 @@ def _processes(machine: Machine) -> dict[int, str]:
     return found
 
 
-def promoted(made: Cluster) -> list[str]:
-    return [name for name, state in states(made).items() if state == "promoted"]
+def promoted(cluster: Cluster) -> list[str]:
+    return [name for name, state in states(cluster).items() if state == "promoted"]

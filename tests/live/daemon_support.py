@@ -35,13 +35,14 @@ def signal_to(machine: Machine, number: signal.Signals) -> None:
 class Writers:
     """One client on each machine that writes attributes, one after the other."""
 
-    def __init__(self, made: Cluster, name: str) -> None:
-        self._made = made
+    def __init__(self, cluster: Cluster, name: str) -> None:
+        self._made = cluster
         self._name = name
         self._over = threading.Event()
         self.acknowledged: list[str] = []
         self._threads = [
-            threading.Thread(target=self._write, args=(m,), daemon=True) for m in made.lab.machines
+            threading.Thread(target=self._write, args=(m,), daemon=True)
+            for m in cluster.lab.machines
         ]
         for thread in self._threads:
             thread.start()

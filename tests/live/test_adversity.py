@@ -24,23 +24,23 @@ Figure = Callable[[str, str, float | str], None]
 @pytest.fixture(scope="module")
 def five() -> Iterator[Cluster]:
     with Lab(5) as lab:
-        made = Cluster(lab)
-        made.form("fast")
-        made.fencing()
-        made.web()
+        cluster = Cluster(lab)
+        cluster.form("fast")
+        cluster.fencing()
+        cluster.web()
         lab.comes_back = True
-        yield made
+        yield cluster
 
 
-def whole(made: Cluster) -> None:
+def whole(cluster: Cluster) -> None:
     """Wait until all are there again and the service runs, on one machine."""
 
     def is_whole() -> bool:
-        having = [machine for machine in made.lab.machines if machine.holds(SERVICE)]
-        return len(made.online()) == len(made.lab.machines) and len(having) == 1
+        having = [machine for machine in cluster.lab.machines if machine.holds(SERVICE)]
+        return len(cluster.online()) == len(cluster.lab.machines) and len(having) == 1
 
     until(is_whole, 90, "all online, and the service on one machine")
-    made.settle()
+    cluster.settle()
 
 
 def test_a_minority_that_still_answers_the_outside_is_fenced_first(five: Cluster, figure: Figure):
@@ -134,14 +134,14 @@ def test_blow_after_blow_never_makes_two_and_heals(five: Cluster, figure: Figure
 @pytest.fixture
 def waiting_nodes() -> Iterator[Cluster]:
     with Lab(3) as lab:
-        made = Cluster(lab)
+        cluster = Cluster(lab)
         lab.power_on()
         for machine in lab.machines:
-            made.start(machine)
+            cluster.start(machine)
         for machine in lab.machines:
             listens = machine.path("/run/pcsx/pcsx.sock").exists
             until(listens, 30, f"{machine.name} is waiting to join a cluster")
-        yield made
+        yield cluster
 
 
 def founded(machine: Machine) -> bool:

@@ -30,25 +30,25 @@ def bundled() -> Iterator[Cluster]:
     with Lab(3) as lab:
         shutil.copy(HERE / "podman.sh", lab.agents / "podman")
         (lab.agents / "podman").chmod(0o755)
-        made = Cluster(lab)
+        cluster = Cluster(lab)
         for machine in lab.machines:
             machine.put("/etc/pcsx/image.tar", image())
-        made.form()
-        made.fencing()
+        cluster.form()
+        cluster.fencing()
         lab.comes_back = True
         for machine in lab.machines:
             machine.run("/usr/sbin/podman import /etc/pcsx/image.tar local/sql:1")
-        made.pcsx(
+        cluster.pcsx(
             "resource bundle create db container podman image=local/sql:1 replicas=3 "
             "promoted-max=1 network=host network control-port=3122 --disabled"
         )
-        made.pcsx(
+        cluster.pcsx(
             "resource create sql ocf:lab:sql op monitor interval=10s role=Promoted "
             "monitor interval=11s role=Unpromoted --force bundle db"
         )
-        made.pcsx("resource enable db")
-        until(lambda: len(states(made)) == 3 and bool(promoted(made)), 60, "one is promoted")
-        yield made
+        cluster.pcsx("resource enable db")
+        until(lambda: len(states(cluster)) == 3 and bool(promoted(cluster)), 60, "one is promoted")
+        yield cluster
 
 
 @pytest.mark.gate

@@ -17,11 +17,11 @@ pytestmark = pytest.mark.live
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
     with Lab(3) as lab:
-        made = Cluster(lab)
-        made.form()
-        checked.serve(made)
-        made.pcsx(f"resource check add web {PAGE} timeout=1s --wait=120")
-        yield made
+        cluster = Cluster(lab)
+        cluster.form()
+        checked.serve(cluster)
+        cluster.pcsx(f"resource check add web {PAGE} timeout=1s --wait=120")
+        yield cluster
         assert lab.power_log == [], "no check has a node fenced"
 
 

@@ -23,11 +23,11 @@ DIED = 5
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    with Lab(3) as made:
-        Cluster(made).form()
-        for machine in made.machines:
+    with Lab(3) as cluster:
+        Cluster(cluster).form()
+        for machine in cluster.machines:
             start(machine)
-        yield made
+        yield cluster
 
 
 def start(machine: Machine, messages: int = 0) -> None:

@@ -29,12 +29,12 @@ LARGE = 120_000
 def small() -> Iterator[Cluster]:
     """Three nodes whose state is on file systems of their own, of 80 MB."""
     with Lab(3) as lab:
-        made = Cluster(lab)
+        cluster = Cluster(lab)
         lab.power_on()
         for machine in lab.machines:
             machine.run(f"mount -t tmpfs -o size=80m,mode=0700 tmpfs {STATE}")
-        made.form(power=False)
-        yield made
+        cluster.form(power=False)
+        yield cluster
 
 
 @pytest.mark.gate

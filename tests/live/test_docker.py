@@ -20,9 +20,9 @@ pytestmark = [
 @pytest.fixture(scope="module")
 def hosts() -> Iterator[Cluster]:
     with Lab(2) as lab:
-        made = Cluster(lab)
-        made.form()
-        made.fencing()
+        cluster = Cluster(lab)
+        cluster.form()
+        cluster.fencing()
         for machine in lab.machines:
             machine.put("/etc/pcsx/image.tar", image())
             machine.put("/etc/pcsx/www/index.html", b"here\n")
@@ -30,7 +30,7 @@ def hosts() -> Iterator[Cluster]:
         for machine in lab.machines:
             until(lambda m=machine: not m.run("docker ps", check=False).status, 30, "docker")
             machine.run("docker import /etc/pcsx/image.tar local/sql:1")
-        yield made
+        yield cluster
 
 
 def running(machine: Machine) -> list[str]:

@@ -25,86 +25,86 @@ def running(request: pytest.FixtureRequest) -> Iterator[tuple[Cluster, str, floa
     """Return a cluster that runs the group, what it is called, and how long it took to form."""
     count, profile = request.param
     with Lab(count) as lab:
-        made = Cluster(lab)
-        formed_s = made.form(profile)
-        made.fencing()
-        made.web()
-        yield made, f"{count} nodes, {profile}", formed_s
+        cluster = Cluster(lab)
+        formed_s = cluster.form(profile)
+        cluster.fencing()
+        cluster.web()
+        yield cluster, f"{count} nodes, {profile}", formed_s
 
 
 def test_the_cluster_forms(running: tuple[Cluster, str, float], figure: Figure):
-    made, setting, formed_s = running
-    assert made.online() == {machine.name for machine in made.lab.machines}
+    cluster, setting, formed_s = running
+    assert cluster.online() == {machine.name for machine in cluster.lab.machines}
     figure(setting, "formed, from the start of all daemons", formed_s)
 
 
 def test_a_cluster_that_lost_all_power_forms_again(
     running: tuple[Cluster, str, float], figure: Figure
 ):
-    made, setting, _ = running
-    made.lab.power_log.clear()
-    figure(setting, "formed again, from the start of all daemons", made.form_again())
-    made.settle()
-    assert made.where("vip") == [made.holder().name]
-    assert made.lab.power_log == [], "who comes back by itself is not fenced"
+    cluster, setting, _ = running
+    cluster.lab.power_log.clear()
+    figure(setting, "formed again, from the start of all daemons", cluster.form_again())
+    cluster.settle()
+    assert cluster.where("vip") == [cluster.holder().name]
+    assert cluster.lab.power_log == [], "who comes back by itself is not fenced"
 
 
 def test_the_loss_of_the_active_node_is_recovered(
     running: tuple[Cluster, str, float], figure: Figure
 ):
-    made, setting, _ = running
-    if made.dc() is made.holder():
-        made.pcsx(f"resource move web {made.lab.machines[-1].name} --wait=30")
-    victim = made.holder()
-    loss = lose(made, Machine.power_off)
+    cluster, setting, _ = running
+    if cluster.dc() is cluster.holder():
+        cluster.pcsx(f"resource move web {cluster.lab.machines[-1].name} --wait=30")
+    victim = cluster.holder()
+    loss = lose(cluster, Machine.power_off)
     figure(setting, "power cut: fencing asked", loss.asked_s)
     figure(setting, "power cut: address away", loss.away_s)
-    figure(setting, "rejoined, from the start of its daemon", come_back(made, victim))
+    figure(setting, "rejoined, from the start of its daemon", come_back(cluster, victim))
 
 
 def test_the_loss_of_the_dc_that_is_active_is_recovered(
     running: tuple[Cluster, str, float], figure: Figure
 ):
-    made, setting, _ = running
-    dc = made.dc()
-    if dc is not made.holder():
-        made.pcsx(f"resource move web {dc.name} --wait=30")
-    loss = lose(made, Machine.power_off)
+    cluster, setting, _ = running
+    dc = cluster.dc()
+    if dc is not cluster.holder():
+        cluster.pcsx(f"resource move web {dc.name} --wait=30")
+    loss = lose(cluster, Machine.power_off)
     figure(setting, "power cut of the DC: fencing asked", loss.asked_s)
     figure(setting, "power cut of the DC: address away", loss.away_s)
-    come_back(made, dc)
+    come_back(cluster, dc)
 
 
 def test_a_minority_whose_cable_is_cut_is_fenced_and_recovered(
     running: tuple[Cluster, str, float], figure: Figure
 ):
-    made, setting, _ = running
-    victim = made.holder()
-    loss = lose(made, Machine.cut_link)
+    cluster, setting, _ = running
+    victim = cluster.holder()
+    loss = lose(cluster, Machine.cut_link)
     figure(setting, "cable cut: fencing asked", loss.asked_s)
     figure(setting, "cable cut: address away", loss.away_s)
-    come_back(made, victim)
+    come_back(cluster, victim)
 
 
 def test_two_of_five_may_be_lost_at_once(running: tuple[Cluster, str, float], figure: Figure):
-    made, setting, _ = running
-    if len(made.lab.machines) < 5:
+    cluster, setting, _ = running
+    if len(cluster.lab.machines) < 5:
         pytest.skip("needs five nodes")
-    victim = made.holder()
-    other = next(each for each in made.lab.machines if each is not victim)
-    probe = made.lab.probe(SERVICE)
+    victim = cluster.holder()
+    other = next(each for each in cluster.lab.machines if each is not victim)
+    probe = cluster.lab.probe(SERVICE)
     time.sleep(0.5)
-    made.lab.power_log.clear()
+    cluster.lab.power_log.clear()
     struck = victim.power_off()
     other.power_off()
-    until(lambda: any(m.holds(SERVICE) for m in made.lab.machines), 60, "the takeover", 0.005)
+    until(lambda: any(m.holds(SERVICE) for m in cluster.lab.machines), 60, "the takeover", 0.005)
     time.sleep(0.5)
     seen = probe.stop()
     assert seen.doubled == [] and seen.two_at_once() == []
-    assert {name for _, _, name in made.lab.power_log} >= {victim.name}
+    assert {name for _, _, name in cluster.lab.power_log} >= {victim.name}
     figure(setting, "two power cuts at once: address away", seen.outage_s(struck))
-    until(lambda: len(made.online()) == 3, 30, "three left")
+    until(lambda: len(cluster.online()) == 3, 30, "three left")
     for machine in (victim, other):
         machine.power_on()
-        made.start(machine)
-    made.wait_online(5)
+        cluster.start(machine)
+    cluster.wait_online(5)

@@ -35,17 +35,17 @@ class Host(Machine):
             return super().power_off()
 
 
-def serves(made: Cluster) -> bool:
+def serves(cluster: Cluster) -> bool:
     """Return whether the guest has power and runs the web server."""
-    guest = made.lab["n4"]
-    with made.lab.lock:
+    guest = cluster.lab["n4"]
+    with cluster.lab.lock:
         return guest.is_on and len(pids(guest)) == 1
 
 
 @pytest.fixture(scope="module")
 def hosted() -> Iterator[Cluster]:
     with Lab(4, Host) as lab:
-        made = Cluster(lab)
+        cluster = Cluster(lab)
         agents = lab.place / "ocf/resource.d/lab"
         agents.mkdir(parents=True)
         shutil.copy(HERE / "lab_machine.py", agents / "machine")
@@ -56,18 +56,20 @@ def hosted() -> Iterator[Cluster]:
             machine.put("/etc/pcsx/pcsx.toml", text.encode())
         every = lab.machines
         lab.machines = lab.machines[:3]
-        made.form()
-        made.fencing()
+        cluster.form()
+        cluster.fencing()
         lab.machines = every
         lab.comes_back = True
-        made.pcsx(f"resource create vm ocf:lab:machine plug=n4 sockets={lab.place}/power --wait=60")
+        cluster.pcsx(
+            f"resource create vm ocf:lab:machine plug=n4 sockets={lab.place}/power --wait=60"
+        )
         until(lambda: lab["n4"].path("/run/pcsx/pcsx.sock").exists(), 30, "it listens")
-        made.pcsx(f"cluster node add-guest guest1 vm remote-addr={lab['n4'].address}")
-        made.pcsx("resource create d1 ocf:pcsx:http port=8081")
-        made.pcsx("constraint location d1 prefers guest1=100")
-        until(lambda: made.where("d1") == ["guest1"], 60, "d1 runs in the guest")
-        made.settle()  # the status names the node as soon as the start begins
-        yield made
+        cluster.pcsx(f"cluster node add-guest guest1 vm remote-addr={lab['n4'].address}")
+        cluster.pcsx("resource create d1 ocf:pcsx:http port=8081")
+        cluster.pcsx("constraint location d1 prefers guest1=100")
+        until(lambda: cluster.where("d1") == ["guest1"], 60, "d1 runs in the guest")
+        cluster.settle()  # the status names the node as soon as the start begins
+        yield cluster
 
 
 def test_a_guest_node_serves_and_is_named(hosted: Cluster):

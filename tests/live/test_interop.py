@@ -16,7 +16,7 @@ pytestmark = pytest.mark.live
 
 
 @pytest.fixture(scope="module")
-def made() -> Iterator[Cluster]:
+def cluster() -> Iterator[Cluster]:
     with Lab(3) as lab:
         cluster = Cluster(lab)
         cluster.form("fast")
@@ -77,50 +77,50 @@ def theirs(cluster: Cluster, tmp_path: Path) -> dict[str, object]:
     }
 
 
-def test_a_fresh_document_with_fencing_is_accepted(made: Cluster, tmp_path: Path):
-    made.fencing()
-    assert theirs(made, tmp_path) == ours(made)
+def test_a_fresh_document_with_fencing_is_accepted(cluster: Cluster, tmp_path: Path):
+    cluster.fencing()
+    assert theirs(cluster, tmp_path) == ours(cluster)
 
 
-def test_what_runs_is_seen_alike(made: Cluster, tmp_path: Path):
-    made.web()
-    made.pcsx("resource create d ocf:pacemaker:Dummy op monitor interval=5s clone --wait=30")
-    seen = ours(made)
-    assert theirs(made, tmp_path) == seen
+def test_what_runs_is_seen_alike(cluster: Cluster, tmp_path: Path):
+    cluster.web()
+    cluster.pcsx("resource create d ocf:pacemaker:Dummy op monitor interval=5s clone --wait=30")
+    seen = ours(cluster)
+    assert theirs(cluster, tmp_path) == seen
     assert seen["places"]["d"] == ["n1", "n2", "n3"]
 
 
-def test_a_node_in_standby_is_seen_alike(made: Cluster, tmp_path: Path):
-    name = made.holder().name
-    made.pcsx(f"node standby {name} --wait=60")
-    seen = ours(made)
-    assert theirs(made, tmp_path) == seen
+def test_a_node_in_standby_is_seen_alike(cluster: Cluster, tmp_path: Path):
+    name = cluster.holder().name
+    cluster.pcsx(f"node standby {name} --wait=60")
+    seen = ours(cluster)
+    assert theirs(cluster, tmp_path) == seen
     assert seen["standby"] == [name]
-    made.pcsx(f"node unstandby {name} --wait=60")
+    cluster.pcsx(f"node unstandby {name} --wait=60")
 
 
-def test_a_resource_that_failed_is_seen_alike(made: Cluster, tmp_path: Path):
+def test_a_resource_that_failed_is_seen_alike(cluster: Cluster, tmp_path: Path):
     # Without a threshold of its own, its start would be retried between the two readings.
-    made.pcsx(
+    cluster.pcsx(
         "resource create f ocf:heartbeat:Filesystem device=/nowhere directory=/nowhere "
         "fstype=ext4 meta migration-threshold=1 --wait=30",
         check=False,
     )
-    made.settle()
-    seen = ours(made)
-    assert theirs(made, tmp_path) == seen
+    cluster.settle()
+    seen = ours(cluster)
+    assert theirs(cluster, tmp_path) == seen
     assert seen["places"]["f"] == []
-    made.pcsx("resource delete f --wait=30")
+    cluster.pcsx("resource delete f --wait=30")
 
 
-def test_a_lost_node_is_seen_alike(made: Cluster, tmp_path: Path):
-    victim = made.holder()
+def test_a_lost_node_is_seen_alike(cluster: Cluster, tmp_path: Path):
+    victim = cluster.holder()
     victim.power_off()
-    until(lambda: len(made.online()) == 2, 30, "two online")
-    made.settle()
-    seen = ours(made)
-    assert theirs(made, tmp_path) == seen
+    until(lambda: len(cluster.online()) == 2, 30, "two online")
+    cluster.settle()
+    seen = ours(cluster)
+    assert theirs(cluster, tmp_path) == seen
     assert seen["offline"] == [victim.name]
     victim.power_on()
-    made.start(victim)
-    made.wait_online(3)
+    cluster.start(victim)
+    cluster.wait_online(3)

@@ -38,7 +38,7 @@ KEY_LASTS = 60
 
 
 @pytest.fixture
-def made() -> Iterator[Cluster]:
+def cluster() -> Iterator[Cluster]:
     with Lab(3) as lab:
         cluster = Cluster(lab)
         cluster.form("fast")
@@ -50,12 +50,13 @@ def made() -> Iterator[Cluster]:
 class Clients:
     """One client on each machine, and what each has seen."""
 
-    def __init__(self, made: Cluster) -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self.history: list[Operation] = []
         self._lock = threading.Lock()
         self._over = threading.Event()
         self._threads = [
-            threading.Thread(target=self._go_on, args=(m,), daemon=True) for m in made.lab.machines
+            threading.Thread(target=self._go_on, args=(m,), daemon=True)
+            for m in cluster.lab.machines
         ]
         for thread in self._threads:
             thread.start()
@@ -113,9 +114,9 @@ class Clients:
             self.history.append(operation)
 
 
-def last_reads(made: Cluster, keys: set[str]) -> Iterator[Operation]:
+def last_reads(cluster: Cluster, keys: set[str]) -> Iterator[Operation]:
     """Read everything once more, on every machine."""
-    for machine in made.lab.machines:
+    for machine in cluster.lab.machines:
         with Client(str(machine.path("/run/pcsx/pcsx.sock")), timeout_s=30) as client:
             began = time.monotonic()
             answer: Any = client.call(GetCib(bare=True, fresh=True))
@@ -124,55 +125,55 @@ def last_reads(made: Cluster, keys: set[str]) -> Iterator[Operation]:
                 yield Read(key, began, time.monotonic(), property_of(cib, key))
 
 
-def start_again(made: Cluster, machine: Machine) -> None:
+def start_again(cluster: Cluster, machine: Machine) -> None:
     """Start the daemon of *machine*; if it is fenced just then, its next boot does."""
     if machine.is_on:
         with suppress(AssertionError):
-            made.start(machine)
+            cluster.start(machine)
 
 
-def kill_dc(made: Cluster) -> None:
+def kill_dc(cluster: Cluster) -> None:
     """End the DC's daemon in the middle of it all."""
-    dc = made.raw_status().get("cluster", {}).get("dc")
-    victim = made.lab[dc] if dc else made.lab.machines[0]
+    dc = cluster.raw_status().get("cluster", {}).get("dc")
+    victim = cluster.lab[dc] if dc else cluster.lab.machines[0]
     strike_daemons(victim, signal.SIGKILL)
     time.sleep(1)
     # A machine that is fenced already boots again by itself.
     if victim.is_on and not any("pcsx daemon" in line for line in victim.processes().values()):
-        start_again(made, victim)
+        start_again(cluster, victim)
 
 
-def cut_dc(made: Cluster) -> None:
+def cut_dc(cluster: Cluster) -> None:
     """Part the DC from the others, though its client still reaches it, and mend that."""
-    dc = made.raw_status().get("cluster", {}).get("dc")
-    one = made.lab[dc] if dc else made.lab.machines[0]
-    made.lab.partition([one], [each for each in made.lab.machines if each is not one])
+    dc = cluster.raw_status().get("cluster", {}).get("dc")
+    one = cluster.lab[dc] if dc else cluster.lab.machines[0]
+    cluster.lab.partition([one], [each for each in cluster.lab.machines if each is not one])
     time.sleep(2)
-    made.lab.partition()
+    cluster.lab.partition()
 
 
-def kill_all(made: Cluster) -> None:
+def kill_all(cluster: Cluster) -> None:
     """End all daemons at once, and start them again."""
-    for machine in made.lab.machines:
+    for machine in cluster.lab.machines:
         strike_daemons(machine, signal.SIGKILL)
-    for machine in made.lab.machines:
-        start_again(made, machine)
+    for machine in cluster.lab.machines:
+        start_again(cluster, machine)
 
 
 def test_what_clients_see_through_kills_and_cuts_is_one_order_of_changes(
-    made: Cluster, figure: Callable[[str, str, float | str], None]
+    cluster: Cluster, figure: Callable[[str, str, float | str], None]
 ):
-    made.wait_online(3)
-    clients = Clients(made)
+    cluster.wait_online(3)
+    clients = Clients(cluster)
     for strike in (kill_dc, cut_dc, kill_all):
         before = clients.acknowledged()
         until(lambda before=before: clients.acknowledged() > before + 25, 60, "changes")
-        strike(made)
-        made.wait_online(3, 90)
+        strike(cluster)
+        cluster.wait_online(3, 90)
     before = clients.acknowledged()
     until(lambda: clients.acknowledged() > before + 12, 60, "changes after all of it")
     history = clients.end()
-    history += last_reads(made, {each.key for each in history})
+    history += last_reads(cluster, {each.key for each in history})
     figure("3 nodes", "operations of clients, explained by one order", str(len(history)))
     assert first_impossible(history) == ""
     changes = [each for each in history if isinstance(each, Change) and each.ended is not None]

@@ -56,18 +56,18 @@ def test_a_panic_is_out_of_the_view_at_once_and_fenced_without_waiting(
     by_script: bool, figure: Callable[..., None]
 ) -> None:
     with Lab(3) as lab:
-        made = Cluster(lab)
+        cluster = Cluster(lab)
         for machine in lab.machines:
             path = machine.place / "root/etc/pcsx/pcsx.toml"
             path.write_text(f'{path.read_text()}panic_file = "{FILE}"\n')
-        made.form(TIMERS.name)
-        made.fencing()
-        made.web()
-        if made.holder() is made.dc():  # its voters would first keep their promise
-            other = next(each for each in lab.machines if each is not made.dc())
-            made.pcsx(f"resource move web {other.name} --wait=30")
-        made.settle()
-        victim = made.holder()
+        cluster.form(TIMERS.name)
+        cluster.fencing()
+        cluster.web()
+        if cluster.holder() is cluster.dc():  # its voters would first keep their promise
+            other = next(each for each in lab.machines if each is not cluster.dc())
+            cluster.pcsx(f"resource move web {other.name} --wait=30")
+        cluster.settle()
+        victim = cluster.holder()
         others = [machine for machine in lab.machines if machine is not victim]
         file = victim.path(FILE)
         assert file.stat().st_mode & 0o777 == 0o600
@@ -76,21 +76,21 @@ def test_a_panic_is_out_of_the_view_at_once_and_fenced_without_waiting(
         }
         refused = victim.run(f"{PCSX} panic", check=False)
         assert refused.status == 1 and "this is not a crash kernel" in refused.err
-        assert len(made.online(others[0])) == 3
+        assert len(cluster.online(others[0])) == 3
 
         hook = victim.path("/etc/pcsx/panic.sh")
         hook.write_bytes(SCRIPT.read_bytes())
         lab.power_log.clear()
         killed = time.time()
         strike_daemons(victim, signal.SIGKILL)
-        assert len(made.online(others[0])) == 3, "silence tells nothing yet"
+        assert len(cluster.online(others[0])) == 3, "silence tells nothing yet"
         began = time.time()
         # It may be cut off in the midst of it by those whom it tells.
         if by_script:
             victim.run(f"PCSX_PANIC_FILE={FILE} bash /etc/pcsx/panic.sh --force", check=False)
         else:
             victim.run(f"{PCSX} panic --force", check=False)
-        until(lambda: len(made.online(others[0])) == 2, 20, "the others go on")
+        until(lambda: len(cluster.online(others[0])) == 2, 20, "the others go on")
         for machine in others:
             took_s = view_after_panic_s(machine, victim)
             assert took_s < 2.0
@@ -105,6 +105,6 @@ def test_a_panic_is_out_of_the_view_at_once_and_fenced_without_waiting(
         until(lambda: any(machine.holds("10.79.0.200") for machine in others), 60, "the takeover")
         figure("kernel panic", "address taken over after", time.time() - began)
         history = json.loads(
-            made.pcsx("stonith history --json", others[0], check=False).out or "{}"
+            cluster.pcsx("stonith history --json", others[0], check=False).out or "{}"
         )
         assert history.get("ok"), "the fencing is on record"

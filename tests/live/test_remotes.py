@@ -25,29 +25,31 @@ def served() -> Iterator[Cluster]:
     with Lab(5) as lab:
         shutil.copy(HERE / "podman.sh", lab.agents / "podman")
         (lab.agents / "podman").chmod(0o755)
-        made = Cluster(lab)
+        cluster = Cluster(lab)
         lab["n4"].put("/etc/pcsx/image.tar", image())
         every = lab.machines
         lab.machines = lab.machines[:3]
-        made.form()
+        cluster.form()
         lab.machines = every
-        made.fencing()
+        cluster.fencing()
         lab.comes_back = True
         for machine in every[3:]:
             lab.power_on(machine)
-            made.start(machine)
+            cluster.start(machine)
             until(lambda m=machine: m.path("/run/pcsx/pcsx.sock").exists(), 30, "it listens")
         for number, machine in enumerate(every[3:], 1):
-            made.pcsx(f"cluster node add-remote {machine.name} {machine.address}")
-            made.pcsx(f"resource create d{number} ocf:pcsx:http port=808{number}")
-            made.pcsx(f"constraint location d{number} prefers {machine.name}=100")
-        until(lambda: made.where("d1") == ["n4"] and made.where("d2") == ["n5"], 60, "they run")
-        made.pcsx("resource create pair ocf:pacemaker:Stateful promotable --disabled")
-        made.pcsx("constraint location pair-clone avoids n1 n2 n3")
-        made.pcsx("constraint location pair-clone rule role=Promoted score=100 '#uname' eq n5")
-        made.pcsx("resource enable pair-clone")
+            cluster.pcsx(f"cluster node add-remote {machine.name} {machine.address}")
+            cluster.pcsx(f"resource create d{number} ocf:pcsx:http port=808{number}")
+            cluster.pcsx(f"constraint location d{number} prefers {machine.name}=100")
+        until(
+            lambda: cluster.where("d1") == ["n4"] and cluster.where("d2") == ["n5"], 60, "they run"
+        )
+        cluster.pcsx("resource create pair ocf:pacemaker:Stateful promotable --disabled")
+        cluster.pcsx("constraint location pair-clone avoids n1 n2 n3")
+        cluster.pcsx("constraint location pair-clone rule role=Promoted score=100 '#uname' eq n5")
+        cluster.pcsx("resource enable pair-clone")
         until(lambda: primaries(lab) == ["n5"], 60, "n5 is promoted")
-        yield made
+        yield cluster
 
 
 def primaries(lab: Lab) -> list[str]:
@@ -61,9 +63,9 @@ def primaries(lab: Lab) -> list[str]:
         ]
 
 
-def connected(made: Cluster, name: str) -> str:
+def connected(cluster: Cluster, name: str) -> str:
     """Return the cluster node that *name* is connected to."""
-    return next(iter(made.where(name)), "")
+    return next(iter(cluster.where(name)), "")
 
 
 @pytest.mark.gate

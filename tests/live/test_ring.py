@@ -32,12 +32,12 @@ Figure = Callable[[str, str, float | str], None]
 @pytest.fixture(scope="module")
 def three() -> Iterator[Cluster]:
     with Lab(3) as lab:
-        made = Cluster(lab)
-        made.form()
-        made.fencing()
-        made.web()
+        cluster = Cluster(lab)
+        cluster.form()
+        cluster.fencing()
+        cluster.web()
         lab.comes_back = True
-        yield made
+        yield cluster
 
 
 def ring(machine: Machine) -> dict[str, Any]:
@@ -45,38 +45,40 @@ def ring(machine: Machine) -> dict[str, Any]:
     return dict(json.loads(machine.run(f"{PCSX} ring status --json").out)["data"])
 
 
-def views(made: Cluster) -> dict[str, Any]:
+def views(cluster: Cluster) -> dict[str, Any]:
     """Return the view of each machine."""
-    return {machine.name: ring(machine)["view"] for machine in made.lab.machines}
+    return {machine.name: ring(machine)["view"] for machine in cluster.lab.machines}
 
 
-def agree(made: Cluster) -> bool:
+def agree(cluster: Cluster) -> bool:
     """Return whether all answer, one that was just started too, and name one view."""
-    ran = [machine.run(f"{PCSX} ring status --json", check=False) for machine in made.lab.machines]
+    ran = [
+        machine.run(f"{PCSX} ring status --json", check=False) for machine in cluster.lab.machines
+    ]
     if any(each.status for each in ran):
         return False
     shown = [json.loads(each.out)["data"]["view"] for each in ran]
     return all(shown) and len({tuple(view) for view in shown}) == 1
 
 
-def at_rest(made: Cluster) -> dict[str, Any]:
+def at_rest(cluster: Cluster) -> dict[str, Any]:
     """Wait until all are online and nothing is left to do; return the views."""
-    made.wait_online(3, 90)
-    until(lambda: agree(made), 30, "one view")
-    made.settle()
-    made.lab.power_log.clear()
-    return views(made)
+    cluster.wait_online(3, 90)
+    until(lambda: agree(cluster), 30, "one view")
+    cluster.settle()
+    cluster.lab.power_log.clear()
+    return views(cluster)
 
 
-def rejoin(made: Cluster, machine: Machine) -> None:
+def rejoin(cluster: Cluster, machine: Machine) -> None:
     """Start the daemon of *machine* again, and wait until the new one is a member.
 
     The others list a killed daemon as online until it times out. If its successor takes longer
     than that to start, they fence the machine, which then joins after its reboot.
     """
-    made.start(machine)
-    until(lambda: agree(made), 60, f"{machine.name} has rejoined")
-    made.wait_online(3, 60)
+    cluster.start(machine)
+    until(lambda: agree(cluster), 60, f"{machine.name} has rejoined")
+    cluster.wait_online(3, 60)
 
 
 def drops(machine: Machine) -> dict[str, int]:
@@ -262,14 +264,14 @@ def test_a_dc_that_slept_for_a_minute_does_nothing_when_it_wakes(three: Cluster)
 @pytest.mark.gate
 def test_without_fencing_a_partition_never_has_the_service_on_both_sides(figure: Figure):
     with Lab(3) as lab:
-        made = Cluster(lab)
-        made.form()
-        made.pcsx("property set stonith-enabled=false")
-        made.web()
+        cluster = Cluster(lab)
+        cluster.form()
+        cluster.pcsx("property set stonith-enabled=false")
+        cluster.web()
         for _ in range(2):
-            made.wait_online(3, 60)
-            made.settle()
-            victim = made.holder()
+            cluster.wait_online(3, 60)
+            cluster.settle()
+            victim = cluster.holder()
             others = [machine for machine in lab.machines if machine is not victim]
             probe = lab.probe(SERVICE)
             time.sleep(0.5)
@@ -293,12 +295,12 @@ def test_without_fencing_a_partition_never_has_the_service_on_both_sides(figure:
 
 def test_two_nodes_whose_fencing_acts_late_both_come_back(figure: Figure):
     with Lab(2) as lab:
-        made = Cluster(lab)
-        made.form()
-        made.fencing()
-        made.web()
-        made.wait_online(2)
-        made.settle()
+        cluster = Cluster(lab)
+        cluster.form()
+        cluster.fencing()
+        cluster.web()
+        cluster.wait_online(2)
+        cluster.settle()
         lab.comes_back = True
         lab.late_s = 6.0
         probe = lab.probe(SERVICE)
@@ -312,7 +314,7 @@ def test_two_nodes_whose_fencing_acts_late_both_come_back(figure: Figure):
 
         def is_whole() -> bool:
             having = [machine for machine in lab.machines if machine.holds(SERVICE)]
-            return len(made.online()) == 2 and len(having) == 1
+            return len(cluster.online()) == 2 and len(having) == 1
 
         until(is_whole, 120, "both are online, and the service runs on one")
         never_twice(probe.stop())

@@ -17,7 +17,7 @@ POSTGRES = sorted(Path("/usr/lib/postgresql").glob("*/bin/postgres"))
 
 
 @pytest.fixture(scope="module")
-def made() -> Iterator[Cluster]:
+def cluster() -> Iterator[Cluster]:
     with Lab(3) as lab:
         cluster = Cluster(lab)
         cluster.form()
@@ -35,13 +35,13 @@ def made() -> Iterator[Cluster]:
 
 
 @pytest.fixture(autouse=True)
-def all_on(made: Cluster) -> None:
+def all_on(cluster: Cluster) -> None:
     """Begin each test with three machines online."""
-    for machine in made.lab.machines:
+    for machine in cluster.lab.machines:
         if not machine.is_on:
             machine.power_on()
-            made.lab.on_boot(machine)
-    made.wait_online(3)
+            cluster.lab.on_boot(machine)
+    cluster.wait_online(3)
 
 
 def name_all(lab: Lab, machine: Machine) -> None:
@@ -52,13 +52,13 @@ def name_all(lab: Lab, machine: Machine) -> None:
     machine.run("mount --bind /etc/pcsx/hosts /etc/hosts")
 
 
-def whole(made: Cluster) -> None:
+def whole(cluster: Cluster) -> None:
     """Wait until all three machines are there again, and nothing is left to do."""
-    made.wait_online(3)
-    made.settle()
+    cluster.wait_online(3)
+    cluster.settle()
 
 
-def roles(made: Cluster, resource: str, role: str) -> list[str]:
+def roles(cluster: Cluster, resource: str, role: str) -> list[str]:
     """Return the nodes on which an instance of *resource* has *role*."""
     found: list[str] = []
 
@@ -68,43 +68,43 @@ def roles(made: Cluster, resource: str, role: str) -> list[str]:
             if each["id"].partition(":")[0] == resource and each.get("role") == role:
                 found.extend(each["nodes"])
 
-    walk(made.status().get("resources", []))
+    walk(cluster.status().get("resources", []))
     return found
 
 
-def promoted(made: Cluster, resource: str) -> str:
-    names = roles(made, resource, "Promoted")
+def promoted(cluster: Cluster, resource: str) -> str:
+    names = roles(cluster, resource, "Promoted")
     return names[0] if len(names) == 1 else ""
 
 
 @pytest.mark.skipif(not REDIS.exists(), reason="needs redis-server: .ci/install-live")
-def test_redis_is_promoted_fails_over_and_rejoins(made: Cluster, figure: Callable[..., None]):
-    lab = made.lab
+def test_redis_is_promoted_fails_over_and_rejoins(cluster: Cluster, figure: Callable[..., None]):
+    lab = cluster.lab
     for machine in lab.machines:
         (machine.place / "root/etc/pcsx/redis.conf").write_text(
             "bind 0.0.0.0\nprotected-mode no\nport 6379\ndir /var/lib/pcsx\n"
             "unixsocket /run/redis.sock\nsave 1 1\nappendonly no\n"
         )
-    made.pcsx(
+    cluster.pcsx(
         "resource create redis ocf:heartbeat:redis config=/etc/pcsx/redis.conf user=root "
         "rundir=/run pidfile_name=redis.pid socket_name=redis.sock "
         "op monitor interval=5s timeout=20s role=Promoted "
         "op monitor interval=6s timeout=20s role=Unpromoted "
         "promotable notify=true --wait=90"
     )
-    until(lambda: promoted(made, "redis"), 60, "one is promoted")
-    until(lambda: len(roles(made, "redis", "Unpromoted")) == 2, 60, "two replicas")
-    first = lab[promoted(made, "redis")]
+    until(lambda: promoted(cluster, "redis"), 60, "one is promoted")
+    until(lambda: len(roles(cluster, "redis", "Unpromoted")) == 2, 60, "two replicas")
+    first = lab[promoted(cluster, "redis")]
     first.run("redis-cli set answer 42")
     replicas = [machine for machine in lab.machines if machine is not first]
     for replica in replicas:
         until(lambda m=replica: m.run("redis-cli get answer").out.strip() == "42", 30, "replicated")
     moment = first.power_off()
     taken = until(
-        lambda: promoted(made, "redis") not in ("", first.name), 90, "another is promoted"
+        lambda: promoted(cluster, "redis") not in ("", first.name), 90, "another is promoted"
     )
     figure("redis, promoted node loses power", "another is promoted", taken - moment)
-    second = lab[promoted(made, "redis")]
+    second = lab[promoted(cluster, "redis")]
     assert second.run("redis-cli get answer").out.strip() == "42"
     # Status has it promoted as soon as its agent is told to; until that is done it is read-only.
     until(
@@ -114,17 +114,19 @@ def test_redis_is_promoted_fails_over_and_rejoins(made: Cluster, figure: Callabl
     )
     first.power_on()
     lab.on_boot(first)
-    whole(made)
+    whole(cluster)
     until(
         lambda: first.run("redis-cli get answer", check=False).out.strip() == "43", 60, "rejoined"
     )
-    assert promoted(made, "redis") == second.name
-    made.pcsx("resource delete redis --wait=60")
+    assert promoted(cluster, "redis") == second.name
+    cluster.pcsx("resource delete redis --wait=60")
 
 
 @pytest.mark.skipif(not POSTGRES, reason="needs postgresql: .ci/install-live")
-def test_postgresql_is_promoted_fails_over_and_rejoins(made: Cluster, figure: Callable[..., None]):
-    lab = made.lab
+def test_postgresql_is_promoted_fails_over_and_rejoins(
+    cluster: Cluster, figure: Callable[..., None]
+):
+    lab = cluster.lab
     bin = POSTGRES[-1].parent
     data = "/var/lib/pcsx/pg/data"
     first = lab.machines[0]
@@ -150,10 +152,10 @@ def test_postgresql_is_promoted_fails_over_and_rejoins(made: Cluster, figure: Ca
         replica.run(f"su postgres -c '{bin}/pg_basebackup -h n1 -U postgres -D {data} -X stream'")
     first.run(f"su postgres -c '{bin}/pg_ctl -w -D {data} stop'")
     nodes = " ".join(machine.name for machine in lab.machines)
-    made.pcsx(
+    cluster.pcsx(
         f"resource create master-ip ocf:heartbeat:IPaddr2 ip={NET}.210 cidr_netmask=24 nic=eth0"
     )
-    made.pcsx(
+    cluster.pcsx(
         f"resource create pg ocf:heartbeat:pgsql pgctl={bin}/pg_ctl psql={bin}/psql "
         f"pgdata={data} config={data}/postgresql.conf socketdir=/run/pg logfile=/var/log/pg.log "
         f'tmpdir=/var/lib/pcsx/pg/tmp rep_mode=async node_list="{nodes}" master_ip={NET}.210 '
@@ -161,11 +163,11 @@ def test_postgresql_is_promoted_fails_over_and_rejoins(made: Cluster, figure: Ca
         "op monitor interval=4s timeout=30s op monitor interval=3s timeout=30s role=Promoted "
         "promotable notify=true --wait=120"
     )
-    made.pcsx("constraint colocation add master-ip with Promoted pg-clone")
-    made.pcsx("constraint order promote pg-clone then start master-ip --wait=60", check=False)
-    until(lambda: promoted(made, "pg"), 120, "one is promoted")
-    until(lambda: len(roles(made, "pg", "Unpromoted")) == 2, 60, "two replicas")
-    leader = lab[promoted(made, "pg")]
+    cluster.pcsx("constraint colocation add master-ip with Promoted pg-clone")
+    cluster.pcsx("constraint order promote pg-clone then start master-ip --wait=60", check=False)
+    until(lambda: promoted(cluster, "pg"), 120, "one is promoted")
+    until(lambda: len(roles(cluster, "pg", "Unpromoted")) == 2, 60, "two replicas")
+    leader = lab[promoted(cluster, "pg")]
 
     def ask(machine: Machine, words: str) -> str:
         ran = machine.run(f'psql -h /run/pg -U postgres -tAc "{words}"', check=False)
@@ -176,20 +178,24 @@ def test_postgresql_is_promoted_fails_over_and_rejoins(made: Cluster, figure: Ca
     replicas = [machine for machine in lab.machines if machine is not leader]
     until(lambda: all(ask(m, "select n from t") == "42" for m in replicas), 60, "replicated")
     # The agent promotes only what the last primary knew to be in step.
-    until(lambda: made.pcsx("cluster cib").out.count("STREAMING|ASYNC") == 2, 90, "in step")
+    until(lambda: cluster.pcsx("cluster cib").out.count("STREAMING|ASYNC") == 2, 90, "in step")
     moment = leader.power_off()
-    taken = until(lambda: promoted(made, "pg") not in ("", leader.name), 120, "another is promoted")
+    taken = until(
+        lambda: promoted(cluster, "pg") not in ("", leader.name), 120, "another is promoted"
+    )
     figure("postgresql, promoted node loses power", "another is promoted", taken - moment)
     until(
-        lambda: ask(lab[promoted(made, "pg")], "select n from t") == "42", 30, "its data is there"
+        lambda: ask(lab[promoted(cluster, "pg")], "select n from t") == "42",
+        30,
+        "its data is there",
     )
     leader.power_on()
     lab.on_boot(leader)
-    made.wait_online(3)
+    cluster.wait_online(3)
 
 
-def test_the_fields_small_agents_run_reload_and_migrate(made: Cluster):
-    lab = made.lab
+def test_the_fields_small_agents_run_reload_and_migrate(cluster: Cluster):
+    lab = cluster.lab
     agents = (
         "fs ocf:heartbeat:Filesystem device=tmpfs directory=/run/mounted fstype=tmpfs",
         "alive ocf:pacemaker:ping host_list=127.0.0.1 dampen=1s name=reached attempts=1 clone",
@@ -200,26 +206,26 @@ def test_the_fields_small_agents_run_reload_and_migrate(made: Cluster):
     for machine in lab.machines:
         machine.run("mkdir -p /run/mounted")
     for words in agents:
-        made.pcsx(f"resource create {words} op monitor interval=10s --wait=90")
-    (node,) = made.where("fs")
+        cluster.pcsx(f"resource create {words} op monitor interval=10s --wait=90")
+    (node,) = cluster.where("fs")
     assert lab[node].run("findmnt -n -o FSTYPE /run/mounted").out.strip() == "tmpfs"
-    until(lambda: promoted(made, "state"), 60, "one is promoted")
-    shown = made.pcsx("cluster cib").out
+    until(lambda: promoted(cluster, "state"), 60, "one is promoted")
+    shown = cluster.pcsx("cluster cib").out
     assert 'name="marked" value="yes"' in shown
-    until(lambda: made.pcsx("cluster cib").out.count('name="reached"') == 3, 60, "ping has told")
-    (node,) = made.where("dummy")
+    until(lambda: cluster.pcsx("cluster cib").out.count('name="reached"') == 3, 60, "ping has told")
+    (node,) = cluster.where("dummy")
     log = lab[node].place / "daemon.log"
-    made.pcsx("resource update dummy fake=two --wait=60")
+    cluster.pcsx("resource update dummy fake=two --wait=60")
     assert "dummy reload-agent" in log.read_text() or "dummy start ok" in log.read_text()
     assert log.read_text().count("dummy stop") == 0, "a reload is no restart"
     target = next(machine for machine in lab.machines if machine.name != node)
-    made.pcsx(f"resource move dummy {target.name} --wait=60")
-    assert made.where("dummy") == [target.name]
+    cluster.pcsx(f"resource move dummy {target.name} --wait=60")
+    assert cluster.where("dummy") == [target.name]
     assert "dummy migrate_to ok" in log.read_text()
     assert "dummy migrate_from ok" in (target.place / "daemon.log").read_text()
     for id in ("fs", "alive", "mark", "state", "dummy"):
-        made.pcsx(f"resource delete {id}")
-    made.settle()
+        cluster.pcsx(f"resource delete {id}")
+    cluster.settle()
 
 
 TOLD = b"""#!/bin/sh
@@ -231,53 +237,57 @@ SELECTING = (
 )
 
 
-def heard(made: Cluster, recipient: str, kind: str) -> list[dict[str, str]]:
+def heard(cluster: Cluster, recipient: str, kind: str) -> list[dict[str, str]]:
     """Return the events of *kind* that *recipient* was told of, as variables."""
     found = []
-    for machine in made.lab.machines:
+    for machine in cluster.lab.machines:
         for file in sorted((machine.place / "root/etc/pcsx/told").glob(f"{recipient}.{kind}.*")):
             lines = file.read_text().splitlines()
             found.append(dict(line.split("=", 1) for line in lines if "=" in line))
     return found
 
 
-def test_alerts_tell_each_recipient_what_they_select_and_a_hanging_one_is_ended(made: Cluster):
-    for machine in made.lab.machines:
+def test_alerts_tell_each_recipient_what_they_select_and_a_hanging_one_is_ended(cluster: Cluster):
+    for machine in cluster.lab.machines:
         machine.put("/etc/pcsx/tell", TOLD, 0o755)
         machine.put("/etc/pcsx/hang", b"#!/bin/sh\nsleep 60\n", 0o755)
         place = machine.place / "root/etc/pcsx/told"
         place.mkdir()
         place.chmod(0o777)
-    made.pcsx("alert create path=/etc/pcsx/tell id=tell options from=lab")
+    cluster.pcsx("alert create path=/etc/pcsx/tell id=tell options from=lab")
     for name in ("ops", "dev"):
-        made.pcsx(f"alert recipient add tell value={name}")
-    made.pcsx("alert create path=/etc/pcsx/hang id=hang meta timeout=1s")
-    made.pcsx("cluster cib /etc/pcsx/cib.xml", made.lab.machines[0])
-    whole_text = (made.lab.machines[0].place / "root/etc/pcsx/cib.xml").read_text()
+        cluster.pcsx(f"alert recipient add tell value={name}")
+    cluster.pcsx("alert create path=/etc/pcsx/hang id=hang meta timeout=1s")
+    cluster.pcsx("cluster cib /etc/pcsx/cib.xml", cluster.lab.machines[0])
+    whole_text = (cluster.lab.machines[0].place / "root/etc/pcsx/cib.xml").read_text()
     whole_text = whole_text.replace("</alerts>", SELECTING)
-    made.lab.machines[0].put("/etc/pcsx/cib.xml", whole_text.encode())
-    made.pcsx("cluster cib-push /etc/pcsx/cib.xml --force", made.lab.machines[0])
+    cluster.lab.machines[0].put("/etc/pcsx/cib.xml", whole_text.encode())
+    cluster.pcsx("cluster cib-push /etc/pcsx/cib.xml --force", cluster.lab.machines[0])
 
-    made.pcsx("resource create told ocf:pcsx:dummy op monitor interval=10s --wait=60")
-    until(lambda: len(heard(made, "dev", "resource")) >= 2, 20, "dev is told of start and monitor")
-    starts = [each for each in heard(made, "ops", "resource") if each["CRM_alert_task"] == "start"]
+    cluster.pcsx("resource create told ocf:pcsx:dummy op monitor interval=10s --wait=60")
+    until(
+        lambda: len(heard(cluster, "dev", "resource")) >= 2, 20, "dev is told of start and monitor"
+    )
+    starts = [
+        each for each in heard(cluster, "ops", "resource") if each["CRM_alert_task"] == "start"
+    ]
     (start,) = starts
     assert start["CRM_alert_rsc"] == "told" and start["CRM_alert_rc"] == "0"
-    assert start["from"] == "lab" and start["CRM_alert_node"] in made.where("told")
-    victim = next(m for m in made.lab.machines if m is not made.dc())
-    made.pcsx(f"stonith fence {victim.name} --off --wait=60", made.dc())
-    until(lambda: heard(made, "quiet", "fencing"), 20, "quiet is told of fencing")
-    (fencing,) = heard(made, "quiet", "fencing")
+    assert start["from"] == "lab" and start["CRM_alert_node"] in cluster.where("told")
+    victim = next(m for m in cluster.lab.machines if m is not cluster.dc())
+    cluster.pcsx(f"stonith fence {victim.name} --off --wait=60", cluster.dc())
+    until(lambda: heard(cluster, "quiet", "fencing"), 20, "quiet is told of fencing")
+    (fencing,) = heard(cluster, "quiet", "fencing")
     assert fencing["CRM_alert_node"] == victim.name and fencing["CRM_alert_rc"] == "0"
-    assert not heard(made, "quiet", "resource") and not heard(made, "quiet", "node")
+    assert not heard(cluster, "quiet", "resource") and not heard(cluster, "quiet", "node")
     until(
-        lambda: any(each.get("CRM_alert_desc") == "lost" for each in heard(made, "ops", "node")),
+        lambda: any(each.get("CRM_alert_desc") == "lost" for each in heard(cluster, "ops", "node")),
         20,
         "ops is told of the node",
     )
-    tested = made.pcsx("alert test tell attribute")
+    tested = cluster.pcsx("alert test tell attribute")
     assert tested.out.count(": ok") == 2
-    hangs = made.pcsx("alert test hang", check=False)
+    hangs = cluster.pcsx("alert test hang", check=False)
     assert hangs.status == 1 and "timed out" in hangs.out
-    made.pcsx("alert delete tell hang quiet")
-    made.pcsx("resource delete told")
+    cluster.pcsx("alert delete tell hang quiet")
+    cluster.pcsx("resource delete told")

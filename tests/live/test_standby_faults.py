@@ -149,64 +149,66 @@ FAULTS = (
 )
 
 
-def answers(made: Cluster) -> dict[str, dict]:
+def answers(cluster: Cluster) -> dict[str, dict]:
     """Return the row of each service's only standby."""
-    services = made.status().get("reserve", {}).get("services", ())
+    services = cluster.status().get("reserve", {}).get("services", ())
     return {
         service["service"]: service["standbys"][0] for service in services if service["standbys"]
     }
 
 
-def wait_for(made: Cluster, answer: str) -> None:
+def wait_for(cluster: Cluster, answer: str) -> None:
     def has_answer() -> bool:
-        return [row["answer"] for row in answers(made).values()] == [answer] * len(SERVICES)
+        return [row["answer"] for row in answers(cluster).values()] == [answer] * len(SERVICES)
 
     try:
         until(has_answer, 90, f"all services are {answer}", 1)
     finally:
-        print(made.pcsx("status --full", check=False).out)
-    assert not made.status()["problems"]
+        print(cluster.pcsx("status --full", check=False).out)
+    assert not cluster.status()["problems"]
 
 
-def move_all(made: Cluster, away_from: Machine) -> None:
-    made.pcsx(f"node standby {away_from.name} --wait=120")
-    made.pcsx(f"node unstandby {away_from.name} --wait=120")
+def move_all(cluster: Cluster, away_from: Machine) -> None:
+    cluster.pcsx(f"node standby {away_from.name} --wait=120")
+    cluster.pcsx(f"node unstandby {away_from.name} --wait=120")
 
 
 def test_no_fault_of_a_standby_is_checked_or_tested():
     with Lab(2, systemd.SystemdMachine) as lab:
         active, standby = lab.machines
-        made = Cluster(lab)
-        made.form("vm")
+        cluster = Cluster(lab)
+        cluster.form("vm")
         for machine in lab.machines:
             for path, text in FILES.items():
                 machine.put(path, text.encode())
             machine.run(PREPARE)
-        made.pcsx("stonith create power fence_dummy pcmk_host_list=n1,n2 --wait=60")
-        made.pcsx(f"node standby {standby.name} --wait=60")
+        cluster.pcsx("stonith create power fence_dummy pcmk_host_list=n1,n2 --wait=60")
+        cluster.pcsx(f"node standby {standby.name} --wait=60")
         for words in RESOURCES:
-            made.pcsx(f"resource create {words}")
-        made.pcsx(f"resource check add haproxy http://{NET}.201:8081/up")
-        made.settle()
-        made.pcsx("resource restart haproxy")  # a start counts as a test only with the same checks
-        made.pcsx(f"node unstandby {standby.name} --wait=60")
-        made.pcsx("cluster check", check=False)
-        wait_for(made, "checked")
-        move_all(made, active)
-        wait_for(made, "tested")
-        move_all(made, standby)
-        wait_for(made, "tested")
+            cluster.pcsx(f"resource create {words}")
+        cluster.pcsx(f"resource check add haproxy http://{NET}.201:8081/up")
+        cluster.settle()
+        cluster.pcsx(
+            "resource restart haproxy"
+        )  # a start counts as a test only with the same checks
+        cluster.pcsx(f"node unstandby {standby.name} --wait=60")
+        cluster.pcsx("cluster check", check=False)
+        wait_for(cluster, "checked")
+        move_all(cluster, active)
+        wait_for(cluster, "tested")
+        move_all(cluster, standby)
+        wait_for(cluster, "tested")
 
         missed = []
         for fault in FAULTS:
             standby.run(fault.cause)
-            made.pcsx("cluster check", check=False)
-            until(lambda: made.status()["reserve"]["services"], 60, "the forecast is there")
-            row = answers(made)[fault.service]
+            cluster.pcsx("cluster check", check=False)
+            until(lambda: cluster.status()["reserve"]["services"], 60, "the forecast is there")
+            row = answers(cluster)[fault.service]
             if row["answer"] in ("checked", "tested") or fault.words not in row["why"]:
                 missed.append((fault.cause, row))
             standby.run(fault.repair)
         assert not missed
-        made.pcsx("cluster check", check=False)
-        status = made.status()
+        cluster.pcsx("cluster check", check=False)
+        status = cluster.status()
         assert not status["problems"] and status["reserve"]["answer"] == "checked"

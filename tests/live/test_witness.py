@@ -23,37 +23,39 @@ def witness_command(machine: Machine, verb: str) -> str:
 @pytest.fixture(scope="module")
 def pair() -> Iterator[Cluster]:
     with Lab(3) as lab:
-        made = Cluster(lab)
+        cluster = Cluster(lab)
         lab.power_on()
         *nodes, third = lab.machines
         lab.machines = nodes
-        made.form(power=False)
-        made.fencing()
+        cluster.form(power=False)
+        cluster.fencing()
         third.spawn(witness_command(third, "run"), "witness.log")
         until(lambda: (third.path("/var/lib/pcsx/witness/identity.key")).exists(), 20, "it runs")
         token = third.run(witness_command(third, "token")).out.strip()
-        made.pcsx(f"quorum witness add {token}")
-        made.web()
-        made.third = third  # type: ignore[attr-defined]
+        cluster.pcsx(f"quorum witness add {token}")
+        cluster.web()
+        cluster.third = third  # type: ignore[attr-defined]
         lab.comes_back = True
-        yield made
+        yield cluster
         lab.machines = [*nodes, third]
 
 
-def quorate(made: Cluster) -> list[Machine]:
+def quorate(cluster: Cluster) -> list[Machine]:
     """Return the machines whose node has quorum, by its own word."""
     found = []
-    for machine in made.lab.machines:
-        ran = made.pcsx("quorum status --json", machine, check=False) if machine.is_on else None
+    for machine in cluster.lab.machines:
+        ran = cluster.pcsx("quorum status --json", machine, check=False) if machine.is_on else None
         if ran is not None and ran.status == 0 and json.loads(ran.out)["data"]["quorate"]:
             found.append(machine)
     return found
 
 
-def whole(made: Cluster) -> None:
-    made.wait_online(2, 90)
-    until(lambda: sum(m.holds(SERVICE) for m in made.lab.machines) == 1, 60, "one has the address")
-    made.settle()
+def whole(cluster: Cluster) -> None:
+    cluster.wait_online(2, 90)
+    until(
+        lambda: sum(m.holds(SERVICE) for m in cluster.lab.machines) == 1, 60, "one has the address"
+    )
+    cluster.settle()
 
 
 def test_of_two_that_both_reach_the_witness_just_one_goes_on(pair: Cluster, figure: Figure):

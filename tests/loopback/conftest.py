@@ -104,11 +104,11 @@ class Town:
 @pytest.fixture
 def town() -> Iterator[Town]:
     """Return three nodes whose daemons are not started yet."""
-    made = Town(3)
+    town = Town(3)
     try:
-        yield made
+        yield town
     finally:
-        made.nodes.clear()
+        town.nodes.clear()
 
 
 @pytest.fixture

@@ -112,12 +112,12 @@ class Releases(Town):
 
 @pytest.fixture
 def town(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Releases]:
-    made = Releases(tmp_path, monkeypatch)
+    cluster = Releases(tmp_path, monkeypatch)
     try:
-        yield made
+        yield cluster
     finally:
-        made.stand.end()
-        made.nodes.clear()
+        cluster.stand.end()
+        cluster.nodes.clear()
 
 
 def unpacked(tmp_path: Path, version: str = RELEASED_VERSION) -> Path:

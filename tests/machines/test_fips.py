@@ -52,18 +52,18 @@ def cluster(deb: Path) -> Iterator[Cluster]:
     """
     packages = "openssl-provider-fips openssl"
     with Machines(4, "fips", light=True, release=13, packages=packages) as machines:
-        made = Cluster(machines)
+        cluster = Cluster(machines)
         machines.everywhere(ONLY_FIPS_PROVIDER)
         for node in ("n3", SPARE):
             shutil.copy(RIGS / "fips/sitecustomize.py", machines.folder(node))
-            made.run("cp /host/sitecustomize.py /etc/python3.13/", node)
-        made.prepare_services()
-        made.install(deb)
-        made.share_key()
-        made.start()
-        made.found(redis=False)
-        until(lambda: made.place("nginx"), PATIENCE_S, "the web service runs")
-        yield made
+            cluster.run("cp /host/sitecustomize.py /etc/python3.13/", node)
+        cluster.prepare_services()
+        cluster.install(deb)
+        cluster.share_key()
+        cluster.start()
+        cluster.found(redis=False)
+        until(lambda: cluster.place("nginx"), PATIENCE_S, "the web service runs")
+        yield cluster
 
 
 def test_setup_chooses_the_fips_suite_and_the_default_one_is_refused(cluster: Cluster):

@@ -58,22 +58,22 @@ def failures(cluster: Cluster) -> list[dict]:
 @pytest.fixture(scope="module")
 def cluster(deb: Path, figure: Figure) -> Iterator[Cluster]:
     """A cluster that only had Debian's packages, after the page's commands."""
-    with fenced_cluster(deb, "galera", 4, light=True, packages=PACKAGES) as made:
-        if "galera-server" not in made.run("pcsx status --full"):
+    with fenced_cluster(deb, "galera", 4, light=True, packages=PACKAGES) as cluster:
+        if "galera-server" not in cluster.run("pcsx status --full"):
             install, *preparation, recipe, user = section(PAGE, "Set up Galera")
-            follow(made, [install])
-            refused = made.machines.run("n1", recipe[1], check=False)
+            follow(cluster, [install])
+            refused = cluster.machines.run("n1", recipe[1], check=False)
             assert refused.status == 1, refused.out
             for cure in ("disable --now mariadb", "adm /var/log/mysql", "wsrep_on=ON"):
                 assert cure in refused.out
-            follow(made, preparation)
+            follow(cluster, preparation)
             began = time.monotonic()
-            follow(made, [recipe])
+            follow(cluster, [recipe])
             figure("Galera", "from the recipe to three servers", time.monotonic() - began)
-            assert promoted(made) == SERVERS and not failures(made)
-            follow(made, [user])
-            made.run("mariadb -e 'CREATE TABLE app.seen (id bigint PRIMARY KEY)'")
-        yield made
+            assert promoted(cluster) == SERVERS and not failures(cluster)
+            follow(cluster, [user])
+            cluster.run("mariadb -e 'CREATE TABLE app.seen (id bigint PRIMARY KEY)'")
+        yield cluster
 
 
 @pytest.fixture

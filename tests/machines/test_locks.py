@@ -40,12 +40,12 @@ EXPECTED = (
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[BareCluster]:
     with Machines(3, "locks", bare=True) as machines:
-        made = BareCluster(machines)
+        cluster = BareCluster(machines)
         if not machines.kept:
-            made.boot()
-            made.found()
-            made.share_disk(by_recipe=True)
-        yield made
+            cluster.boot()
+            cluster.found()
+            cluster.share_disk(by_recipe=True)
+        yield cluster
 
 
 def write(cluster: BareCluster, place: str, nodes: list[str]) -> None:

@@ -33,14 +33,14 @@ def of_manual(part: str) -> str:
 @pytest.fixture(scope="module")
 def web(deb: Path) -> Iterator[Cluster]:
     with Machines(3, "drill", light=True) as machines:
-        made = Cluster(machines)
-        made.install(deb)
-        made.start()
-        if not made.online():
-            made.share_key()
-            made.found(redis=False)
-            made.run("pcsx resource check add nginx http://127.0.0.1/ --wait")
-        yield made
+        cluster = Cluster(machines)
+        cluster.install(deb)
+        cluster.start()
+        if not cluster.online():
+            cluster.share_key()
+            cluster.found(redis=False)
+            cluster.run("pcsx resource check add nginx http://127.0.0.1/ --wait")
+        yield cluster
 
 
 @pytest.fixture(autouse=True)

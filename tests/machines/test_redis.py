@@ -53,20 +53,20 @@ def failures(cluster: Cluster) -> list[dict]:
 @pytest.fixture(scope="module")
 def cluster(deb: Path, figure: Figure) -> Iterator[Cluster]:
     """A cluster that only had Debian's package, after the page's commands."""
-    with fenced_cluster(deb, "redis", light=True) as made:
-        if "cache-server" not in made.run("pcsx status --full"):
+    with fenced_cluster(deb, "redis", light=True) as cluster:
+        if "cache-server" not in cluster.run("pcsx status --full"):
             install, disable, (where, settings), recipe = section(PAGE, "Set up Redis")
-            follow(made, [install])
-            refused = made.machines.run("n1", recipe[1], check=False)
+            follow(cluster, [install])
+            refused = cluster.machines.run("n1", recipe[1], check=False)
             assert refused.status == 1, refused.out
             for cure in ("disable --now redis-server", "bind *", "requirepass"):
                 assert cure in refused.out
-            follow(made, [disable, (where, settings.replace("PASSWORD", PASSWORD))])
+            follow(cluster, [disable, (where, settings.replace("PASSWORD", PASSWORD))])
             began = time.monotonic()
-            assert f"redis-cli -h {NET}.85" in follow(made, [recipe])
-            wait_until_whole(made)
+            assert f"redis-cli -h {NET}.85" in follow(cluster, [recipe])
+            wait_until_whole(cluster)
             figure("Redis", "from the recipe to two replicas", time.monotonic() - began)
-        yield made
+        yield cluster
 
 
 @pytest.fixture

@@ -87,13 +87,13 @@ raise SystemExit(run(["cluster", "takeover", "--yes"]))
 def cluster(deb: Path) -> Iterator[Cluster]:
     """Pacemaker with sbd runs the service; pcsx is waiting to join a cluster."""
     with Machines(2, "sbd", packages=PACKAGES, disk="256M", memory="512M") as machines:
-        made = Cluster(machines)
+        cluster = Cluster(machines)
         if not machines.kept:
             start_pacemaker(machines)
-            made.install(deb)
-            made.share_key()
-            made.start()
-        yield made
+            cluster.install(deb)
+            cluster.share_key()
+            cluster.start()
+        yield cluster
 
 
 def start_pacemaker(machines: Machines) -> None:

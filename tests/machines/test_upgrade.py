@@ -59,15 +59,15 @@ def cluster(figure: Figure) -> Iterator[Cluster]:
     began = time.monotonic()
     released = released_package()
     with Machines(3, "upgrade", light=True) as machines:
-        made = Cluster(machines)
-        made.prepare_services()
-        made.install(released)
-        made.share_key()
-        made.start()
-        made.found(redis=False)
-        until(lambda: made.place("nginx"), PATIENCE_S, "the web service runs")
+        cluster = Cluster(machines)
+        cluster.prepare_services()
+        cluster.install(released)
+        cluster.share_key()
+        cluster.start()
+        cluster.found(redis=False)
+        until(lambda: cluster.place("nginx"), PATIENCE_S, "the web service runs")
         figure("set-up", "the last release serves", time.monotonic() - began)
-        yield made
+        yield cluster
 
 
 @pytest.mark.gate

@@ -26,7 +26,7 @@ _ON_PAPER = ("cancel", "clear_failcount", "delete", "do_shutdown", "lrm_delete")
 """What leaves no trace in a document where it is carried out on paper."""
 
 
-def made(seed: int) -> Cib:
+def random_cib(seed: int) -> Cib:
     """Return the cluster of a seed."""
     return random_cluster(seed) if seed < RICH else rich_cluster(random_cluster(seed), seed)
 
@@ -46,7 +46,7 @@ print(whole.hexdigest())
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_transition_has_no_circle(seed: int) -> None:
-    plan = schedule(made(seed), NOON)
+    plan = schedule(random_cib(seed), NOON)
     present = {action.id for action in plan.actions}
     assert all(present.issuperset(action.inputs) for action in plan.actions)
     TopologicalSorter({action.id: action.inputs for action in plan.actions}).prepare()
@@ -54,7 +54,7 @@ def test_a_transition_has_no_circle(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_resource_that_is_one_is_started_once(seed: int) -> None:
-    plan = schedule(made(seed), NOON)
+    plan = schedule(random_cib(seed), NOON)
     starts = [
         action.instance or action.resource
         for action in plan.actions
@@ -89,7 +89,7 @@ def _copied(cib: Cib) -> set[str]:
 def test_what_runs_somewhere_is_ended_there_before_it_starts() -> None:
     judged = 0
     for seed in (*range(300), *range(RICH, RICH + 60)):
-        cib = made(seed)
+        cib = random_cib(seed)
         plan = schedule(cib, NOON)
         work = working_set(cib, NOON)
         copied = _copied(cib)
@@ -123,7 +123,7 @@ def _ran_on_the_lost(cib: Cib) -> set[str]:
 def test_what_a_lost_node_ran_is_started_after_it_is_fenced() -> None:
     judged = 0
     for seed in (*range(300), *range(RICH, RICH + 60)):
-        cib = made(seed)
+        cib = random_cib(seed)
         ran = _ran_on_the_lost(cib)
         plan = schedule(cib, NOON) if ran else Transition()
         for start in _starts(plan):
@@ -135,7 +135,7 @@ def test_what_a_lost_node_ran_is_started_after_it_is_fenced() -> None:
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_what_was_carried_out_soon_leaves_nothing_to_do(seed: int) -> None:
-    cib = made(seed)
+    cib = random_cib(seed)
     for _ in range(4):  # a probe may find what must be moved, a monitor follows a probe
         plan = schedule(cib, NOON)
         done = carry_out(cib, plan, wall=NOON)

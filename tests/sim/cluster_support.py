@@ -6,8 +6,8 @@ from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 
 
-def cluster(seed: int = 1, count: int = 3, **more: object) -> Cluster:
-    made = Cluster(seed, count, resources=RESOURCES, **more)  # type: ignore[arg-type]
-    made.judge.exclusive = set(EXCLUSIVE)
-    made.boot()
-    return made
+def create_cluster(seed: int = 1, count: int = 3, **more: object) -> Cluster:
+    cluster = Cluster(seed, count, resources=RESOURCES, **more)  # type: ignore[arg-type]
+    cluster.judge.exclusive = set(EXCLUSIVE)
+    cluster.boot()
+    return cluster

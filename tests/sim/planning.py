@@ -62,10 +62,10 @@ class Planning(Cluster):
 
 
 def started(count: int = 3, resources: str = WEB + POWER, **more) -> Planning:
-    made = Planning(1, count, resources=resources, **more)
-    made.switch.report({})
-    made.boot()
-    return made
+    cluster = Planning(1, count, resources=resources, **more)
+    cluster.switch.report({})
+    cluster.boot()
+    return cluster
 
 
 def texts(reserve: dict) -> list[str]:

@@ -11,7 +11,7 @@ from pcsx.status.build import status_object
 from pcsx.status.dc_waits import fencing_wait, operation_wait, plain_wait
 from tests.pe.small import NOON, cluster, primitive
 from tests.sim.faults import Faults
-from tests.sim.reporting.recovery_status_support import made_of
+from tests.sim.reporting.recovery_status_support import start_cluster
 
 CIB = cluster("")
 
@@ -46,7 +46,7 @@ def test_service_that_is_down_during_a_long_operation_is_critical(seconds, sever
 
 
 def test_other_members_use_the_fields_of_the_dc():
-    simulated = made_of()
+    simulated = start_cluster()
     simulated.faults = Faults(fence_fails=1.0)
     simulated.power_off(3)
     simulated.run(10_000)

@@ -106,7 +106,7 @@ def test_daemon_stopped_during_maintenance():
 
 
 def test_suspended_resource_is_reported_once():
-    simulated = loops.cluster(3, loops.WATCHED)
+    simulated = loops.start_cluster(3, loops.WATCHED)
     loops.fail(simulated, "monitor")
     loops.settle(simulated, 3)
     codes = problem_codes(simulated)

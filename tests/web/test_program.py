@@ -217,15 +217,15 @@ def test_maintenance_and_the_confirmation_of_a_fencing(cluster: Town, tmp_path: 
 @pytest.mark.live
 def test_other_machines_get_tls_and_the_rights_of_who_typed_it():
     with Lab(2) as lab:
-        made = Cluster(lab)
-        made.form()
+        cluster = Cluster(lab)
+        cluster.form()
         for words in (
             "property set stonith-enabled=false",
             "acl role create looks read xpath /cib",
             "acl user create nobody looks",
             "acl enable",
         ):
-            made.pcsx(words)
+            cluster.pcsx(words)
         server, browser = lab.machines
         server.run("chmod 711 /run/pcsx; chmod 666 /run/pcsx/pcsx.sock")  # as for the group pcsx
         server.run("install -d -o nobody /var/log/nobody")

@@ -49,7 +49,7 @@ def record(task: str, rc: int, *, interval_ms: int = 0, wanted: int = 0, status:
     )
 
 
-def made_alerts(*tellers: AlertRecipient) -> Alerts:
+def build_alerts(*tellers: AlertRecipient) -> Alerts:
     alerts = Alerts(Host(), children=count(1))
     alerts.recipients = tellers
     return alerts
@@ -64,7 +64,7 @@ def test_an_operation_is_told_but_a_probe_that_found_what_was_expected_is_not():
 
 
 def test_a_program_gets_the_events_variables_by_both_names():
-    alerts = made_alerts(AlertRecipient("a", "/bin/tell", "ops", (("level", "2"),), 5000, "%H:%M"))
+    alerts = build_alerts(AlertRecipient("a", "/bin/tell", "ops", (("level", "2"),), 5000, "%H:%M"))
     (spawn,) = alerts.send(node_event("n2", 2, "lost"), NOW)
     assert isinstance(spawn, Spawn)
     env = dict(spawn.invocation.env)
@@ -86,7 +86,7 @@ def test_what_a_program_prints_shows_no_password():
 
 
 def test_who_does_not_want_an_event_is_not_called():
-    alerts = made_alerts(AlertRecipient("a", "/x", kinds=("fencing",)))
+    alerts = build_alerts(AlertRecipient("a", "/x", kinds=("fencing",)))
     assert alerts.send(attribute_event("n1", 1, "pingd", "0"), NOW) == []
     fenced = fence_event("n2", "off", by="n1", origin="x", verdict="done", reason="", case=7)
     assert len(alerts.send(fenced, NOW)) == 1
@@ -94,7 +94,7 @@ def test_who_does_not_want_an_event_is_not_called():
 
 
 def test_programs_run_a_few_at_a_time_and_too_many_events_are_dropped_with_a_note():
-    alerts = made_alerts(AlertRecipient("a", "/x"))
+    alerts = build_alerts(AlertRecipient("a", "/x"))
     effects = [e for _ in range(PARALLEL + 1) for e in alerts.send(node_event("n", 1, "lost"), NOW)]
     assert len(effects) == PARALLEL
     assert len(alerts.step(ChildExited(1, Exit(code=0)))) == 1
@@ -103,7 +103,7 @@ def test_programs_run_a_few_at_a_time_and_too_many_events_are_dropped_with_a_not
 
 
 def test_a_program_that_hangs_holds_up_no_other():
-    alerts = made_alerts(AlertRecipient("slow", "/slow"), AlertRecipient("quick", "/quick"))
+    alerts = build_alerts(AlertRecipient("slow", "/slow"), AlertRecipient("quick", "/quick"))
     for _ in range(2 * PARALLEL):
         *_, spawn = alerts.send(node_event("n", 1, "lost"), NOW)
         assert isinstance(spawn, Spawn) and spawn.invocation.argv == ("/quick",)
@@ -111,7 +111,7 @@ def test_a_program_that_hangs_holds_up_no_other():
 
 
 def test_a_missing_program_is_a_fault_until_a_call_succeeds():
-    alerts = made_alerts(AlertRecipient("a", "/x"))
+    alerts = build_alerts(AlertRecipient("a", "/x"))
     for child, exit in enumerate((Exit(errno=2), Exit(code=0)), 1):
         alerts.send(node_event("n", 1, "lost"), NOW)
         alerts.step(ChildExited(child, exit))
@@ -121,7 +121,7 @@ def test_a_missing_program_is_a_fault_until_a_call_succeeds():
 
 
 def test_a_program_that_fails_is_noted():
-    alerts = made_alerts(AlertRecipient("a", "/x"))
+    alerts = build_alerts(AlertRecipient("a", "/x"))
     alerts.send(node_event("n", 1, "lost"), NOW)
     effects = alerts.step(ChildExited(1, Exit(code=1, stderr=b"no route\n")))
     assert effects == [Note("alerts", "a: no route")]

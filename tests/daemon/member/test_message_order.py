@@ -18,15 +18,15 @@ def join_while_the_view_changes() -> None:
 
     The judge compares the order in which each node handles messages.
     """
-    made = Cluster(7, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    member = made.machines[1].node.member
+    cluster = Cluster(7, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    member = cluster.machines[1].node.member
     assert member.ring.views.view.id.coordinator == member.me
-    made.partition((3,), (1, 2))
-    made.until(lambda: member.ring.views._stopped, 10_000, 1)
-    made.ask(1, GroupJoin("g"))
-    made.run(3_000)
+    cluster.partition((3,), (1, 2))
+    cluster.until(lambda: member.ring.views._stopped, 10_000, 1)
+    cluster.ask(1, GroupJoin("g"))
+    cluster.run(3_000)
 
 
 def test_the_coordinator_handles_messages_in_the_order_of_all():

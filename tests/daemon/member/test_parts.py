@@ -42,18 +42,18 @@ class Reminder(MemberPart):
 
 
 def test_a_part_added_to_a_running_member_wakes_its_node_once():
-    made = Cluster(1, 1)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    machine = made.machines[1]
-    due_ms = machine.clock.now(made.now_ms).ms + 3000
+    cluster = Cluster(1, 1)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    machine = cluster.machines[1]
+    due_ms = machine.clock.now(cluster.now_ms).ms + 3000
     reminder = machine.node.member.parts.add(Reminder("the time has come", due_ms))
-    made.run(2900)
+    cluster.run(2900)
     assert reminder.due_ms == due_ms
-    made.run(200)
+    cluster.run(200)
     assert reminder.due_ms is None
-    made.run(3000)
-    assert sum("the time has come" in line for line in made.story) == 1
+    cluster.run(3000)
+    assert sum("the time has come" in line for line in cluster.story) == 1
 
 
 def test_only_parts_that_are_due_get_a_tick_and_in_their_order():

@@ -9,13 +9,13 @@ from pcsx.daemon.remote.inside import call_inside, host_inside, with_tools_mount
 HOST = Host(node="n1", containers="/state/containers", container_pipes="/run/containers")
 
 
-def made(agent: tuple[str, str, str], *params: tuple[str, str]):
+def build_invocation(agent: tuple[str, str, str], *params: tuple[str, str]):
     call = Call(agent, "start", "sql:0", params)
     return invocation_of(call, host_inside(HOST, "box-0"))
 
 
 def test_a_call_names_parameters_and_leaves_their_values_out():
-    call = made(("ocf", "lab", "sql"), ("password", "geheim"))
+    call = build_invocation(("ocf", "lab", "sql"), ("password", "geheim"))
     inside = call_inside(call, "podman", "box-podman-0", "sql:0", 7, HOST)
     assert "geheim" not in " ".join(inside.argv) and "OCF_RESKEY_password" in inside.argv
     assert dict(inside.env)["OCF_RESKEY_password"] == "geheim"
@@ -24,7 +24,7 @@ def test_a_call_names_parameters_and_leaves_their_values_out():
 
 
 def test_an_agent_of_our_own_is_run_from_the_tools():
-    call = made(("ocf", "pcsx", "stateful"))
+    call = build_invocation(("ocf", "pcsx", "stateful"))
     inside = call_inside(call, "docker", "box-docker-0", "sql", 7, HOST)
     assert inside.argv[-2:] == ("/run/pcsx/stateful.sh", "start")
     assert inside.argv[3:5] == ("docker", "exec")

@@ -12,12 +12,12 @@ def user(name, *groups):
     return events.Caller(1000, 1000, 1, name, groups)
 
 
-def asked(made, at, request, caller=ROOT):
+def asked(cluster, at, request, caller=ROOT):
     """Return the last reply to *request* of *caller* on the machine *at*."""
-    client = -1 - len(made.calls)
-    call = made.calls[client, 1] = Call(at, request.to_json())
-    made.hand(made.machines[at], events.Requested(client, 1, call.request, caller))
-    made.until(lambda: call.done, 30_000)
+    client = -1 - len(cluster.calls)
+    call = cluster.calls[client, 1] = Call(at, request.to_json())
+    cluster.hand(cluster.machines[at], events.Requested(client, 1, call.request, caller))
+    cluster.until(lambda: call.done, 30_000)
     return call.replies[-1]
 
 

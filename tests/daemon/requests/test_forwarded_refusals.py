@@ -10,11 +10,11 @@ from tests.sim.cluster import Cluster
 
 
 @pytest.fixture(scope="module")
-def made():
-    made = Cluster(1, 3, properties=(("stonith-enabled", "false"),))
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    return made
+def cluster():
+    cluster = Cluster(1, 3, properties=(("stonith-enabled", "false"),))
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    return cluster
 
 
 @pytest.mark.sample(4)
@@ -29,11 +29,11 @@ def made():
     ],
     ids=lambda call: " ".join((call.tool, *call.words[:2])),
 )
-def test_a_tool_fails_alike_on_every_node(made, call):
-    first, *others = [asked(made, at, call) for at in (1, 2, 3)]
+def test_a_tool_fails_alike_on_every_node(cluster, call):
+    first, *others = [asked(cluster, at, call) for at in (1, 2, 3)]
     assert code_of(first) != 0
     assert others == [first, first]
 
 
-def test_destroying_another_node_needs_the_name_of_the_cluster(made):
-    assert code_of(asked(made, 1, Destroy("other", "n2"))) == "refused"
+def test_destroying_another_node_needs_the_name_of_the_cluster(cluster):
+    assert code_of(asked(cluster, 1, Destroy("other", "n2"))) == "refused"

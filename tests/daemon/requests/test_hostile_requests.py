@@ -22,32 +22,32 @@ from tests.tools.tools_support import FACTS
 @pytest.mark.parametrize("seed", range(3))
 def test_requests_without_sense_are_answered_and_everybody_lives(seed: int) -> None:
     chance = Random(seed)
-    made = Cluster(seed, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
+    cluster = Cluster(seed, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
     for do in sorted(REQUESTS) * 4:
         if do in ENDS:
             continue
         plain = {each.name: value_of(str(each.type), chance) for each in fields(REQUESTS[do])}
         if do == "store-watch":
             plain["prefix"] = ""  # the judge looks for gaps in all of it
-        made.ask(chance.choice((1, 2, 3)), Spelled({"do": do, **plain}))
-        made.run(chance.choice((1, 5, 50)))
-    assert all(machine.is_up for machine in made.machines.values())
+        cluster.ask(chance.choice((1, 2, 3)), Spelled({"do": do, **plain}))
+        cluster.run(chance.choice((1, 5, 50)))
+    assert all(machine.is_up for machine in cluster.machines.values())
 
 
-def answer_to(made: Cluster, *words: str) -> dict[str, Any]:
-    call = made.ask(1, Tool(words[0], words[1:]))
-    made.until(lambda: call.done, 20_000)
+def answer_to(cluster: Cluster, *words: str) -> dict[str, Any]:
+    call = cluster.ask(1, Tool(words[0], words[1:]))
+    cluster.until(lambda: call.done, 20_000)
     return call.replies[-1].get("ok") or call.replies[-1]
 
 
 @pytest.fixture(scope="module")
 def single() -> Cluster:
-    made = Cluster(1, 1, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    return made
+    cluster = Cluster(1, 1, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    return cluster
 
 
 @pytest.mark.parametrize(

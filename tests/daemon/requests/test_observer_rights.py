@@ -16,16 +16,16 @@ OBSERVER = user("pcsx-metrics")
 
 @pytest.mark.parametrize("lists", ["false", "true"])
 def test_with_and_without_access_lists(lists):
-    made = Cluster(1, 2, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    call = made.commit(1, lambda tree: set_property(tree, "enable-acl", lists))
-    made.until(lambda: call.done and made.at_rest(), 20_000)
+    cluster = Cluster(1, 2, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    call = cluster.commit(1, lambda tree: set_property(tree, "enable-acl", lists))
+    cluster.until(lambda: call.done and cluster.at_rest(), 20_000)
     for at in (1, 2):
-        number = asked(made, at, ask.Transitions(), OBSERVER)["ok"]["transitions"][0]["number"]
+        number = asked(cluster, at, ask.Transitions(), OBSERVER)["ok"]["transitions"][0]["number"]
         for request in (ask.GetStatus(), ask.GetCib(), ask.Transitions(number)):
-            shown = str(asked(made, at, request, OBSERVER)["ok"])
+            shown = str(asked(cluster, at, request, OBSERVER)["ok"])
             assert "fence_pcsx_demo" in shown and "MARKER" not in shown
-        assert asked(made, at, ask.GetEvents(), OBSERVER)["ok"]["count"]
+        assert asked(cluster, at, ask.GetEvents(), OBSERVER)["ok"]["count"]
         for request in (ask.ClusterToken(), ask.Changes(), ask.Tool("cibadmin", ("-Q",))):
-            assert code_of(asked(made, at, request, OBSERVER)) == "not-authorised"
+            assert code_of(asked(cluster, at, request, OBSERVER)) == "not-authorised"

@@ -29,30 +29,30 @@ BOB = user("bob")
 
 
 @pytest.fixture(scope="module")
-def made():
+def cluster():
     """Three members with access lists. The remote node n4 runs `web` and a container."""
-    made = RemoteCluster(1, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    made.add_remote()
-    made.prefer("web", "n4")
-    made.add_bundle(2, on=("n4",))
-    made.until(lambda: len(made.inside()) == 2 and made.active("web") == ["n4"], 40_000)
-    made.edit(enable_lists)
-    made.until(made.at_rest, 20_000)
-    return made
+    cluster = RemoteCluster(1, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    cluster.add_remote()
+    cluster.prefer("web", "n4")
+    cluster.add_bundle(2, on=("n4",))
+    cluster.until(lambda: len(cluster.inside()) == 2 and cluster.active("web") == ["n4"], 40_000)
+    cluster.edit(enable_lists)
+    cluster.until(cluster.at_rest, 20_000)
+    return cluster
 
 
-def ledger(made):
-    made.run(200)
-    return made.machines[1].node.member.ledger
+def ledger(cluster):
+    cluster.run(200)
+    return cluster.machines[1].node.member.ledger
 
 
-def containers(made):
+def containers(cluster):
     """Return the machine and the caller of each container."""
     return [
         (id, replace(ROOT, container=name.partition("/")[0].replace("-podman", "")))
-        for id, machine in made.machines.items()
+        for id, machine in cluster.machines.items()
         for name in machine.services
         if "/" in name
     ]
@@ -60,44 +60,44 @@ def containers(made):
 
 @pytest.mark.sample(3)
 @pytest.mark.parametrize("at", [1, 2, 3])
-def test_an_operator_s_tools_work_on_the_readable_part(made, at):
+def test_an_operator_s_tools_work_on_the_readable_part(cluster, at):
     for line in ("cibadmin -Q", "crm_mon -1", "crm_resource -L", "crm_resource -O"):
-        text = tool(made, at, CAROL, line)["ok"]["stdout"]
+        text = tool(cluster, at, CAROL, line)["ok"]["stdout"]
         assert "MARKER" not in text and ("power" not in text or line == "cibadmin -Q")
         assert "web" in text or line == "crm_resource -O"
     line = f"crm_resource -r web --meta -p target-role -v {'Started' if at % 2 else 'started'}"
-    assert code_of(tool(made, at, CAROL, line)) == 0
-    assert ledger(made).history.find("last").change.user == "carol"
-    assert code_of(tool(made, at, CAROL, "crm_attribute -n batch-limit -v 3")) == DENIED
+    assert code_of(tool(cluster, at, CAROL, line)) == 0
+    assert ledger(cluster).history.find("last").change.user == "carol"
+    assert code_of(tool(cluster, at, CAROL, "crm_attribute -n batch-limit -v 3")) == DENIED
 
 
-def test_hidden_parameters_leave_no_digest_and_seem_unchanged(made):
+def test_hidden_parameters_leave_no_digest_and_seem_unchanged(cluster):
     digests = {}
     for at, caller in ((1, ROOT), (1, CAROL), (4, ROOT)):
-        cib = Cib.from_bytes(asked(made, at, ask.GetCib(), caller)["ok"]["cib"].encode())
+        cib = Cib.from_bytes(asked(cluster, at, ask.GetCib(), caller)["ok"]["cib"].encode())
         digests[at, caller] = set(cib.tree.xpath("//@op-digest"))
     assert digests[1, CAROL] == digests[4, ROOT] == {"hidden"} and "hidden" not in digests[1, ROOT]
-    assert not schedule(cib, made.machines[1].clock.now(made.now_ms).wall).actions
+    assert not schedule(cib, cluster.machines[1].clock.now(cluster.now_ms).wall).actions
 
 
-def test_transient_attributes_follow_the_lists_one_by_one(made):
-    assert code_of(tool(made, 1, CAROL, "attrd_updater -n mine -U 1")) == 0
-    assert code_of(tool(made, 1, CAROL, "attrd_updater -n other -U 1")) == DENIED
-    assert code_of(tool(made, 1, ROOT, "attrd_updater -n hidden -U 1")) == 0
-    made.run(200)
-    assert code_of(tool(made, 2, CAROL, "attrd_updater -n mine -Q -A")) == 0
-    assert code_of(tool(made, 2, CAROL, "attrd_updater -n hidden -Q -A")) == 105
+def test_transient_attributes_follow_the_lists_one_by_one(cluster):
+    assert code_of(tool(cluster, 1, CAROL, "attrd_updater -n mine -U 1")) == 0
+    assert code_of(tool(cluster, 1, CAROL, "attrd_updater -n other -U 1")) == DENIED
+    assert code_of(tool(cluster, 1, ROOT, "attrd_updater -n hidden -U 1")) == 0
+    cluster.run(200)
+    assert code_of(tool(cluster, 2, CAROL, "attrd_updater -n mine -Q -A")) == 0
+    assert code_of(tool(cluster, 2, CAROL, "attrd_updater -n hidden -Q -A")) == 105
 
 
 @pytest.mark.parametrize("caller", [BOB, user("pcsx")])
-def test_a_user_without_a_role_sees_the_nodes_and_nothing_of_the_cib(made, caller):
-    assert "n2 member" in tool(made, 1, caller, "crm_node -l")["ok"]["stdout"]
-    assert code_of(tool(made, 1, caller, "crm_mon -1")) == DENIED
+def test_a_user_without_a_role_sees_the_nodes_and_nothing_of_the_cib(cluster, caller):
+    assert "n2 member" in tool(cluster, 1, caller, "crm_node -l")["ok"]["stdout"]
+    assert code_of(tool(cluster, 1, caller, "crm_mon -1")) == DENIED
 
 
-def test_a_container_has_the_rights_of_its_agent_on_any_host(made):
-    assert 4 in dict(containers(made)) and len(containers(made)) == 2
-    for at, caller in containers(made):
+def test_a_container_has_the_rights_of_its_agent_on_any_host(cluster):
+    assert 4 in dict(containers(cluster)) and len(containers(cluster)) == 2
+    for at, caller in containers(cluster):
         name = caller.container
         for line in (
             "crm_attribute -N n2 -l reboot -n sql-bootstrap -v true",
@@ -109,8 +109,8 @@ def test_a_container_has_the_rights_of_its_agent_on_any_host(made):
             f"crm_resource -r sql -p writer -v {name}",
             f"crm_attribute --type crm_config -s replication -n sql_REPL_INFO -v {name}",
         ):
-            assert code_of(tool(made, at, caller, line)) == 0, line
-        change = ledger(made).history.find("last").change
+            assert code_of(tool(cluster, at, caller, line)) == 0, line
+        change = ledger(cluster).history.find("last").change
         assert (change.user, change.origin) == (name, name)
         for line in (
             "crm_attribute -n enable-acl -v false",
@@ -121,37 +121,37 @@ def test_a_container_has_the_rights_of_its_agent_on_any_host(made):
             "crm_resource --fail -r power -N n2",
             "crm_resource --refresh",
         ):
-            assert code_of(tool(made, at, caller, line)) == DENIED, line
+            assert code_of(tool(cluster, at, caller, line)) == DENIED, line
         for line in (
             "crm_resource -r power -g password",
             "crm_resource -r power -q",
             "cibadmin -Q",
         ):
-            assert "MARKER" not in str(tool(made, at, caller, line))
+            assert "MARKER" not in str(tool(cluster, at, caller, line))
 
 
-def test_a_remote_node_speaks_only_for_its_own_containers(made):
-    (other,) = [caller for at, caller in containers(made) if at != 4]
+def test_a_remote_node_speaks_only_for_its_own_containers(cluster):
+    (other,) = [caller for at, caller in containers(cluster) if at != 4]
     for caller in (other, replace(ROOT, container="carol")):
-        assert code_of(tool(made, 4, caller, "crm_mon -1")) == DENIED
+        assert code_of(tool(cluster, 4, caller, "crm_mon -1")) == DENIED
 
 
-def test_a_remote_node_acts_under_its_own_name(made):
-    assert asked(made, 4, ask.NodeInfo())["ok"]["name"] == "n4"
-    status = asked(made, 4, ask.GetStatus())["ok"]
+def test_a_remote_node_acts_under_its_own_name(cluster):
+    assert asked(cluster, 4, ask.NodeInfo())["ok"]["name"] == "n4"
+    status = asked(cluster, 4, ask.GetStatus())["ok"]
     assert status["cluster"]["me"] == "n4" and "MARKER" not in status["cib"]
-    assert code_of(tool(made, 4, ROOT, "crm_resource -r web -z -p cpu -v 2")) == 0
-    change = ledger(made).history.find("last").change
+    assert code_of(tool(cluster, 4, ROOT, "crm_resource -r web -z -p cpu -v 2")) == 0
+    change = ledger(cluster).history.find("last").change
     assert (change.user, change.origin) == ("n4", "n4")
-    assert code_of(tool(made, 4, BOB, "attrd_updater -n own -U 1")) == DENIED
+    assert code_of(tool(cluster, 4, BOB, "attrd_updater -n own -U 1")) == DENIED
     for caller in (ROOT, user("ann", "admins")):
-        assert code_of(tool(made, 4, caller, "crm_attribute -n enable-acl -v false")) == DENIED
-        assert code_of(asked(made, 4, ask.Fence("n1"), caller)) == DENIED
+        assert code_of(tool(cluster, 4, caller, "crm_attribute -n enable-acl -v false")) == DENIED
+        assert code_of(asked(cluster, 4, ask.Fence("n1"), caller)) == DENIED
 
 
-def test_a_resource_is_a_remote_node_s_own_from_the_order_to_start_it(made):
-    cluster_state = made.machines[1].node.member.cluster_state
-    id = made.remote_id("n4")
+def test_a_resource_is_a_remote_node_s_own_from_the_order_to_start_it(cluster):
+    cluster_state = cluster.machines[1].node.member.cluster_state
+    id = cluster.remote_id("n4")
     state = cluster_state.node_table.nodes[id]
     order = ActionOrder(9, 9, 9, "new:0", "start", "new:0_start_0", ("", "", ""), (), (), 0, 1)
     state.remember_orders([order])
@@ -161,11 +161,11 @@ def test_a_resource_is_a_remote_node_s_own_from_the_order_to_start_it(made):
 
 
 def test_a_remote_node_is_not_a_member_even_without_access_lists():
-    made = RemoteCluster(1, 2, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    remote = made.add_remote()
-    made.until(lambda: made.online("n3"), 20_000)
+    cluster = RemoteCluster(1, 2, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    remote = cluster.add_remote()
+    cluster.until(lambda: cluster.online("n3"), 20_000)
     for request in (
         ask.ClusterToken(),
         ask.KeyRotate(),
@@ -177,12 +177,12 @@ def test_a_remote_node_is_not_a_member_even_without_access_lists():
         ask.StoreSet("view.node.n1.x", "1"),
         ask.RunAgent("ocf:pcsx:dummy", "start", "x"),
     ):
-        assert code_of(asked(made, 3, request)) == DENIED, request
-    assert code_of(tool(made, 3, ROOT, "crm_attribute -n batch-limit -v 3")) == 0
+        assert code_of(asked(cluster, 3, request)) == DENIED, request
+    assert code_of(tool(cluster, 3, ROOT, "crm_attribute -n batch-limit -v 3")) == 0
     report = encode_message(messages.StopRequested(1))
-    made._perform(remote, remote.node._report({"told": [report]}))
-    made.run(5000)
-    assert len(made.quorate()) == 2 and made.online("n3")
+    cluster._perform(remote, remote.node._report({"told": [report]}))
+    cluster.run(5000)
+    assert len(cluster.quorate()) == 2 and cluster.online("n3")
 
 
 def test_no_request_of_membership_is_served_to_a_remote_node():
@@ -191,26 +191,26 @@ def test_no_request_of_membership_is_served_to_a_remote_node():
 
 
 def test_access_lists_hold_on_a_stopped_node():
-    made = Cluster(1, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    call = made.commit(3, enable_lists)
-    made.until(lambda: call.done, 5000)
-    cib = made.machines[3].node.life_cycle.last_cib
-    assert code_of(asked(made, 3, ask.NodeStop())) == 0
+    cluster = Cluster(1, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    call = cluster.commit(3, enable_lists)
+    cluster.until(lambda: call.done, 5000)
+    cib = cluster.machines[3].node.life_cycle.last_cib
+    assert code_of(asked(cluster, 3, ask.NodeStop())) == 0
     for request in (ask.Destroy("sim"), ask.NodeStop("n2"), ask.NodeStart(), ask.ClusterRejoin()):
-        assert {code_of(asked(made, 3, request, each)) for each in (BOB, CAROL)} == {DENIED}
-    disk = made.machines[3].disk
+        assert {code_of(asked(cluster, 3, request, each)) for each in (BOB, CAROL)} == {DENIED}
+    disk = cluster.machines[3].disk
     recovered = Recovered(disk.hard, disk.snapshot, tuple(disk.entries))
     assert stored_cib(recovered) == cib
     assert stored_cib(replace(recovered, snapshot=replace(disk.snapshot, state=b"{"))) is None
-    assert code_of(asked(made, 3, ask.NodeStart(), user("ann", "admins"))) == 0
+    assert code_of(asked(cluster, 3, ask.NodeStart(), user("ann", "admins"))) == 0
 
 
 @pytest.mark.parametrize("at", [1, 2])
-def test_operator_confirms_her_own_change_but_not_that_of_root(made, at):
+def test_operator_confirms_her_own_change_but_not_that_of_root(cluster, at):
     def on_trial(caller, name):
-        cib = made.machines[at].node.member.ledger.replica.cib
+        cib = cluster.machines[at].node.member.ledger.replica.cib
         new = with_attribute(cib, "web", name, f"at-{at}", "meta_attributes", of="resource")
         version = cib.version
         commit = ask.Commit(
@@ -222,14 +222,14 @@ def test_operator_confirms_her_own_change_but_not_that_of_root(made, at):
             client=f"{name}-{at}",
             seq=1,
         )
-        assert code_of(asked(made, at, commit, caller)) == 0
-        made.run(500)
-        return max(made.machines[at].node.member.ledger.trials, key=lambda name: int(name[2:]))
+        assert code_of(asked(cluster, at, commit, caller)) == 0
+        cluster.run(500)
+        return max(cluster.machines[at].node.member.ledger.trials, key=lambda name: int(name[2:]))
 
     of_root = on_trial(ROOT, "theirs")
     of_carol = on_trial(CAROL, "mine")
-    assert code_of(asked(made, at, ask.Confirm(of_root), CAROL)) == DENIED
-    assert code_of(asked(made, at, ask.Confirm(of_carol), BOB)) == DENIED
-    assert code_of(asked(made, 4, ask.Confirm(of_root))) == DENIED
-    assert asked(made, at, ask.Confirm(), CAROL)["ok"] == {"kept": [of_carol]}
-    assert asked(made, at, ask.Confirm())["ok"] == {"kept": [of_root]}
+    assert code_of(asked(cluster, at, ask.Confirm(of_root), CAROL)) == DENIED
+    assert code_of(asked(cluster, at, ask.Confirm(of_carol), BOB)) == DENIED
+    assert code_of(asked(cluster, 4, ask.Confirm(of_root))) == DENIED
+    assert asked(cluster, at, ask.Confirm(), CAROL)["ok"] == {"kept": [of_carol]}
+    assert asked(cluster, at, ask.Confirm())["ok"] == {"kept": [of_root]}

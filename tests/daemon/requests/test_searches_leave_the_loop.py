@@ -24,7 +24,7 @@ DAVE = user("dave")
 
 
 @pytest.fixture
-def made(monkeypatch):
+def cluster(monkeypatch):
     """Three members, whose loops fail at a user's XPath or pattern."""
 
     def guard(module, name):
@@ -43,15 +43,15 @@ def made(monkeypatch):
     guard(access, "select")
     guard(acl_checks, "select")
     guard(fencing, "compiled")
-    made = Cluster(1, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    return made
+    cluster = Cluster(1, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    return cluster
 
 
-def edit(made, change):
-    call = made.commit(1, change)
-    made.run(500)
+def edit(cluster, change):
+    call = cluster.commit(1, change)
+    cluster.run(500)
     return call
 
 
@@ -64,13 +64,13 @@ def lists(tree):
     tree.find("configuration/acls").extend(map(etree.fromstring, (role, target)))
 
 
-def test_rights_hold_without_xpath_in_the_loop(made):
-    assert edit(made, lists).ok
+def test_rights_hold_without_xpath_in_the_loop(cluster):
+    assert edit(cluster, lists).ok
     for request in (ask.GetStatus(), ask.GetState(), ask.GetCib()):
-        text = str(asked(made, 2, request, CAROL)["ok"])
+        text = str(asked(cluster, 2, request, CAROL)["ok"])
         assert "spare" in text and '<primitive id="power"' not in text
-    assert code_of(asked(made, 2, ask.Changes(), CAROL)) == DENIED
-    assert "ok" in asked(made, 2, ask.Changes(), DAVE)
+    assert code_of(asked(cluster, 2, ask.Changes(), CAROL)) == DENIED
+    assert "ok" in asked(cluster, 2, ask.Changes(), DAVE)
     for line, code in {
         "crm_resource -r web --meta -p target-role -v Stopped": 0,
         "crm_attribute -n batch-limit -v 3": DENIED,
@@ -79,26 +79,26 @@ def test_rights_hold_without_xpath_in_the_loop(made):
         "crm_resource -C": DENIED,
         "crmadmin -S n1": DENIED,
     }.items():
-        assert code_of(tool(made, 2, CAROL, line)) == code, line
-    assert code_of(tool(made, 2, DAVE, "crmadmin -S n1")) == 0
-    assert "spare" in tool(made, 2, ROOT, "cibadmin -Q --user carol")["ok"]["stdout"]
+        assert code_of(tool(cluster, 2, CAROL, line)) == code, line
+    assert code_of(tool(cluster, 2, DAVE, "crmadmin -S n1")) == 0
+    assert "spare" in tool(cluster, 2, ROOT, "cibadmin -Q --user carol")["ok"]["stdout"]
 
 
 @pytest.mark.slow
-def test_the_leader_refuses_an_invalid_xpath(made):
+def test_the_leader_refuses_an_invalid_xpath(cluster):
     def invalid(tree):
         lists(tree)
         tree.find(".//acl_permission").set("xpath", "//[")
 
-    assert not edit(made, invalid).ok
-    assert not access.is_enabled(made.machines[1].node.member.ledger.replica.cib)
+    assert not edit(cluster, invalid).ok
+    assert not access.is_enabled(cluster.machines[1].node.member.ledger.replica.cib)
 
 
 @pytest.mark.slow
-def test_requests_keep_their_order_and_end_with_their_client(made):
-    edit(made, lists)
-    brain = made.machines[1].node
-    now = made.machines[1].clock.now(made.now_ms)
+def test_requests_keep_their_order_and_end_with_their_client(cluster):
+    edit(cluster, lists)
+    brain = cluster.machines[1].node
+    now = cluster.machines[1].clock.now(cluster.now_ms)
 
     def served(requests, *, is_gone=False):
         found = []
@@ -123,23 +123,23 @@ def levels(tree):
     )
 
 
-def fenced_by(made):
-    made.power_off(3)
-    ledger = made.machines[1].node.member.ledger
-    made.until(lambda: any(each.verdict == "done" for each in ledger.fencings.values()), 30_000)
+def fenced_by(cluster):
+    cluster.power_off(3)
+    ledger = cluster.machines[1].node.member.ledger
+    cluster.until(lambda: any(each.verdict == "done" for each in ledger.fencings.values()), 30_000)
     return [each.device for each in ledger.fencings.values()]
 
 
-def test_a_level_with_a_pattern_is_used(made):
-    edit(made, levels)
-    assert fenced_by(made) == ["spare"]
+def test_a_level_with_a_pattern_is_used(cluster):
+    edit(cluster, levels)
+    assert fenced_by(cluster) == ["spare"]
 
 
 @pytest.mark.slow
-def test_all_devices_fence_together_while_the_child_hangs(made, monkeypatch):
-    perform = made._perform_one
+def test_all_devices_fence_together_while_the_child_hangs(cluster, monkeypatch):
+    perform = cluster._perform_one
     monkeypatch.setattr(
-        made, "_perform_one", lambda at, e: isinstance(e, effects.Search) or perform(at, e)
+        cluster, "_perform_one", lambda at, e: isinstance(e, effects.Search) or perform(at, e)
     )
-    edit(made, levels)
-    assert fenced_by(made) == ["power,spare"]
+    edit(cluster, levels)
+    assert fenced_by(cluster) == ["power,spare"]

@@ -50,16 +50,16 @@ KEYS = {
 }
 
 
-def cluster(options: tuple[tuple[str, str], ...] = ()) -> Cluster:
-    made = Cluster(7, 3, resources=RESOURCES, options=options)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    return made
+def start_cluster(options: tuple[tuple[str, str], ...] = ()) -> Cluster:
+    cluster = Cluster(7, 3, resources=RESOURCES, options=options)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    return cluster
 
 
-def watched(made: Cluster, id: int, revision: str = "") -> Call:
-    call = made.ask(id, QuorumWatch(revision))
-    made.until(lambda: bool(call.replies) or bool(revision), 1000, 5)
+def watched(cluster: Cluster, id: int, revision: str = "") -> Call:
+    call = cluster.ask(id, QuorumWatch(revision))
+    cluster.until(lambda: bool(call.replies) or bool(revision), 1000, 5)
     return call
 
 
@@ -68,24 +68,24 @@ def lines(call: Call) -> list[dict[str, Any]]:
 
 
 def test_quorum_is_told_whole_and_each_change_of_it() -> None:
-    made = cluster()
-    call = watched(made, 1)
+    cluster = start_cluster()
+    call = watched(cluster, 1)
     (first,) = lines(call)
     assert set(first) == KEYS | {"resync"} and first["resync"] is False
     assert first["quorate"] is True and sorted(first["members"]) == ["n1", "n2", "n3"]
     assert (first["votes"], first["expected_votes"], first["needed_votes"]) == (3, 3, 2)
     assert first["flags"] == [] and first["reason"] == "all votes present"
 
-    made.ask(2, QuorumUpdate((("wait_for_all", "1"), ("votes.n3", "2"))))
-    made.run(2000)
+    cluster.ask(2, QuorumUpdate((("wait_for_all", "1"), ("votes.n3", "2"))))
+    cluster.run(2000)
     last = lines(call)[-1]
     assert set(last) == KEYS
     assert last["flags"] == ["wait_for_all"] and last["expected_votes"] == 4
     assert any("changing" in line["flags"] for line in lines(call)), "the joint change is seen"
 
-    made.faults.fence_ms = (20_000, 20_000)  # else it is off before it sees that it is alone
-    made.partition((1,), (2, 3))
-    made.run(8000)
+    cluster.faults.fence_ms = (20_000, 20_000)  # else it is off before it sees that it is alone
+    cluster.partition((1,), (2, 3))
+    cluster.run(8000)
     alone = lines(call)[-1]
     assert alone["quorate"] is False and alone["members"] == ["n1"] and alone["votes"] == 1
     assert alone["view"] != first["view"] and "missing: n2 n3" in alone["reason"]
@@ -94,44 +94,44 @@ def test_quorum_is_told_whole_and_each_change_of_it() -> None:
 
 
 def test_a_pair_says_that_it_is_one() -> None:
-    made = Cluster(5, 2, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    assert lines(watched(made, 1))[0]["flags"] == ["two_node"]
+    cluster = Cluster(5, 2, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    assert lines(watched(cluster, 1))[0]["flags"] == ["two_node"]
 
 
 def test_who_names_the_last_revision_gets_the_rest_and_of_another_life_a_resync() -> None:
-    made = cluster()
-    call = watched(made, 2)
+    cluster = start_cluster()
+    call = watched(cluster, 2)
     seen = lines(call)[0]["revision"]
-    made.partition((1,), (2, 3))
-    made.run(8000)
+    cluster.partition((1,), (2, 3))
+    cluster.run(8000)
     after = lines(call)[1:]
     assert after
-    again = watched(made, 2, seen)
-    made.run(100)
+    again = watched(cluster, 2, seen)
+    cluster.run(100)
     assert lines(again) == after
-    other = watched(made, 2, "9.abc:3")
-    made.run(100)
+    other = watched(cluster, 2, "9.abc:3")
+    cluster.run(100)
     assert [line["resync"] for line in lines(other)] == [True]
     assert {k: v for k, v in lines(other)[0].items() if k != "resync"} == after[-1]
 
 
 def test_what_the_heart_counts_is_in_the_store_by_the_names_of_the_manual() -> None:
-    made = cluster()
-    heart = made.machines[2].heart
+    cluster = start_cluster()
+    heart = cluster.machines[2].heart
     assert heart is not None
-    source = made.config.node(1).addresses[0]
+    source = cluster.config.node(1).addresses[0]
     for data in (b"short", bytes([MAGIC, BEAT]) + bytes(60), bytes([MAGIC, BEAT]) + bytes(60)):
-        heart.step(Datagram(0, source, data), made.machines[2].clock.now(made.now_ms))
-    made.pause(2, 400)
-    made.run(1000)
-    call = made.ask(2, StoreGet("stats."))
-    made.run(50)
+        heart.step(Datagram(0, source, data), cluster.machines[2].clock.now(cluster.now_ms))
+    cluster.pause(2, 400)
+    cluster.run(1000)
+    call = cluster.ask(2, StoreGet("stats."))
+    cluster.run(50)
     entries = {key: (kind, value) for key, kind, value in call.replies[-1]["ok"]["entries"]}
     assert entries["stats.ring.drop.malformed"] == ("i64", "1")
     assert entries["stats.ring.drop.session"] == ("i64", "2")
-    not_taken = made.machines[2].node.member.ring.dropped
+    not_taken = cluster.machines[2].node.member.ring.dropped
     assert entries["stats.ring.not_taken"] == ("i64", str(not_taken))
     assert {"stats.schedmiss.0.timestamp", "stats.schedmiss.0.delay"} <= set(entries)
 
@@ -248,30 +248,32 @@ def test_a_shared_key_has_a_name() -> None:
 
 @pytest.mark.parametrize("id", (1, 2))
 def test_what_clients_do_while_the_view_changes_counts_in_the_next_one(id: int) -> None:
-    made = cluster()
+    cluster = start_cluster()
 
     def leave(call: Call) -> None:
-        key = next(key for key, known in made.calls.items() if known is call)
-        machine = made.machines[id]
-        made._later(machine, 0, lambda: made._node(machine, events.ClientGone(key[0])))
+        key = next(key for key, known in cluster.calls.items() if known is call)
+        machine = cluster.machines[id]
+        cluster._later(machine, 0, lambda: cluster._node(machine, events.ClientGone(key[0])))
 
-    member = made.ask(id, GroupJoin("old"))
-    holder = made.ask(id, LockAcquire("held"))
-    made.until(lambda: bool(member.replies and holder.replies), 5000)
-    views = made.machines[id].node.member.ring.views  # type: ignore[union-attr]
-    made.partition((3,), (1, 2))
-    made.until(lambda: views._stopped, 10_000, 1)
+    member = cluster.ask(id, GroupJoin("old"))
+    holder = cluster.ask(id, LockAcquire("held"))
+    cluster.until(lambda: bool(member.replies and holder.replies), 5000)
+    views = cluster.machines[id].node.member.ring.views  # type: ignore[union-attr]
+    cluster.partition((3,), (1, 2))
+    cluster.until(lambda: views._stopped, 10_000, 1)
     leave(member)
     leave(holder)
-    made.ask(id, GroupJoin("new"))
-    waits = made.ask(id, LockAcquire("wanted"))
-    made.ask(id, StoreSet(f"view.node.n{id}.x", "1", "u8"))
-    made.run(5000)
+    cluster.ask(id, GroupJoin("new"))
+    waits = cluster.ask(id, LockAcquire("wanted"))
+    cluster.ask(id, StoreSet(f"view.node.n{id}.x", "1", "u8"))
+    cluster.run(5000)
 
     assert lines(waits)[0]["granted"] == "wanted"
     for each in (1, 2):
-        asked = [made.ask(each, request) for request in (GroupList(), LockList(), StoreGet("view"))]
-        made.run(100)
+        asked = [
+            cluster.ask(each, request) for request in (GroupList(), LockList(), StoreGet("view"))
+        ]
+        cluster.run(100)
         groups, locked, stored = (call.replies[-1]["ok"] for call in asked)
         assert list(groups["groups"]) == ["new"]
         assert [lock["name"] for lock in locked["locks"]] == ["wanted"]
@@ -279,12 +281,12 @@ def test_what_clients_do_while_the_view_changes_counts_in_the_next_one(id: int) 
 
 
 def test_a_node_without_members_of_a_group_is_sent_its_messages_later_and_together() -> None:
-    made = cluster()
-    streams = {id: made.ask(id, GroupJoin("g")) for id in (1, 2)}
-    made.run(100)
+    cluster = start_cluster()
+    streams = {id: cluster.ask(id, GroupJoin("g")) for id in (1, 2)}
+    cluster.run(100)
     sent: list[int] = []
     for id in (2, 3):
-        member = made.machines[id].node.member  # type: ignore[union-attr]
+        member = cluster.machines[id].node.member  # type: ignore[union-attr]
         assert member is not None
         order = member.ring.views.order
 
@@ -296,11 +298,11 @@ def test_a_node_without_members_of_a_group_is_sent_its_messages_later_and_togeth
 
         order.on_ordered = recorded  # type: ignore[method-assign]
         order.on_agreed = recorded  # type: ignore[method-assign]
-    client = next(number for number, call in made.calls.items() if call is streams[1])[0]
+    client = next(number for number, call in cluster.calls.items() if call is streams[1])[0]
     for _ in range(5):
-        made.ask_as(1, client, GroupSend("g", b"hello"))
-        made.run(2)
-    made.run(50)
+        cluster.ask_as(1, client, GroupSend("g", b"hello"))
+        cluster.run(2)
+    cluster.run(50)
     assert (sent.count(2), sent.count(3)) == (5, 1)
     assert sum("message" in line for line in lines(streams[2])) == 5
 

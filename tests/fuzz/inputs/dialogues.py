@@ -58,22 +58,22 @@ def spoiling(chance: Random, share: float) -> Iterator[list[bytes]]:
 
 def with_remote(chance: Random) -> RemoteCluster:
     """Return a cluster of n1 and n2 with the remote node n3, and n4 waiting to join a cluster."""
-    made = RemoteCluster(chance.getrandbits(32), 2, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    made.prefer("db", made.add_remote().name)
-    made.boot(made.add().id)
-    made.until(lambda: made.active("db") == ["n3"], 20_000)
-    made.run(500)
-    made.judge.fail = made.judge.spawned = lambda *_: None  # it expects honest nodes
-    return made
+    cluster = RemoteCluster(chance.getrandbits(32), 2, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    cluster.prefer("db", cluster.add_remote().name)
+    cluster.boot(cluster.add().id)
+    cluster.until(lambda: cluster.active("db") == ["n3"], 20_000)
+    cluster.run(500)
+    cluster.judge.fail = cluster.judge.spawned = lambda *_: None  # it expects honest nodes
+    return cluster
 
 
 def of_cluster(chance: Random) -> Iterator[object]:
     """Spoil what members, a remote node and a joining node say to each other."""
-    made = with_remote(chance)
-    token = made.ask(1, ClusterToken())
-    made.until(lambda: token.done, 20_000)
+    cluster = with_remote(chance)
+    token = cluster.ask(1, ClusterToken())
+    cluster.until(lambda: token.done, 20_000)
     wishes = (
         (4, ClusterJoin(token.ok["token"], ("10.0.0.4",), 2000)),
         (1, RemoteAdd("n4", "10.0.0.4")),
@@ -85,19 +85,19 @@ def of_cluster(chance: Random) -> Iterator[object]:
     with spoiling(chance, chance.choice((0.1, 0.2, 0.4))) as spoiled:
         for _ in range(60):
             id, wish = chance.choice(wishes)
-            if made.machines[id].is_up:
-                made.ask(id, wish)
-            made.run(chance.choice((20, 100, 700)))
+            if cluster.machines[id].is_up:
+                cluster.ask(id, wish)
+            cluster.run(chance.choice((20, 100, 700)))
             while spoiled:
                 yield spoiled.pop(0)
 
 
 def of_strangers(chance: Random) -> Iterator[object]:
     """Ask a member, a remote node and a waiting node with any key, and spoil handshakes too."""
-    made = with_remote(chance)
+    cluster = with_remote(chance)
     numbers = count(10**6 + 1, 2)
     for _ in range(150):
-        machine = made.machines[chance.choice((1, 3, 4))]
+        machine = cluster.machines[chance.choice((1, 3, 4))]
         key = chance.choice((identity_of(2), chance.randbytes(32), chance.randbytes(32)))
         own = Credentials(LocalEndpoint("x", "", 5450, key, "0"), chance.randbytes)
         channel = chance.choice((*[own.by_node_key("c" * 32)] * 6, own.by_token(TOKEN)))
@@ -106,7 +106,7 @@ def of_strangers(chance: Random) -> Iterator[object]:
         stream = dialogue.stream
         question = spoiled_json(chance, chance.choice(QUESTIONS))
         yield question
-        now = machine.clock.now(made.now_ms)
+        now = machine.clock.now(cluster.now_ms)
         machine.node.step(StreamOpened(stream, "10.0.0.99", True), now)
         sent = dialogue.step(StreamOpened(stream, "10.0.0.1", False)).effects
         while sent and isinstance(sent[0], SendStream):

@@ -71,24 +71,24 @@ SENSIBLE = {
 
 def started(chance: Random) -> Cluster:
     fencing = (("stonith-enabled", chance.choice(("true", "false"))),)
-    made = Cluster(chance.getrandbits(32), 2, resources=RESOURCES, properties=fencing)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    assert made.active("vm")
-    made.judge.fail = made.judge.spawned = lambda *_: None  # it expects sensible requests
-    return made
+    cluster = Cluster(chance.getrandbits(32), 2, resources=RESOURCES, properties=fencing)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    assert cluster.active("vm")
+    cluster.judge.fail = cluster.judge.spawned = lambda *_: None  # it expects sensible requests
+    return cluster
 
 
-def send(made: Cluster, chance: Random, text: str) -> None:
+def send(cluster: Cluster, chance: Random, text: str) -> None:
     """Send the request in *text* if the listener would pass it on, and let some time pass."""
     try:
         request = json_object(text, depth_max=DEPTH_MAX)
     except ValueError:
         return
-    machine = chance.choice(list(made.machines.values()))
+    machine = chance.choice(list(cluster.machines.values()))
     if machine.is_up and "do" in request:  # the simulator reads it
-        made.ask(machine.id, Spelled(request))
-    made.run(chance.choice((1, 5, 50, 200)))
+        cluster.ask(machine.id, Spelled(request))
+    cluster.run(chance.choice((1, 5, 50, 200)))
 
 
 def check(calls: list[Call]) -> None:
@@ -113,18 +113,18 @@ def request_of(chance: Random) -> dict:
 
 def of_clients(chance: Random) -> Iterator[object]:
     """Send requests of all kinds, and calls of tools, also on a remote node and a waiting node."""
-    made = started(chance) if chance.random() < 0.6 else with_remote(chance)
+    cluster = started(chance) if chance.random() < 0.6 else with_remote(chance)
     for _ in range(150):
         text = json.dumps(request_of(chance))
         text = spoiled_json(chance, text) if chance.random() < 0.3 else text
         if not any(f'"do": "{do}"' in text for do in ENDS):
             yield text
-            send(made, chance, text)
+            send(cluster, chance, text)
     # The daemons then read the state again: in a new view, and from the disk.
-    made.kill(2)
-    made.boot(2)
-    made.run(5000)
-    check(list(made.calls.values()))
+    cluster.kill(2)
+    cluster.boot(2)
+    cluster.run(5000)
+    check(list(cluster.calls.values()))
 
 
 def edit(chance: Random, tree: etree._Element) -> None:
@@ -152,9 +152,9 @@ def edit(chance: Random, tree: etree._Element) -> None:
 
 def changes(chance: Random) -> Iterator[object]:
     """Commit odd configurations with `--force`, and spoiled patches."""
-    made = started(chance)
+    cluster = started(chance)
     for number in range(40):
-        node = made.machines[1].node
+        node = cluster.machines[1].node
         if node is None or node.member is None:
             break
         old = node.member.ledger.replica.cib
@@ -166,7 +166,7 @@ def changes(chance: Random) -> Iterator[object]:
         base = (old.version.admin_epoch, old.version.epoch, old.version.num_updates)
         wish = Commit(base, old.digest, patch, "edit", f"c{number}", 1, ("*",))
         yield patch
-        send(made, chance, json.dumps(wish.to_json()))
-        made.run(100)
-    made.run(3000)
-    check(list(made.calls.values()))
+        send(cluster, chance, json.dumps(wish.to_json()))
+        cluster.run(100)
+    cluster.run(3000)
+    check(list(cluster.calls.values()))

@@ -20,10 +20,10 @@ PACKAGES = (
 @pytest.fixture(scope="package")
 def machines(deb: Path) -> Iterator[Machines]:
     """Debian 13: the boothd of Debian 12 is not usable on new kernels."""
-    with Machines(3, "callers", light=True, release=13, packages=PACKAGES) as made:
-        if not made.kept:
-            Cluster(made).install(deb)
-        yield made
+    with Machines(3, "callers", light=True, release=13, packages=PACKAGES) as cluster:
+        if not cluster.kept:
+            Cluster(cluster).install(deb)
+        yield cluster
 
 
 @pytest.fixture
@@ -36,10 +36,10 @@ def waiting_nodes(machines: Machines) -> Cluster:
     for node in machines.nodes:
         until(lambda node=node: is_up(machines, node), PATIENCE_S, f"{node} is up")
     machines.everywhere("pcsx compat remove && rm -rf /var/lib/pcsx/*")
-    made = Cluster(machines)
-    made.share_key()
+    cluster = Cluster(machines)
+    cluster.share_key()
     machines.everywhere("systemctl start pcsx")  # not enabled: each test begins without a daemon
-    return made
+    return cluster
 
 
 @pytest.fixture

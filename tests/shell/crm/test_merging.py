@@ -14,7 +14,7 @@ from tests.shell.support import EMPTY
 BASE = "primitive a D x=1 y=1; primitive b D; primitive c D; primitive d D; group g c d"
 
 
-def made(*changes):
+def apply_changes(*changes):
     workspace = Workspace(unseal(Cib.from_bytes(EMPTY)))
     for line in filter(None, "; ".join((BASE, *changes)).split("; ")):
         if line.startswith("delete "):
@@ -45,9 +45,11 @@ def definitions(root):
     ],
 )
 def test_changes_of_different_places_are_both_kept(mine, theirs, both):
-    result = merged(made(), made(mine), made(theirs))
+    result = merged(apply_changes(), apply_changes(mine), apply_changes(theirs))
     assert result.conflicts == ()
-    assert definitions(result.root) == definitions(made(both) if both else made(theirs, mine))
+    assert definitions(result.root) == definitions(
+        apply_changes(both) if both else apply_changes(theirs, mine)
+    )
 
 
 @pytest.mark.parametrize(
@@ -63,14 +65,20 @@ def test_changes_of_different_places_are_both_kept(mine, theirs, both):
     ],
 )
 def test_the_winner_decides_a_conflict_and_the_losers_other_changes_stay(mine, theirs, name):
-    sides = made(), made(mine, "primitive m D"), made(theirs, "primitive t D")
+    sides = (
+        apply_changes(),
+        apply_changes(mine, "primitive m D"),
+        apply_changes(theirs, "primitive t D"),
+    )
     for mine_wins, winner in ((True, mine), (False, theirs)):
         result = merged(*sides, mine_wins=mine_wins)
         assert result.conflicts == (name,)
-        assert definitions(result.root) == definitions(made(winner, "primitive m D; primitive t D"))
+        assert definitions(result.root) == definitions(
+            apply_changes(winner, "primitive m D; primitive t D")
+        )
 
 
 def test_a_resource_that_both_sides_grouped_is_in_one_group():
-    result = merged(made(), made("group h a b"), made("group g c d a"))
+    result = merged(apply_changes(), apply_changes("group h a b"), apply_changes("group g c d a"))
     assert result.conflicts == ("a",)
-    assert definitions(result.root) == definitions(made("group h a b"))
+    assert definitions(result.root) == definitions(apply_changes("group h a b"))

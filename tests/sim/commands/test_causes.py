@@ -11,9 +11,9 @@ GROUP = f'<group id="site">{WEB}</group>'
 
 @pytest.fixture
 def cluster() -> Planning:
-    made = started(resources=GROUP + POWER)
-    made.until(lambda: bool(made.active("web")) and made.at_rest(), 60_000)
-    return made
+    cluster = started(resources=GROUP + POWER)
+    cluster.until(lambda: bool(cluster.active("web")) and cluster.at_rest(), 60_000)
+    return cluster
 
 
 @pytest.fixture(autouse=True)

@@ -16,10 +16,10 @@ pytestmark = pytest.mark.slow
 @pytest.fixture
 def hosts() -> Hosts:
     """Return three hosts. The guest runs on n1, and each of its migrations is refused."""
-    made = Hosts(1, 3, guest("vm")).start("vm")
-    assert made.active("vm") == ["n1"]
-    made.faults = Faults(migration_fails=1.0, migration_failures=("refused",))
-    return made
+    cluster = Hosts(1, 3, guest("vm")).start("vm")
+    assert cluster.active("vm") == ["n1"]
+    cluster.faults = Faults(migration_fails=1.0, migration_failures=("refused",))
+    return cluster
 
 
 @pytest.mark.parametrize(

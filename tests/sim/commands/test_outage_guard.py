@@ -261,12 +261,12 @@ def test_change_of_a_stopped_resource_asks_no_node(site, typed):
 
 
 def test_removal_that_needs_an_unreachable_witness_is_refused_without_a_crash(typed):
-    made = started(2)
-    made.until(made.at_rest, 30_000)
-    made.add_witness()
-    made.witness.cut_off.update(made.machines)
-    made.run(15_000)
-    ran = typed(made, 1, "cluster node remove n2")
+    cluster = started(2)
+    cluster.until(cluster.at_rest, 30_000)
+    cluster.add_witness()
+    cluster.witness.cut_off.update(cluster.machines)
+    cluster.run(15_000)
+    ran = typed(cluster, 1, "cluster node remove n2")
     assert ran.status == 1 and "would lose quorum" in ran.err
 
 

@@ -19,30 +19,30 @@ SETUP = "cluster setup sim n1 n2 n3"
 
 
 def started(count=3):
-    made = Cluster(1, count, resources=RESOURCES, properties=UNFENCED)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    return made
+    cluster = Cluster(1, count, resources=RESOURCES, properties=UNFENCED)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    return cluster
 
 
 @pytest.fixture
-def made():
+def cluster():
     return started()
 
 
 @pytest.fixture
-def again(made, typed):
+def again(cluster, typed):
     """Return the exit status of a command with `--idempotent`, and whether it changed anything."""
 
     def run(line):
-        ran = typed(made, 1, f"--json --idempotent {line}")
+        ran = typed(cluster, 1, f"--json --idempotent {line}")
         return ran.status, ran.json.get("changed") if ran.status == 0 else None
 
     return run
 
 
-def test_setup_compares_all_that_it_names(made, again):
-    address = made.config.node(2).addresses[0]
+def test_setup_compares_all_that_it_names(cluster, again):
+    address = cluster.config.node(2).addresses[0]
     for same in (
         f"{SETUP} --profile standard",
         f"cluster setup sim n1 n2={address.host} n3",
@@ -80,13 +80,13 @@ def test_modgroup_compares_the_place_in_the_group(again):
 
 
 @pytest.mark.slow
-def test_a_change_that_was_undone_is_not_reported_as_kept(made, again):
+def test_a_change_that_was_undone_is_not_reported_as_kept(cluster, again):
     assert again("property set batch-limit=3 --confirmed=5m") == (0, True)
     assert again("config keep") == (0, True)
     assert again("config keep") == again("config keep last") == (0, False)
     assert again("property set batch-limit=4 --confirmed=2s") == (0, True)
-    made.run(5000)
-    name = made.machines[1].node.member.ledger.history.find("last").turns[1]
+    cluster.run(5000)
+    name = cluster.machines[1].node.member.ledger.history.find("last").turns[1]
     assert again("config keep") == again(f"config keep {name}") == (1, None)
     assert again("config keep 999") == (1, None)
 
@@ -102,17 +102,17 @@ def test_a_change_that_was_undone_is_not_reported_as_kept(made, again):
         "lock release backup",
     ],
 )
-def test_removing_what_is_gone_succeeds(line, again, made, typed):
+def test_removing_what_is_gone_succeeds(line, again, cluster, typed):
     assert again(line) == (0, False)
-    assert typed(made, 1, line).status == 1
+    assert typed(cluster, 1, line).status == 1
 
 
 def test_a_remote_node_is_not_a_guest_to_remove(typed):
-    made = RemoteCluster(1, 1, profile="fast", properties=UNFENCED)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    name = made.add_remote().name
-    ran = typed(made, 1, f"--json --idempotent cluster node delete-guest {name}")
+    cluster = RemoteCluster(1, 1, profile="fast", properties=UNFENCED)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    name = cluster.add_remote().name
+    ran = typed(cluster, 1, f"--json --idempotent cluster node delete-guest {name}")
     assert (ran.status, ran.json.get("changed")) == (0, False)
 
 
@@ -120,17 +120,17 @@ def test_a_remote_node_is_not_a_guest_to_remove(typed):
     ("count", "killed"), [(1, (1,)), pytest.param(3, (1, 2, 3), marks=pytest.mark.slow), (3, (2,))]
 )
 def test_a_wait_after_a_restart_ends_with_a_leader(count, killed, typed):
-    made = started(count)
+    cluster = started(count)
     for id in killed:
-        made.kill(id)
+        cluster.kill(id)
     for id in reversed(killed):
-        made.run(300)
-        made.boot(id)
+        cluster.run(300)
+        cluster.boot(id)
     at = killed[-1]
-    made.until(lambda: made.machines[at].node and made.machines[at].node.member, 10_000, 5)
-    assert typed(made, at, "status wait 60").status == 0
-    status = made.ask(at, GetStatus())
-    made.until(lambda: status.done, 1000, 1)
+    cluster.until(lambda: cluster.machines[at].node and cluster.machines[at].node.member, 10_000, 5)
+    assert typed(cluster, at, "status wait 60").status == 0
+    status = cluster.ask(at, GetStatus())
+    cluster.until(lambda: status.done, 1000, 1)
     assert status.ok["cluster"]["quorate"] and status.ok["cluster"]["leader"]
     assert status.ok["nodes"][at - 1]["online"]
 
@@ -145,7 +145,7 @@ def test_a_wait_after_a_restart_ends_with_a_leader(count, killed, typed):
     ],
 )
 def test_a_commit_after_the_last_read_is_in_the_plan(
-    rival, answers, word, made, typed, monkeypatch, capsys
+    rival, answers, word, cluster, typed, monkeypatch, capsys
 ):
     commit = LiveSource.commit
     rivals = [rival]
@@ -153,8 +153,8 @@ def test_a_commit_after_the_last_read_is_in_the_plan(
 
     def overtaken(*given, **options):
         for name in rivals:
-            made.commit(2, lambda tree, name=name: set_property(tree, name, "true"))
-            made.run(500)
+            cluster.commit(2, lambda tree, name=name: set_property(tree, name, "true"))
+            cluster.run(500)
         rivals.clear()
         return commit(*given, **options)
 
@@ -169,5 +169,5 @@ def test_a_commit_after_the_last_read_is_in_the_plan(
     run = cli.run
     monkeypatch.setattr(LiveSource, "commit", overtaken)
     monkeypatch.setattr(cli, "run", session)
-    assert typed(made, 1, "").status == answers.count("n")
+    assert typed(cluster, 1, "").status == answers.count("n")
     assert word in printed[0]

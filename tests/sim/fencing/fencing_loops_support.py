@@ -13,19 +13,19 @@ WATCHED = BAD.format(
 )
 
 
-def cluster(count: int, bad: str = "", **more) -> Cluster:
-    made = Cluster(1, count, profile="fast", resources=POWER + WEB + bad, **more)
-    made.switch.report({})
-    made.boot()
-    made.until(made.at_rest, 30_000)
-    return made
+def start_cluster(count: int, bad: str = "", **more) -> Cluster:
+    cluster = Cluster(1, count, profile="fast", resources=POWER + WEB + bad, **more)
+    cluster.switch.report({})
+    cluster.boot()
+    cluster.until(cluster.at_rest, 30_000)
+    return cluster
 
 
-def fail(made: Cluster, *actions: str, on: tuple[int, ...] = ()) -> set[str]:
+def fail(cluster: Cluster, *actions: str, on: tuple[int, ...] = ()) -> set[str]:
     """Have *actions* of `bad` fail on the machines *on*, or all; return the set, to change it."""
     failing = set(actions)
-    for id in on or made.machines:
-        machine = made.machines[id]
+    for id in on or cluster.machines:
+        machine = cluster.machines[id]
 
         def run(invocation, machine=machine, obeys=machine.run_agent):
             is_bad = ("OCF_RESOURCE_INSTANCE", "bad") in invocation.env
@@ -38,16 +38,16 @@ def fail(made: Cluster, *actions: str, on: tuple[int, ...] = ()) -> set[str]:
     return failing
 
 
-def offs(made: Cluster) -> list[str]:
-    return [name for _, name, action in made.judge.fencings if action != "on"]
+def offs(cluster: Cluster) -> list[str]:
+    return [name for _, name, action in cluster.judge.fencings if action != "on"]
 
 
-def settle(made: Cluster, count: int) -> None:
+def settle(cluster: Cluster, count: int) -> None:
     """Wait until all nodes are back and nothing is fenced any more."""
     while True:
-        before = offs(made)
-        assert len(before) < 6, made.tail()
-        made.run(8000)
-        if offs(made) == before:
+        before = offs(cluster)
+        assert len(before) < 6, cluster.tail()
+        cluster.run(8000)
+        if offs(cluster) == before:
             break
-    made.until(lambda: len(made.members()) == count and made.at_rest(), 30_000)
+    cluster.until(lambda: len(cluster.members()) == count and cluster.at_rest(), 30_000)

@@ -31,27 +31,27 @@ DISABLED = (
 ALL = device("power", "n1 n2 n3")
 
 
-def answers(made: Planning) -> list[str]:
-    return [row["answer"] for row in made.reserve()["fencing"]]
+def answers(cluster: Planning) -> list[str]:
+    return [row["answer"] for row in cluster.reserve()["fencing"]]
 
 
-def fence(made: Planning, name: str) -> None:
-    call = made.ask(1, Fence(name, "reboot"))
-    made.until(lambda: call.done, 90_000)
-    made.run(5000)
+def fence(cluster: Planning, name: str) -> None:
+    call = cluster.ask(1, Fence(name, "reboot"))
+    cluster.until(lambda: call.done, 90_000)
+    cluster.run(5000)
 
 
-def restart_all(made: Planning) -> None:
-    for id in made.machines:
-        made.kill(id)
-    made.boot()
+def restart_all(cluster: Planning) -> None:
+    for id in cluster.machines:
+        cluster.kill(id)
+    cluster.boot()
 
 
-def change_device(made: Planning) -> None:
+def change_device(cluster: Planning) -> None:
     def add_parameter(tree) -> None:
         etree.SubElement(tree.find(".//*[@id='power-p']"), "nvpair", id="x", name="x", value="1")
 
-    made.commit(1, add_parameter)
+    cluster.commit(1, add_parameter)
 
 
 @pytest.mark.parametrize(
@@ -63,151 +63,155 @@ def change_device(made: Planning) -> None:
     ],
 )
 def test_level_that_no_member_can_use_fails(devices, constraints, level, why):
-    made = started(resources=WEB + ALL + devices, constraints=constraints)
-    made.reserve()
+    cluster = started(resources=WEB + ALL + devices, constraints=constraints)
+    cluster.reserve()
 
     def add_level(tree) -> None:
         topology = etree.SubElement(tree.find("configuration"), "fencing-topology")
         etree.SubElement(topology, "fencing-level", id="l", target="n3", index="1", devices=level)
 
-    made.commit(1, add_level)
-    made.run(200)
-    reserve = made.reserve()
+    cluster.commit(1, add_level)
+    cluster.run(200)
+    reserve = cluster.reserve()
     (text,) = texts(reserve)
     assert reserve["text"] == "n3 must not fail" and why in text
 
 
 def test_stonith_test_counts_at_once():
-    made = started(2, WEB + ALL)
-    assert answers(made) == ["unverified"] * 2 and made.reserve()["state"] == "whole"
-    made.switch.dead.add(1)
-    made.test_fencing()
-    assert answers(made) == ["will-fail", "checked"]
-    assert "failed when tested from n2 (power switch does not answer)" in texts(made.reserve())[0]
-    assert "switch" not in str(assess_readiness(without_details(made.facts(1), set())))
-    made.switch.dead.clear()
-    made.test_fencing()
-    assert made.reserve()["text"] == "tolerates 1 node failure (checked)"
-    change_device(made)
-    made.run(100)  # before the members have reported again
-    assert [row["answer"] for row in assess_readiness(made.facts(1))["fencing"]] == [
+    cluster = started(2, WEB + ALL)
+    assert answers(cluster) == ["unverified"] * 2 and cluster.reserve()["state"] == "whole"
+    cluster.switch.dead.add(1)
+    cluster.test_fencing()
+    assert answers(cluster) == ["will-fail", "checked"]
+    assert (
+        "failed when tested from n2 (power switch does not answer)" in texts(cluster.reserve())[0]
+    )
+    assert "switch" not in str(assess_readiness(without_details(cluster.facts(1), set())))
+    cluster.switch.dead.clear()
+    cluster.test_fencing()
+    assert cluster.reserve()["text"] == "tolerates 1 node failure (checked)"
+    change_device(cluster)
+    cluster.run(100)  # before the members have reported again
+    assert [row["answer"] for row in assess_readiness(cluster.facts(1))["fencing"]] == [
         "unverified"
     ] * 2
-    made.reserve()
-    made.switch.habits[""] = "off"
-    made.test_fencing()
-    assert answers(made) == ["will-fail"] * 2
+    cluster.reserve()
+    cluster.switch.habits[""] = "off"
+    cluster.test_fencing()
+    assert answers(cluster) == ["will-fail"] * 2
 
 
 def test_member_that_has_not_asked_hides_no_failure():
-    made = started(resources=WEB + ALL)
-    made.reserve()
-    made.switch.dead.add(3)
-    made.test_fencing(1)
-    reserve = made.reserve()
+    cluster = started(resources=WEB + ALL)
+    cluster.reserve()
+    cluster.switch.dead.add(3)
+    cluster.test_fencing(1)
+    reserve = cluster.reserve()
     assert reserve["state"] == "lost" and reserve["nodes"][2]["survives"] is None
 
 
 def test_real_fencing_counts_until_the_device_changes():
-    made = started(resources=WEB + ALL)
-    made.reserve()
-    made.test_fencing()
-    made.faults = type(made.faults)(fence_fails=1.0)
-    fence(made, "n3")
-    assert answers(made) == ["checked", "checked", "will-fail"]
-    made.test_fencing()
-    assert answers(made)[2] == "unverified"
-    made.faults = type(made.faults)()
-    fence(made, "n3")
-    assert answers(made)[2] == "tested" and made.reserve()["fencing"][2]["tested_at"]
-    change_device(made)
-    assert answers(made)[2] == "unverified"
+    cluster = started(resources=WEB + ALL)
+    cluster.reserve()
+    cluster.test_fencing()
+    cluster.faults = type(cluster.faults)(fence_fails=1.0)
+    fence(cluster, "n3")
+    assert answers(cluster) == ["checked", "checked", "will-fail"]
+    cluster.test_fencing()
+    assert answers(cluster)[2] == "unverified"
+    cluster.faults = type(cluster.faults)()
+    fence(cluster, "n3")
+    assert answers(cluster)[2] == "tested" and cluster.reserve()["fencing"][2]["tested_at"]
+    change_device(cluster)
+    assert answers(cluster)[2] == "unverified"
 
 
 def test_failed_test_outlasts_a_restart():
-    made = started(2, WEB + ALL)
-    made.reserve()
-    made.switch.dead.add(1)
-    made.test_fencing()
-    restart_all(made)
-    assert answers(made) == ["will-fail", "unverified"]
-    made.switch.dead.clear()
-    made.test_fencing()
-    restart_all(made)
-    assert answers(made) == ["unverified"] * 2
+    cluster = started(2, WEB + ALL)
+    cluster.reserve()
+    cluster.switch.dead.add(1)
+    cluster.test_fencing()
+    restart_all(cluster)
+    assert answers(cluster) == ["will-fail", "unverified"]
+    cluster.switch.dead.clear()
+    cluster.test_fencing()
+    restart_all(cluster)
+    assert answers(cluster) == ["unverified"] * 2
 
 
 def test_replayed_change_does_not_cancel_a_failed_fencing():
-    made = started(resources=WEB + ALL)
-    made.reserve()
-    change_device(made)
-    made.reserve()
-    fence(made, "n2")
-    made.faults = type(made.faults)(fence_fails=1.0)
-    fence(made, "n3")
-    made.faults = type(made.faults)()
-    for machine in made.machines.values():
+    cluster = started(resources=WEB + ALL)
+    cluster.reserve()
+    change_device(cluster)
+    cluster.reserve()
+    fence(cluster, "n2")
+    cluster.faults = type(cluster.faults)(fence_fails=1.0)
+    fence(cluster, "n3")
+    cluster.faults = type(cluster.faults)()
+    for machine in cluster.machines.values():
         machine.disk.decided = ((0, 0), (0, 0))  # the change is applied only after an election
-    restart_all(made)
-    assert answers(made)[1:] == ["tested", "will-fail"]
-    for machine in made.machines.values():
+    restart_all(cluster)
+    assert answers(cluster)[1:] == ["tested", "will-fail"]
+    for machine in cluster.machines.values():
         machine.disk.decided = ((0, 0), (0, 0))
         machine.disk.fence_evidence = "damaged"
-    restart_all(made)
-    assert answers(made)[1:] == ["unverified", "will-fail"]
+    restart_all(cluster)
+    assert answers(cluster)[1:] == ["unverified", "will-fail"]
 
 
 @pytest.mark.gate
 def test_device_is_in_doubt_after_its_node_has_moved():
-    made = started(resources=WEB + ALL)
-    made.reserve()
-    made.test_fencing()
-    fence(made, "n3")
-    made.power_off(3)
-    made.readdress(made.machines[3])
-    made.run(15_000)
-    made.until(lambda: len(made.members()) == 3 and made.at_rest(), 60_000, 500)
-    reserve = made.reserve()
+    cluster = started(resources=WEB + ALL)
+    cluster.reserve()
+    cluster.test_fencing()
+    fence(cluster, "n3")
+    cluster.power_off(3)
+    cluster.readdress(cluster.machines[3])
+    cluster.run(15_000)
+    cluster.until(lambda: len(cluster.members()) == 3 and cluster.at_rest(), 60_000, 500)
+    reserve = cluster.reserve()
     assert reserve["state"] == "lost" and "n3 has a new address" in texts(reserve)[0]
-    restart_all(made)
-    assert "n3 has a new address" in texts(made.reserve())[0]
-    made.test_fencing()
-    assert answers(made)[2] == "unverified" and not made.reserve()["problems"]
-    fence(made, "n3")
-    assert answers(made)[2] == "tested"
+    restart_all(cluster)
+    assert "n3 has a new address" in texts(cluster.reserve())[0]
+    cluster.test_fencing()
+    assert answers(cluster)[2] == "unverified" and not cluster.reserve()["problems"]
+    fence(cluster, "n3")
+    assert answers(cluster)[2] == "tested"
 
 
 @pytest.mark.slow
 def test_background_queries_count_and_a_passed_test_ends_their_fault():
-    made = started(2, WEB + ALL)
-    made.switch.habits[""] = "off"
-    made.run(60_000)
-    assert answers(made) == ["will-fail"] * 2
-    restart_all(made)
-    assert answers(made) == ["will-fail"] * 2
-    made.switch.habits.clear()
-    made.test_fencing()
-    made.run(3000)
-    assert answers(made) == ["checked"] * 2
+    cluster = started(2, WEB + ALL)
+    cluster.switch.habits[""] = "off"
+    cluster.run(60_000)
+    assert answers(cluster) == ["will-fail"] * 2
+    restart_all(cluster)
+    assert answers(cluster) == ["will-fail"] * 2
+    cluster.switch.habits.clear()
+    cluster.test_fencing()
+    cluster.run(3000)
+    assert answers(cluster) == ["checked"] * 2
 
 
 def test_cluster_check_asks_devices_that_were_checked_before(typed):
-    made = started(2, WEB + ALL)
-    made.reserve()
-    made.test_fencing()
-    assert answers(made) == ["checked"] * 2
-    made.switch.dead.add(1)
-    with typed.connected(made, 1):
+    cluster = started(2, WEB + ALL)
+    cluster.reserve()
+    cluster.test_fencing()
+    assert answers(cluster) == ["checked"] * 2
+    cluster.switch.dead.add(1)
+    with typed.connected(cluster, 1):
         (finding,) = failover_findings(Client(), ())
     assert "failed when tested from n2" in finding.text
 
 
 def test_a_test_replies_only_when_its_results_count():
-    made = started(resources=WEB + '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>')
-    made.reserve()
-    call = made.ask(2, ProbeDevices())
-    made.until(lambda: call.done, 10_000, 1)
-    rows = assess_readiness(made.facts(2))["fencing"]
+    cluster = started(
+        resources=WEB + '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
+    )
+    cluster.reserve()
+    call = cluster.ask(2, ProbeDevices())
+    cluster.until(lambda: call.done, 10_000, 1)
+    rows = assess_readiness(cluster.facts(2))["fencing"]
     assert [row["answer"] for row in rows] == ["checked", "unverified", "checked"]
 
 

@@ -7,16 +7,16 @@ from tests.sim.cluster import Cluster
 
 
 def test_a_transition_goes_on_after_its_fencing():
-    made = Cluster(1, 3, resources=RESOURCES)
-    made.judge.exclusive = set(EXCLUSIVE)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    (where,) = made.active("db")
-    began = len(made.story)
-    made.power_off(int(where[1:]))
-    made.until(lambda: made.active("db") != [], 30_000)
-    made.run(2_000)
-    story = "\n".join(made.story[began:])
+    cluster = Cluster(1, 3, resources=RESOURCES)
+    cluster.judge.exclusive = set(EXCLUSIVE)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    (where,) = cluster.active("db")
+    began = len(cluster.story)
+    cluster.power_off(int(where[1:]))
+    cluster.until(lambda: cluster.active("db") != [], 30_000)
+    cluster.run(2_000)
+    story = "\n".join(cluster.story[began:])
     assert (
         "fencing of" in story and "stopped: the cluster's node configuration changed" not in story
     ), story

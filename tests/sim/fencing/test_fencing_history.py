@@ -19,64 +19,68 @@ from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
 
 
-def targets(made: Cluster, at: int, node: str = "") -> list[str]:
+def targets(cluster: Cluster, at: int, node: str = "") -> list[str]:
     """Return the targets of the fencing on record at one node."""
-    call = made.ask(at, FenceHistory(node))
-    made.until(lambda: call.done, 5000)
+    call = cluster.ask(at, FenceHistory(node))
+    cluster.until(lambda: call.done, 5000)
     assert call.ok is not None
     return [case["target"] for case in call.ok["history"]]
 
 
 def test_what_was_fenced_is_forgotten_by_node_or_as_a_whole_on_all_nodes():
-    made = Cluster(1, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
+    cluster = Cluster(1, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
     for name in ("n2", "n3", "n2"):
-        done = made.ask(1, Fence(name))
-        made.until(lambda done=done: done.done, 30_000)
-        made.run(4000)
-        made.until(made.at_rest, 60_000)
-    assert targets(made, 3) == ["n2", "n3", "n2"]
-    gone = made.ask(3, ForgetFences("n2"))
-    made.until(lambda: gone.done, 5000)
+        done = cluster.ask(1, Fence(name))
+        cluster.until(lambda done=done: done.done, 30_000)
+        cluster.run(4000)
+        cluster.until(cluster.at_rest, 60_000)
+    assert targets(cluster, 3) == ["n2", "n3", "n2"]
+    gone = cluster.ask(3, ForgetFences("n2"))
+    cluster.until(lambda: gone.done, 5000)
     assert gone.ok == {"forgotten": 2}
-    assert [targets(made, at) for at in (1, 2, 3)] == [["n3"]] * 3
-    gone = made.ask(2, ForgetFences())
-    made.until(lambda: gone.done, 5000)
-    assert [targets(made, at) for at in (1, 2, 3)] == [[]] * 3
-    wrong = made.ask(1, ForgetFences("nobody"))
-    made.until(lambda: wrong.done, 5000)
+    assert [targets(cluster, at) for at in (1, 2, 3)] == [["n3"]] * 3
+    gone = cluster.ask(2, ForgetFences())
+    cluster.until(lambda: gone.done, 5000)
+    assert [targets(cluster, at) for at in (1, 2, 3)] == [[]] * 3
+    wrong = cluster.ask(1, ForgetFences("nobody"))
+    cluster.until(lambda: wrong.done, 5000)
     assert wrong.ok is None
 
 
 def test_a_removed_node_keeps_its_name_in_the_history(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("pcsx.ring.log.applying.SNAPSHOT_ENTRIES", 1)
-    made = Cluster(1, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
+    cluster = Cluster(1, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
     for request in (Fence("n3", "off"), NodeRemove("n3", force=True)):
-        done = made.ask(1, request)
-        made.until(lambda done=done: done.done, 30_000)
+        done = cluster.ask(1, request)
+        cluster.until(lambda done=done: done.done, 30_000)
         assert done.ok is not None
-        made.until(lambda: 3 not in made.machines[1].node.member.cluster_state.members, 30_000)
-        made.run(100)
-    made.until(lambda: len(made.machines[2].node.member.cluster_state.config.nodes) == 2, 5000)
-    assert [targets(made, at) for at in (1, 2)] == [["n3"]] * 2
-    made.until(lambda: len(made.machines[1].disk.snapshot.config.nodes) == 2, 20_000)
-    made.kill(1)
-    made.boot(1)
-    made.until(made.at_rest, 60_000)
-    assert targets(made, 1) == ["n3"], "also after a restart"
+        cluster.until(
+            lambda: 3 not in cluster.machines[1].node.member.cluster_state.members, 30_000
+        )
+        cluster.run(100)
+    cluster.until(
+        lambda: len(cluster.machines[2].node.member.cluster_state.config.nodes) == 2, 5000
+    )
+    assert [targets(cluster, at) for at in (1, 2)] == [["n3"]] * 2
+    cluster.until(lambda: len(cluster.machines[1].disk.snapshot.config.nodes) == 2, 20_000)
+    cluster.kill(1)
+    cluster.boot(1)
+    cluster.until(cluster.at_rest, 60_000)
+    assert targets(cluster, 1) == ["n3"], "also after a restart"
 
 
 def test_who_was_told_to_fence_in_this_view_does_so_though_its_status_is_older():
-    made = Cluster(1, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    nodes = {id: made.machines[id].node for id in (1, 2)}
+    cluster = Cluster(1, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    nodes = {id: cluster.machines[id].node for id in (1, 2)}
     dc, executor = (node.member for node in nodes.values() if node is not None)
     assert dc is not None and executor is not None
-    now = made.machines[1].clock.now(made.now_ms)
+    now = cluster.machines[1].clock.now(cluster.now_ms)
     older = executor._my_status(now, is_full=True)
     order = messages.FenceOrder(dc.cluster_state.term, 999, 2, "n3", "reboot", 60_000)
     MessageDispatch.deliver(dc.message_dispatch, 1, messages.encode(order), 0, now)
@@ -91,13 +95,13 @@ def test_who_was_told_to_fence_in_this_view_does_so_though_its_status_is_older()
 def test_a_success_whose_word_was_lost_is_told_again_to_who_orders_the_case_again(
     monkeypatch: pytest.MonkeyPatch,
 ):
-    made = Cluster(1, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    node = made.machines[2].node
+    cluster = Cluster(1, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    node = cluster.machines[2].node
     assert node is not None and node.member is not None
     executor = node.member
-    now = made.machines[2].clock.now(made.now_ms)
+    now = cluster.machines[2].clock.now(cluster.now_ms)
     done = messages.FenceResult(999, True, "", "fence", 3)
     executor.fences._results[999] = done  # told before the other was in charge
     order = messages.FenceOrder(executor.cluster_state.term, 999, 2, "n3", "reboot", 60_000)
@@ -111,14 +115,14 @@ def test_a_success_whose_word_was_lost_is_told_again_to_who_orders_the_case_agai
 
 
 def test_a_case_that_is_closed_twice_ends_once():
-    made = Cluster(1, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    done = made.ask(1, Fence("n3"))
-    made.until(lambda: done.done, 30_000)
-    made.run(1000)  # so that who does not lead has heard of it
-    members = [made.machines[id].node for id in (1, 2)]
-    now = made.machines[1].clock.now(made.now_ms)
+    cluster = Cluster(1, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    done = cluster.ask(1, Fence("n3"))
+    cluster.until(lambda: done.done, 30_000)
+    cluster.run(1000)  # so that who does not lead has heard of it
+    members = [cluster.machines[id].node for id in (1, 2)]
+    now = cluster.machines[1].clock.now(cluster.now_ms)
     for node in members:
         assert node is not None and node.member is not None
         (case,) = node.member.ledger.fencings.values()
@@ -137,15 +141,15 @@ def test_what_a_tool_does_needs_the_right_to_do_it():
         reader = etree.SubElement(acls, "acl_target", id="reader")
         etree.SubElement(reader, "role", id="see")
 
-    made = Cluster(1, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    done = made.commit(1, limit)
-    made.until(lambda: done.done, 10_000)
+    cluster = Cluster(1, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    done = cluster.commit(1, limit)
+    cluster.until(lambda: done.done, 10_000)
     assert done.ok is not None
-    node = made.machines[1].node
+    node = cluster.machines[1].node
     assert node is not None and node.member is not None
-    now = made.machines[1].clock.now(made.now_ms)
+    now = cluster.machines[1].clock.now(cluster.now_ms)
     replies: list[Any] = []
 
     def answer(reply: Any, last: bool) -> list[Any]:

@@ -20,39 +20,39 @@ pytestmark = pytest.mark.gate
 def trouble(seed: int) -> Cluster:
     """Return a cluster after one to three losses within some seconds of each other."""
     chance = Random(f"power and loss {seed}")
-    made = Cluster(
+    cluster = Cluster(
         seed,
         chance.choice((2, 3, 3, 4, 5)),
         profile=chance.choice(("standard", "standard", "fast")),
         faults=Faults(fence_ms=chance.choice(((20, 200), (300, 400), (1000, 2500)))),
         resources=RESOURCES + (SECOND if chance.random() < 0.5 else ""),
     )
-    made.judge.exclusive = set(EXCLUSIVE)
-    made.faults.fence_lingers_ms = Random(f"lingering {seed}").choice((0, 2000, 6000, 20_000))
-    made.looks_ms = 500
-    made.switch.report({side: chance.choice(HABITS) for side in ("", "2")})
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    made.run(chance.choice((5_000, 30_000)))
+    cluster.judge.exclusive = set(EXCLUSIVE)
+    cluster.faults.fence_lingers_ms = Random(f"lingering {seed}").choice((0, 2000, 6000, 20_000))
+    cluster.looks_ms = 500
+    cluster.switch.report({side: chance.choice(HABITS) for side in ("", "2")})
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    cluster.run(chance.choice((5_000, 30_000)))
     for _ in range(chance.randint(1, 3)):
-        victim = chance.choice([machine.id for machine in made.machines.values()])
-        others = tuple(id for id in made.machines if id != victim)
+        victim = chance.choice([machine.id for machine in cluster.machines.values()])
+        others = tuple(id for id in cluster.machines if id != victim)
         match chance.choice(("power", "power", "cut", "pause", "link")):
-            case "power" if made.machines[victim].powered:
-                made.power_off(victim)
+            case "power" if cluster.machines[victim].powered:
+                cluster.power_off(victim)
             case "cut":
-                made.partition((victim,), others)
-                made.at(chance.choice((900, 1300, 1700, 3500, 9000)), made.partition)
+                cluster.partition((victim,), others)
+                cluster.at(chance.choice((900, 1300, 1700, 3500, 9000)), cluster.partition)
             case "pause":
-                made.pause(victim, chance.choice((900, 1300, 1700, 3500, 9000)))
+                cluster.pause(victim, chance.choice((900, 1300, 1700, 3500, 9000)))
             case "link":
                 other = chance.choice(others)
-                made.network.deaf = {(victim, other), (other, victim)}
-        made.run(chance.choice((50, 300, 1000, 1500, 4000, 12_000)))
-    made.network.deaf = set()
-    made.partition()
-    made.run(15_000)
-    return made
+                cluster.network.deaf = {(victim, other), (other, victim)}
+        cluster.run(chance.choice((50, 300, 1000, 1500, 4000, 12_000)))
+    cluster.network.deaf = set()
+    cluster.partition()
+    cluster.run(15_000)
+    return cluster
 
 
 @pytest.mark.parametrize("seed", range(20))

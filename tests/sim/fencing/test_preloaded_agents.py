@@ -8,11 +8,11 @@ from tests.sim.cluster import Cluster
 
 def test_lost_node_is_fenced_by_an_agent_that_was_loaded():
     for count in (2, 3):
-        made = Cluster(5, count, resources=RESOURCES)
-        made.boot()
-        made.until(made.at_rest, 10_000)
-        lost = next(m for m in made.members() if not m.node.member.cluster_state.leading)
-        made.partition((lost.id,), tuple(m.id for m in made.members() if m is not lost))
-        made.until(lambda made=made: made.judge.fencings, 10_000)
-        made.run(1000)
-        assert made.switch.loaded >= 1
+        cluster = Cluster(5, count, resources=RESOURCES)
+        cluster.boot()
+        cluster.until(cluster.at_rest, 10_000)
+        lost = next(m for m in cluster.members() if not m.node.member.cluster_state.leading)
+        cluster.partition((lost.id,), tuple(m.id for m in cluster.members() if m is not lost))
+        cluster.until(lambda cluster=cluster: cluster.judge.fencings, 10_000)
+        cluster.run(1000)
+        assert cluster.switch.loaded >= 1

@@ -10,8 +10,8 @@ from tests.sim.cluster import Cluster
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
 
 
-def member_of(made: Cluster, id: int) -> Member:
-    node = made.machines[id].node
+def member_of(cluster: Cluster, id: int) -> Member:
+    node = cluster.machines[id].node
     assert node is not None and node.member is not None
     return node.member
 

@@ -12,27 +12,29 @@ from tests.sim.cluster import Cluster
 def without_leader(for_ms: int, **properties: str) -> tuple[Cluster, str]:
     """Return a cluster whose leader hangs while the disks of the others are too slow to elect."""
     pairs = tuple((name.replace("_", "-"), value) for name, value in properties.items())
-    made = Cluster(5, 3, resources=RESOURCES, properties=pairs)
-    made.judge.exclusive = set(EXCLUSIVE)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    lead = made.machines[1].node.member.cluster_state.leader
-    for machine in made.machines.values():
+    cluster = Cluster(5, 3, resources=RESOURCES, properties=pairs)
+    cluster.judge.exclusive = set(EXCLUSIVE)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    lead = cluster.machines[1].node.member.cluster_state.leader
+    for machine in cluster.machines.values():
         machine.disk.slow_ms = for_ms
-    made.machines[lead].hung_ms["node"] = made.now_ms + 9_000
-    began = len(made.story)
-    made.until(lambda: any("no leader has been confirmed" in x for x in made.story[began:]), 12_000)
-    made.run(for_ms)
-    return made, "\n".join(made.story[began:])
+    cluster.machines[lead].hung_ms["node"] = cluster.now_ms + 9_000
+    began = len(cluster.story)
+    cluster.until(
+        lambda: any("no leader has been confirmed" in x for x in cluster.story[began:]), 12_000
+    )
+    cluster.run(for_ms)
+    return cluster, "\n".join(cluster.story[began:])
 
 
 @pytest.mark.parametrize("policy", ["stop", "demote"])
 def test_services_go_on_while_the_view_has_the_votes(policy: str):
-    made, story = without_leader(12_000, no_quorum_policy=policy)
+    cluster, story = without_leader(12_000, no_quorum_policy=policy)
     assert " stop ok" not in story and " demote ok" not in story, story
-    for machine in made.machines.values():
+    for machine in cluster.machines.values():
         machine.disk.slow_ms = 0
-    made.until(made.at_rest, 60_000)
+    cluster.until(cluster.at_rest, 60_000)
 
 
 def test_the_policy_takes_effect_when_no_leader_comes_in_time():
@@ -42,43 +44,43 @@ def test_the_policy_takes_effect_when_no_leader_comes_in_time():
 
 @pytest.mark.parametrize(("alone_ms", "stops"), [(1000, False), (6000, True)])
 def test_a_restarted_daemon_stops_its_services_only_if_it_stays_alone(alone_ms: int, stops: bool):
-    made = Cluster(5, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    made.switch.dead.add(3)
-    made.kill(3)
-    made.partition((1, 2), (3,))
-    made.boot(3)
-    made.run(alone_ms)
-    assert made.machines[3].node.member.cluster_state.members == (3,)
-    assert ("sentry" not in made.machines[3].services) is stops
+    cluster = Cluster(5, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    cluster.switch.dead.add(3)
+    cluster.kill(3)
+    cluster.partition((1, 2), (3,))
+    cluster.boot(3)
+    cluster.run(alone_ms)
+    assert cluster.machines[3].node.member.cluster_state.members == (3,)
+    assert ("sentry" not in cluster.machines[3].services) is stops
 
 
 def unfenced(profile: str) -> Cluster:
     properties = (("stonith-enabled", "false"),)
-    made = Cluster(5, 3, profile=profile, resources=RESOURCES, properties=properties)
-    made.judge.exclusive = set(EXCLUSIVE)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    made.story.clear()
-    return made
+    cluster = Cluster(5, 3, profile=profile, resources=RESOURCES, properties=properties)
+    cluster.judge.exclusive = set(EXCLUSIVE)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    cluster.story.clear()
+    return cluster
 
 
 @pytest.mark.parametrize("profile", ["fast", "standard", "vm", "wan"])
 def test_without_fencing_a_restart_without_a_death_notice_stops_nothing(profile: str):
-    made = unfenced(profile)
-    made.kill(3)
-    made.boot(3)
-    made.run(100)
-    made.until(made.at_rest, 20_000)
-    assert not any(" stop ok" in line for line in made.story), made.tail()
+    cluster = unfenced(profile)
+    cluster.kill(3)
+    cluster.boot(3)
+    cluster.run(100)
+    cluster.until(cluster.at_rest, 20_000)
+    assert not any(" stop ok" in line for line in cluster.story), cluster.tail()
 
 
 @pytest.mark.parametrize("sync_ms", [0, 4300])
 def test_without_fencing_a_restarted_daemon_that_stays_alone_stops_in_time(sync_ms: int):
-    made = unfenced("standard")
-    made.kill(3)
-    made.partition((1, 2), (3,))
-    made.machines[3].disk.slow_ms = sync_ms
-    made.boot(3)
-    made.until(lambda: not made.machines[3].services, 5400)
+    cluster = unfenced("standard")
+    cluster.kill(3)
+    cluster.partition((1, 2), (3,))
+    cluster.machines[3].disk.slow_ms = sync_ms
+    cluster.boot(3)
+    cluster.until(lambda: not cluster.machines[3].services, 5400)

@@ -8,7 +8,7 @@ from pcsx.daemon.effects import ExitDaemon
 from pcsx.daemon.events import Stored, Terminate
 from pcsx.daemon.phases import IN_RING, TRANSITIONS, NodePhase, NodeTrigger
 from pcsx.protocol import Destroy, NodeRemove, NodeStop
-from tests.sim.resources.left_running_support import made_of
+from tests.sim.resources.left_running_support import start_cluster
 
 
 def reachable(start: NodePhase) -> set[NodePhase]:
@@ -40,20 +40,20 @@ def test_a_member_can_be_ended_in_each_way_in_each_phase():
 
 @pytest.mark.parametrize("order", ["stop destroy destroy", "destroy stop"])
 def test_requests_to_leave_are_all_answered(order):
-    made = made_of()
-    made.faults.agent_ms = (1000, 1000)
+    cluster = start_cluster()
+    cluster.faults.agent_ms = (1000, 1000)
     requests = {"stop": NodeStop(), "destroy": Destroy("sim")}
-    calls = [made.ask(2, requests[word]) for word in order.split()]
-    made.until(lambda: all(call.replies for call in calls), 30_000)
+    calls = [cluster.ask(2, requests[word]) for word in order.split()]
+    cluster.until(lambda: all(call.replies for call in calls), 30_000)
     assert all(call.ok for call in calls)
-    assert made.machines[2].node.life_cycle.life.phase is NodePhase.WAITING_TO_JOIN
+    assert cluster.machines[2].node.life_cycle.life.phase is NodePhase.WAITING_TO_JOIN
 
 
 def test_a_node_that_is_starting_is_not_destroyed():
-    made = made_of()
-    stop = made.ask(2, NodeStop())
-    made.until(lambda: stop.ok, 30_000)
-    life_cycle = made.machines[2].node.life_cycle
+    cluster = start_cluster()
+    stop = cluster.ask(2, NodeStop())
+    cluster.until(lambda: stop.ok, 30_000)
+    life_cycle = cluster.machines[2].node.life_cycle
     answers = []
     life_cycle.reopen(life_cycle.cluster)
     life_cycle.destroy(lambda reply, _last: answers.append(reply) or [], life_cycle.now)
@@ -61,10 +61,10 @@ def test_a_node_that_is_starting_is_not_destroyed():
 
 
 def test_a_setup_that_is_undone_while_its_first_boot_is_read_makes_no_member():
-    made = made_of()
-    destroy = made.ask(2, Destroy("sim"))
-    made.until(lambda: destroy.ok, 30_000)
-    node = made.machines[2].node
+    cluster = start_cluster()
+    destroy = cluster.ask(2, Destroy("sim"))
+    cluster.until(lambda: destroy.ok, 30_000)
+    node = cluster.machines[2].node
     (reopen,) = node.life_cycle.reopen("00" * 16)
     node.life_cycle.drop()
     node.step(Stored(reopen.ticket, boot_record=object()), node.life_cycle.now)
@@ -72,10 +72,10 @@ def test_a_setup_that_is_undone_while_its_first_boot_is_read_makes_no_member():
 
 
 def test_sigterm_waits_until_the_state_is_archived():
-    made = made_of()
-    stop = made.ask(2, NodeStop())
-    made.until(lambda: stop.ok, 30_000)
-    node = made.machines[2].node
+    cluster = start_cluster()
+    stop = cluster.ask(2, NodeStop())
+    cluster.until(lambda: stop.ok, 30_000)
+    node = cluster.machines[2].node
     now = node.life_cycle.now
     (discard,) = node.life_cycle.destroy(lambda _reply, _last: [], now)
     assert ExitDaemon(0) not in node.step(Terminate(), now)
@@ -84,14 +84,14 @@ def test_sigterm_waits_until_the_state_is_archived():
 
 @pytest.mark.slow
 def test_node_removed_while_it_exits_archives_its_state_at_the_next_start(monkeypatch):
-    made = made_of(stonith_enabled="false")
-    machine = made.machines[2]
-    made.power_off(2)
-    made.run(10_000)
-    remove = made.ask(1, NodeRemove(machine.name, force=True))
-    made.until(lambda: remove.ok, 30_000)
-    made.boot(2)
-    made.until(lambda: machine.is_up, 10_000, step_ms=1)
+    cluster = start_cluster(stonith_enabled="false")
+    machine = cluster.machines[2]
+    cluster.power_off(2)
+    cluster.run(10_000)
+    remove = cluster.ask(1, NodeRemove(machine.name, force=True))
+    cluster.until(lambda: remove.ok, 30_000)
+    cluster.boot(2)
+    cluster.until(lambda: machine.is_up, 10_000, step_ms=1)
     life_cycle = machine.node.life_cycle
     member = machine.node.member
     on_rejected = member.shutdown.on_rejected
@@ -101,7 +101,7 @@ def test_node_removed_while_it_exits_archives_its_state_at_the_next_start(monkey
         return on_rejected(*arguments)
 
     monkeypatch.setattr(member.shutdown, "on_rejected", reject_after_sigterm)
-    made.until(lambda: not machine.is_up, 60_000)
+    cluster.until(lambda: not machine.is_up, 60_000)
     assert member.shutdown.verdict == "REMOVED" and not machine.disk.blank
-    made.boot(machine.id)
-    made.until(lambda: machine.disk.blank, 60_000)
+    cluster.boot(machine.id)
+    cluster.until(lambda: machine.disk.blank, 60_000)

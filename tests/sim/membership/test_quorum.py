@@ -5,20 +5,20 @@ from __future__ import annotations
 import pytest
 
 from pcsx.protocol import QuorumExpect, QuorumInfo, QuorumUnblock, QuorumUpdate
-from tests.sim.membership.quorum_support import asked, cluster
+from tests.sim.membership.quorum_support import asked, start_cluster
 
 
 def test_options_and_votes_change_while_the_cluster_runs():
-    made = cluster(5)
+    cluster = start_cluster(5)
     pairs = (("auto_tie_breaker", "1"), ("votes.n5", "0"))
-    assert asked(made, 2, QuorumUpdate(pairs))["ok"]["changed"]
-    shown = asked(made, 1, QuorumInfo())["ok"]
+    assert asked(cluster, 2, QuorumUpdate(pairs))["ok"]["changed"]
+    shown = asked(cluster, 1, QuorumInfo())["ok"]
     assert shown["options"] == {"auto_tie_breaker": "1"}
     assert shown["expected_votes"] == 4
-    made.partition((1, 2), (3, 4, 5))
-    made.run(8000)
-    assert asked(made, 1, QuorumInfo())["ok"]["quorate"], "the half with the tie-breaker"
-    assert not asked(made, 3, QuorumInfo())["ok"]["quorate"] or not made.machines[3].is_up
+    cluster.partition((1, 2), (3, 4, 5))
+    cluster.run(8000)
+    assert asked(cluster, 1, QuorumInfo())["ok"]["quorate"], "the half with the tie-breaker"
+    assert not asked(cluster, 3, QuorumInfo())["ok"]["quorate"] or not cluster.machines[3].is_up
 
 
 @pytest.mark.parametrize(
@@ -33,73 +33,73 @@ def test_options_and_votes_change_while_the_cluster_runs():
     ],
 )
 def test_what_makes_no_sense_is_refused_in_words(pairs: tuple[tuple[str, str], ...]):
-    made = cluster()
-    assert asked(made, 2, QuorumUpdate(pairs))["error"]["code"] == "refused"
+    cluster = start_cluster()
+    assert asked(cluster, 2, QuorumUpdate(pairs))["error"]["code"] == "refused"
 
 
 def test_expected_votes_counts_out_who_is_away_and_they_vote_again_when_back():
-    made = cluster(5, options=())
-    made.faults.fence_fails = 1.0
-    made.power_off(4)
-    made.power_off(5)
-    made.run(8000)
-    assert asked(made, 1, QuorumExpect(2))["error"]["code"] == "refused"
-    assert asked(made, 1, QuorumExpect(3))["ok"]["changed"]
-    assert asked(made, 1, QuorumInfo())["ok"]["needed_votes"] == 2
-    made.boot(4, 5)
-    made.until(made.at_rest, 60_000)
-    assert asked(made, 1, QuorumInfo())["ok"]["expected_votes"] == 5
+    cluster = start_cluster(5, options=())
+    cluster.faults.fence_fails = 1.0
+    cluster.power_off(4)
+    cluster.power_off(5)
+    cluster.run(8000)
+    assert asked(cluster, 1, QuorumExpect(2))["error"]["code"] == "refused"
+    assert asked(cluster, 1, QuorumExpect(3))["ok"]["changed"]
+    assert asked(cluster, 1, QuorumInfo())["ok"]["needed_votes"] == 2
+    cluster.boot(4, 5)
+    cluster.until(cluster.at_rest, 60_000)
+    assert asked(cluster, 1, QuorumInfo())["ok"]["expected_votes"] == 5
 
 
 @pytest.mark.slow
 def test_expected_votes_chooses_the_absent_nodes_whose_votes_add_up():
-    made = cluster(5, options=())
-    assert asked(made, 1, QuorumUpdate((("votes.n1", "3"), ("votes.n4", "2"))))["ok"]["changed"]
-    made.faults.fence_fails = 1.0
-    made.power_off(4)
-    made.power_off(5)
-    made.run(8000)
-    assert asked(made, 1, QuorumExpect(7))["ok"]["changed"]
-    assert asked(made, 1, QuorumInfo())["ok"]["expected_votes"] == 7
+    cluster = start_cluster(5, options=())
+    assert asked(cluster, 1, QuorumUpdate((("votes.n1", "3"), ("votes.n4", "2"))))["ok"]["changed"]
+    cluster.faults.fence_fails = 1.0
+    cluster.power_off(4)
+    cluster.power_off(5)
+    cluster.run(8000)
+    assert asked(cluster, 1, QuorumExpect(7))["ok"]["changed"]
+    assert asked(cluster, 1, QuorumInfo())["ok"]["expected_votes"] == 7
 
 
 def test_a_node_that_waits_for_all_goes_on_by_a_persons_word():
-    made = cluster(options=(("wait_for_all", "1"),))
-    for id in made.machines:
-        made.power_off(id)
-    made.boot(1, 2)
-    made.run(15_000)
-    shown = asked(made, 1, QuorumInfo())["ok"]
+    cluster = start_cluster(options=(("wait_for_all", "1"),))
+    for id in cluster.machines:
+        cluster.power_off(id)
+    cluster.boot(1, 2)
+    cluster.run(15_000)
+    shown = asked(cluster, 1, QuorumInfo())["ok"]
     assert shown["blocked"] and not shown["quorate"]
-    assert asked(made, 1, QuorumUnblock())["ok"]["unblocked"]
-    made.until(lambda: asked(made, 1, QuorumInfo())["ok"]["quorate"], 10_000)
-    assert any("root cancelled the wait for all voters" in line for line in made.story)
+    assert asked(cluster, 1, QuorumUnblock())["ok"]["unblocked"]
+    cluster.until(lambda: asked(cluster, 1, QuorumInfo())["ok"]["quorate"], 10_000)
+    assert any("root cancelled the wait for all voters" in line for line in cluster.story)
 
 
 @pytest.mark.slow
 def test_later_leader_does_not_record_an_unblock_again():
-    made = cluster(options=(("wait_for_all", "1"),))
-    for id in made.machines:
-        made.power_off(id)
-    made.boot(1, 2)
-    made.run(15_000)
-    assert asked(made, 1, QuorumUnblock())["ok"]["unblocked"]
-    made.until(lambda: any("root cancelled the wait" in line for line in made.story), 10_000)
-    made.boot(3)
-    made.until(made.at_rest, 40_000)
-    since = len(made.story)
-    leader = made.machines[1].node.member.cluster_state.leader
-    made.machines[3].disk.slow_ms = 2000  # the other node that saw the order must be elected
-    made.power_off(leader)
-    made.until(lambda: made.machines[3 - leader].node.member.cluster_state.leading, 30_000)
-    made.run(6000)
-    assert not any("root cancelled the wait" in line for line in made.story[since:])
+    cluster = start_cluster(options=(("wait_for_all", "1"),))
+    for id in cluster.machines:
+        cluster.power_off(id)
+    cluster.boot(1, 2)
+    cluster.run(15_000)
+    assert asked(cluster, 1, QuorumUnblock())["ok"]["unblocked"]
+    cluster.until(lambda: any("root cancelled the wait" in line for line in cluster.story), 10_000)
+    cluster.boot(3)
+    cluster.until(cluster.at_rest, 40_000)
+    since = len(cluster.story)
+    leader = cluster.machines[1].node.member.cluster_state.leader
+    cluster.machines[3].disk.slow_ms = 2000  # the other node that saw the order must be elected
+    cluster.power_off(leader)
+    cluster.until(lambda: cluster.machines[3 - leader].node.member.cluster_state.leading, 30_000)
+    cluster.run(6000)
+    assert not any("root cancelled the wait" in line for line in cluster.story[since:])
 
 
 def test_what_a_loss_would_mean_is_told_by_the_same_arithmetic():
-    made = cluster()
-    one = asked(made, 1, QuorumInfo(("n2",)))["ok"]["foreseen"]
-    two = asked(made, 1, QuorumInfo(("n2", "n3")))["ok"]["foreseen"]
+    cluster = start_cluster()
+    one = asked(cluster, 1, QuorumInfo(("n2",)))["ok"]["foreseen"]
+    two = asked(cluster, 1, QuorumInfo(("n2", "n3")))["ok"]["foreseen"]
     assert one["quorate"] and not two["quorate"]
     assert (
         two["sentence"]
@@ -108,31 +108,33 @@ def test_what_a_loss_would_mean_is_told_by_the_same_arithmetic():
 
 
 def test_the_wait_without_fencing_is_told_with_its_end_and_its_reason():
-    made = cluster(properties=(("stonith-enabled", "false"),))
-    made.partition((3,), (1, 2))
-    made.run(4500)
-    (dc,) = {m.node.member.cluster_state.leader for m in made.members() if m.id != 3}
-    (wait,) = asked(made, dc, QuorumInfo())["ok"]["waits"]
+    cluster = start_cluster(properties=(("stonith-enabled", "false"),))
+    cluster.partition((3,), (1, 2))
+    cluster.run(4500)
+    (dc,) = {m.node.member.cluster_state.leader for m in cluster.members() if m.id != 3}
+    (wait,) = asked(cluster, dc, QuorumInfo())["ok"]["waits"]
     assert wait["node"] == "n3" and wait["kind"] == "likely"
     assert 0 < wait["left_ms"] < wait["wait_ms"]
 
 
 def test_last_man_standing_goes_down_step_by_step():
-    made = cluster(4, options=(("last_man_standing", "1"), ("last_man_standing_window", "1000")))
+    cluster = start_cluster(
+        4, options=(("last_man_standing", "1"), ("last_man_standing_window", "1000"))
+    )
     for lost in (4, 3):
-        made.power_off(lost)
-        made.machines[lost].boots += 1
-        made.faults.fence_fails = 1.0
-        made.run(8000)
-    assert asked(made, 1, QuorumInfo())["ok"]["quorate"]
-    assert asked(made, 1, QuorumInfo())["ok"]["expected_votes"] == 2
+        cluster.power_off(lost)
+        cluster.machines[lost].boots += 1
+        cluster.faults.fence_fails = 1.0
+        cluster.run(8000)
+    assert asked(cluster, 1, QuorumInfo())["ok"]["quorate"]
+    assert asked(cluster, 1, QuorumInfo())["ok"]["expected_votes"] == 2
 
 
 @pytest.mark.parametrize("policy", ["fence", "suicide"])
 def test_by_the_policy_fence_a_node_without_quorum_ends_its_own_life(policy: str):
-    made = cluster(properties=(("no-quorum-policy", policy),))
-    made.faults.fence_fails = 1.0
-    made.partition((3,), (1, 2))
-    made.run(9000)
-    assert not made.machines[3].services
-    assert made.machines[3].disk.hard.boot_counter > 1
+    cluster = start_cluster(properties=(("no-quorum-policy", policy),))
+    cluster.faults.fence_fails = 1.0
+    cluster.partition((3,), (1, 2))
+    cluster.run(9000)
+    assert not cluster.machines[3].services
+    assert cluster.machines[3].disk.hard.boot_counter > 1

@@ -11,25 +11,25 @@ from tests.sim.cluster import Call, Cluster, set_property
 
 
 def cluster_of(count: int, **more: Any) -> Cluster:
-    made = Cluster(1, count, properties=(("stonith-enabled", "false"),), **more)
-    made.boot()
-    made.until(made.at_rest, 60_000)
-    return made
+    cluster = Cluster(1, count, properties=(("stonith-enabled", "false"),), **more)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 60_000)
+    return cluster
 
 
-def answer(made: Cluster, call: Call) -> None:
-    made.until(lambda: call.done, 40_000)
+def answer(cluster: Cluster, call: Call) -> None:
+    cluster.until(lambda: call.done, 40_000)
     assert call.ok is not None, call.replies
 
 
-def join(made: Cluster, by: int = 2) -> None:
+def join(cluster: Cluster, by: int = 2) -> None:
     """Have a new machine join by a token of machine *by*."""
-    machine = made.add()
-    made.boot(machine.id)
-    token = made.ask(by, ClusterToken())
-    answer(made, token)
+    machine = cluster.add()
+    cluster.boot(machine.id)
+    token = cluster.ask(by, ClusterToken())
+    answer(cluster, token)
     entry = ClusterJoin(token.ok["token"], (f"10.0.0.{machine.id}",), 30_000)
-    answer(made, made.ask(machine.id, entry))
+    answer(cluster, cluster.ask(machine.id, entry))
 
 
 @pytest.mark.parametrize(
@@ -38,38 +38,38 @@ def join(made: Cluster, by: int = 2) -> None:
 )
 @pytest.mark.sample(3)
 def test_a_node_that_was_away_while_others_joined_returns(joins: int, options: Any):
-    made = cluster_of(3, options=options)
-    made.power_off(1)
-    made.run(30_000)
+    cluster = cluster_of(3, options=options)
+    cluster.power_off(1)
+    cluster.run(30_000)
     for number in range(joins):
-        join(made)
+        join(cluster)
         for value in range(40):  # more than one message of the log
-            made.commit(2, lambda tree, v=f"{number}-{value}": set_property(tree, "x", v))
-            made.run(20)
-    made.boot(1)
-    made.until(lambda: len(made.members()) == 3 + joins and made.at_rest(), 60_000)
+            cluster.commit(2, lambda tree, v=f"{number}-{value}": set_property(tree, "x", v))
+            cluster.run(20)
+    cluster.boot(1)
+    cluster.until(lambda: len(cluster.members()) == 3 + joins and cluster.at_rest(), 60_000)
 
 
 def test_the_stopped_node_of_a_pair_returns_after_a_third_joined():
-    made = cluster_of(2)
-    answer(made, made.ask(1, NodeStop()))
-    made.run(3000)
-    join(made)
-    made.kill(1)
-    made.machines[1].out = ""
-    made.boot(1)
-    made.until(lambda: len(made.members()) == 3 and made.at_rest(), 60_000)
+    cluster = cluster_of(2)
+    answer(cluster, cluster.ask(1, NodeStop()))
+    cluster.run(3000)
+    join(cluster)
+    cluster.kill(1)
+    cluster.machines[1].out = ""
+    cluster.boot(1)
+    cluster.until(lambda: len(cluster.members()) == 3 and cluster.at_rest(), 60_000)
 
 
 def test_a_node_returns_after_another_was_replaced():
-    made = cluster_of(5)
-    made.power_off(1)
-    made.run(20_000)
-    made.power_off(5)
-    made.run(20_000)
-    answer(made, made.ask(2, NodeRemove("n5", force=True)))
-    del made.machines[5]
-    join(made)
-    join(made)
-    made.boot(1)
-    made.until(lambda: len(made.members()) == 6 and made.at_rest(), 60_000)
+    cluster = cluster_of(5)
+    cluster.power_off(1)
+    cluster.run(20_000)
+    cluster.power_off(5)
+    cluster.run(20_000)
+    answer(cluster, cluster.ask(2, NodeRemove("n5", force=True)))
+    del cluster.machines[5]
+    join(cluster)
+    join(cluster)
+    cluster.boot(1)
+    cluster.until(lambda: len(cluster.members()) == 6 and cluster.at_rest(), 60_000)

@@ -9,12 +9,12 @@ import pytest
 from pcsx.agents.types import Exit
 from pcsx.daemon import events
 from pcsx.protocol import AtBoot
-from tests.sim.membership.quorum_support import cluster
+from tests.sim.membership.quorum_support import start_cluster
 
 
 @pytest.mark.parametrize(("code", "outcome"), [(0, "ok"), (1, "error")])
 def test_a_node_is_enabled_from_another_one(code: int, outcome: str):
-    made = cluster()
+    cluster = start_cluster()
     seen: list[tuple[str, Any]] = []
 
     def snare(machine: Any, invocation: Any) -> bool:
@@ -23,11 +23,11 @@ def test_a_node_is_enabled_from_another_one(code: int, outcome: str):
         seen.append((machine.name, invocation.argv[1:]))
         child = next(c for c, i in machine.children.items() if i is invocation)
         exit = Exit(code=code, stderr=b"no such unit")
-        made.at(1, lambda: made.hand(machine, events.ChildExited(child, exit)))
+        cluster.at(1, lambda: cluster.hand(machine, events.ChildExited(child, exit)))
         return True
 
-    made.snares.append(snare)
-    call = made.ask(1, AtBoot("n2", False))
-    made.until(lambda: call.done, 10_000, 10)
+    cluster.snares.append(snare)
+    call = cluster.ask(1, AtBoot("n2", False))
+    cluster.until(lambda: call.done, 10_000, 10)
     assert seen == [("n2", ("disable", "pcsx.service"))]
     assert outcome in call.replies[-1]

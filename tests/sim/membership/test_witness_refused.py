@@ -10,11 +10,11 @@ from tests.sim.cluster import Cluster
 
 
 def test_one_node_takes_no_witness_and_lives_on():
-    made = Cluster(1, 1)
-    made.boot()
-    made.until(made.at_rest, 10_000)
+    cluster = Cluster(1, 1)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 10_000)
     token = Token("0" * 32, bytes(16), os.urandom(16), ("127.0.0.9 5451",))
-    call = made.ask(1, WitnessAdd(token.to_text()))
-    made.run(1000)
+    call = cluster.ask(1, WitnessAdd(token.to_text()))
+    cluster.run(1000)
     assert "would lose quorum" in call.replies[-1]["error"]["message"]
-    assert made.at_rest()
+    assert cluster.at_rest()

@@ -10,18 +10,18 @@ from tests.sim.remotes.world import RemoteCluster
 
 def bundled(seed: int = 1, count: int = 3, replicas: int = 3, **more: Any) -> RemoteCluster:
     """Return a cluster whose replicas run, one of them promoted."""
-    made = RemoteCluster(seed, count, resources=RESOURCES, **more)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    made.add_bundle(replicas)
-    made.until(lambda: len(promoted(made)) == 1 and len(made.inside()) == replicas, 30_000)
-    made.until(made.at_rest, 20_000)
-    return made
+    cluster = RemoteCluster(seed, count, resources=RESOURCES, **more)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    cluster.add_bundle(replicas)
+    cluster.until(lambda: len(promoted(cluster)) == 1 and len(cluster.inside()) == replicas, 30_000)
+    cluster.until(cluster.at_rest, 20_000)
+    return cluster
 
 
-def promoted(made: RemoteCluster) -> list[str]:
-    return [inside for inside, state in made.inside().items() if state == "promoted"]
+def promoted(cluster: RemoteCluster) -> list[str]:
+    return [inside for inside, state in cluster.inside().items() if state == "promoted"]
 
 
-def host_of(made: RemoteCluster, inside: str) -> int:
-    return next(id for id, machine in made.machines.items() if inside in machine.services)
+def host_of(cluster: RemoteCluster, inside: str) -> int:
+    return next(id for id, machine in cluster.machines.items() if inside in machine.services)

@@ -10,7 +10,7 @@ from tests.sim.remotes.world import RemoteCluster
 from tests.sim.resources.left_running_support import set_meta
 
 
-def maintain(made: RemoteCluster, scope: str, *, on: bool) -> None:
+def maintain(cluster: RemoteCluster, scope: str, *, on: bool) -> None:
     def change(tree: etree._Element) -> None:
         if scope == "cluster":
             set_property(tree, "maintenance-mode", str(on).lower())
@@ -23,19 +23,19 @@ def maintain(made: RemoteCluster, scope: str, *, on: bool) -> None:
             id = "db" if scope == "resource" else "n4"
             set_meta(tree, "primitive", id, "is-managed", str(not on).lower())
 
-    made.edit(change)
+    cluster.edit(change)
 
 
-def terminate(made: RemoteCluster) -> None:
-    quits = len(made.machines[4].quits)
-    made.terminate(4)
-    made.until(lambda: made.machines[4].quits[quits:] == [0], 15_000)
+def terminate(cluster: RemoteCluster) -> None:
+    quits = len(cluster.machines[4].quits)
+    cluster.terminate(4)
+    cluster.until(lambda: cluster.machines[4].quits[quits:] == [0], 15_000)
 
 
 def ended(scope: str, **more) -> RemoteCluster:
-    made = served(**more)
-    maintain(made, scope, on=True)
-    terminate(made)
-    made.run(12_000)
-    assert made.active("db") == ["n4"] and not made.judge.fencings
-    return made
+    cluster = served(**more)
+    maintain(cluster, scope, on=True)
+    terminate(cluster)
+    cluster.run(12_000)
+    assert cluster.active("db") == ["n4"] and not cluster.judge.fencings
+    return cluster

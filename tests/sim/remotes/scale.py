@@ -80,35 +80,35 @@ def main(words: Sequence[str] | None = None) -> None:
     parser.add_argument("--remotes", type=int, default=500)
     parser.add_argument("--nodes", type=int, default=5)
     given = parser.parse_args(words)
-    made = Measured(1, given.nodes, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 30_000)
+    cluster = Measured(1, given.nodes, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 30_000)
     before_kb = memory_kb()
-    machines = [made._adopted() for _ in range(given.remotes)]
+    machines = [cluster._adopted() for _ in range(given.remotes)]
 
     def connect(tree: Any) -> None:
         for machine in machines:
             text = CONNECTION.format(machine.name, f"10.0.0.{machine.id}")
             append_to(tree, "configuration/resources", text)
 
-    made.since("", 1, 1)
-    began_ms = made.now_ms
-    made.edit(connect)
-    made.until(lambda: all(made.online(machine.name) for machine in machines), 600_000, 200)
-    connected_s = (made.now_ms - began_ms) / 1000
-    rows = made.since("connect", connected_s, given.remotes)
-    made.until(made.at_rest, 600_000)
-    made.run(5_000)
-    made.since("", 1, 1)
-    made.run(60_000)
-    rows += made.since("idle", 60, given.remotes)
+    cluster.since("", 1, 1)
+    began_ms = cluster.now_ms
+    cluster.edit(connect)
+    cluster.until(lambda: all(cluster.online(machine.name) for machine in machines), 600_000, 200)
+    connected_s = (cluster.now_ms - began_ms) / 1000
+    rows = cluster.since("connect", connected_s, given.remotes)
+    cluster.until(cluster.at_rest, 600_000)
+    cluster.run(5_000)
+    cluster.since("", 1, 1)
+    cluster.run(60_000)
+    rows += cluster.since("idle", 60, given.remotes)
     used_kb = (memory_kb() - before_kb) / given.remotes
-    lost = made.host_of(machines[0].name)
-    began_ms = made.now_ms
-    made.power_off(lost.id)
-    made.until(lambda: all(made.online(machine.name) for machine in machines), 600_000, 200)
-    moved_s = (made.now_ms - began_ms) / 1000
-    rows += made.since("loss of a cluster node", moved_s, given.remotes)
+    lost = cluster.host_of(machines[0].name)
+    began_ms = cluster.now_ms
+    cluster.power_off(lost.id)
+    cluster.until(lambda: all(cluster.online(machine.name) for machine in machines), 600_000, 200)
+    moved_s = (cluster.now_ms - began_ms) / 1000
+    rows += cluster.since("loss of a cluster node", moved_s, given.remotes)
     head = ("phase", "each", "processor", "messages/s", "bytes/s")
     print(tabulate(rows, head, disable_numparse=True))
     print(f"\n{given.remotes} remote nodes are connected after {connected_s:.1f} s,")

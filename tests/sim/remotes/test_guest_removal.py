@@ -12,71 +12,71 @@ from tests.sim.remotes.remotes_support import UNFENCED, calls_of, served
 from tests.sim.resources.left_running_support import set_meta
 
 
-def delete(made, id):
+def delete(cluster, id):
     def change(tree):
         element = tree.find(f".//*[@id='{id}']")
         element.getparent().remove(element)
 
-    made.edit(change)
+    cluster.edit(change)
 
 
-def wait_until_drained(made):
-    made.until(lambda: made.active("db") not in ([], ["n4"]), 90_000)
-    made.until(made.at_rest, 30_000)
+def wait_until_drained(cluster):
+    cluster.until(lambda: cluster.active("db") not in ([], ["n4"]), 90_000)
+    cluster.until(cluster.at_rest, 30_000)
 
 
-def fenced(made):
-    return {name for _, name, _ in made.judge.fencings}
+def fenced(cluster):
+    return {name for _, name, _ in cluster.judge.fencings}
 
 
 def test_the_machine_is_not_probed_inside_its_own_guest():
-    made = hosted()
-    since = len(made.story)
-    delete(made, "vm-meta")
-    wait_until_drained(made)
-    assert {call.split()[1] for call in calls_of(made, "n4", since)} == {"stop"}
+    cluster = hosted()
+    since = len(cluster.story)
+    delete(cluster, "vm-meta")
+    wait_until_drained(cluster)
+    assert {call.split()[1] for call in calls_of(cluster, "n4", since)} == {"stop"}
 
 
 def test_a_deleted_machine_stops_after_the_services_in_it():
-    made = hosted()
-    made.faults.agent_ms = (1000, 1000)
-    since = len(made.story)
-    delete(made, "vm")
-    wait_until_drained(made)
-    stopped = [line.split()[3] for line in made.story[since:] if " stop ok" in line]
+    cluster = hosted()
+    cluster.faults.agent_ms = (1000, 1000)
+    since = len(cluster.story)
+    delete(cluster, "vm")
+    wait_until_drained(cluster)
+    stopped = [line.split()[3] for line in cluster.story[since:] if " stop ok" in line]
     assert set(stopped[:2]) == {"db", "sentry"} and stopped[2:] == ["n4", "vm"]
-    assert not fenced(made)
+    assert not fenced(cluster)
 
 
 @pytest.mark.parametrize("properties", [(), UNFENCED], ids=["fencing", "no fencing"])
 @pytest.mark.parametrize("deleted", ["vm-meta", "vm"])
 @pytest.mark.parametrize("fault", ["crash", "hang", "host"])
 def test_a_guest_that_is_lost_during_its_removal_needs_no_fence_device(fault, deleted, properties):
-    made = hosted(properties=properties)
-    made.faults.agent_ms = (500, 500)
-    host = host_of(made)
-    since = len(made.story)
+    cluster = hosted(properties=properties)
+    cluster.faults.agent_ms = (500, 500)
+    host = host_of(cluster)
+    since = len(cluster.story)
     if fault == "hang":
-        made.pause(4, 300_000)
+        cluster.pause(4, 300_000)
     else:
-        made.power_off(host if fault == "host" else 4)
-    delete(made, deleted)
-    wait_until_drained(made)
-    assert fenced(made) == ({f"n{host}"} if fault == "host" and not properties else set())
-    assert len(made.active("vm")) == (deleted != "vm")
-    assert sum("vm start ok" in line for line in made.story[since:]) == (deleted != "vm")
-    assert sum("db start ok" in line for line in made.story[since:]) == 1
+        cluster.power_off(host if fault == "host" else 4)
+    delete(cluster, deleted)
+    wait_until_drained(cluster)
+    assert fenced(cluster) == ({f"n{host}"} if fault == "host" and not properties else set())
+    assert len(cluster.active("vm")) == (deleted != "vm")
+    assert sum("vm start ok" in line for line in cluster.story[since:]) == (deleted != "vm")
+    assert sum("db start ok" in line for line in cluster.story[since:]) == 1
 
 
 def test_an_earlier_failure_of_the_guest_does_not_restart_the_machine():
-    made = hosted()
-    made.pause(4, 15_000)
-    made.until(lambda: not made.machines[4].powered, 30_000)
-    made.until(lambda: made.active("db") == ["n4"] and made.at_rest(), 60_000)
-    since = len(made.story)
-    delete(made, "vm-meta")
-    wait_until_drained(made)
-    assert not fenced(made) and not [line for line in made.story[since:] if "vm stop" in line]
+    cluster = hosted()
+    cluster.pause(4, 15_000)
+    cluster.until(lambda: not cluster.machines[4].powered, 30_000)
+    cluster.until(lambda: cluster.active("db") == ["n4"] and cluster.at_rest(), 60_000)
+    since = len(cluster.story)
+    delete(cluster, "vm-meta")
+    wait_until_drained(cluster)
+    assert not fenced(cluster) and not [line for line in cluster.story[since:] if "vm stop" in line]
 
 
 def fail_stops(monkeypatch, resource):
@@ -89,65 +89,65 @@ def fail_stops(monkeypatch, resource):
     monkeypatch.setattr(Machine, "run_agent", run_or_fail)
 
 
-def is_released(made):
-    call = made.ask(1, RemoteRemove("n4", "10.0.0.4"))
-    made.until(lambda: call.done, 5000)
+def is_released(cluster):
+    call = cluster.ask(1, RemoteRemove("n4", "10.0.0.4"))
+    cluster.until(lambda: call.done, 5000)
     return call.ok is not None
 
 
 @pytest.mark.parametrize("deleted", ["vm-meta", "vm", "n4"])
 def test_a_service_that_fails_to_stop_without_fencing_keeps_its_node(deleted, monkeypatch):
-    made = (served if deleted == "n4" else hosted)(properties=UNFENCED)
+    cluster = (served if deleted == "n4" else hosted)(properties=UNFENCED)
     fail_stops(monkeypatch, "db")
-    delete(made, deleted)
-    made.run(10_000)
-    assert made.active("db") == ["n4"] and made.at_rest() and not is_released(made)
+    delete(cluster, deleted)
+    cluster.run(10_000)
+    assert cluster.active("db") == ["n4"] and cluster.at_rest() and not is_released(cluster)
     monkeypatch.undo()
-    made.faults.agent_ms = (500, 500)
-    since = len(made.story)
-    made.ask(1, Cleanup("db"))
-    wait_until_drained(made)
-    stopped = [line.split()[3] for line in made.story[since:] if " stop ok" in line]
+    cluster.faults.agent_ms = (500, 500)
+    since = len(cluster.story)
+    cluster.ask(1, Cleanup("db"))
+    wait_until_drained(cluster)
+    stopped = [line.split()[3] for line in cluster.story[since:] if " stop ok" in line]
     assert stopped == (["db", "n4", "vm"] if deleted == "vm" else ["db", "n4"])
-    assert is_released(made)
+    assert is_released(cluster)
 
 
 @pytest.mark.parametrize("deleted", ["vm-meta", "vm", "n4"])
 def test_an_unmanaged_service_keeps_its_node_until_it_is_managed_again(deleted):
-    made = (served if deleted == "n4" else hosted)()
-    made.edit(lambda tree: set_meta(tree, "primitive", "db", "is-managed", "false"))
-    made.until(made.at_rest, 10_000)
-    delete(made, deleted)
-    made.run(10_000)
-    assert made.active("db") == ["n4"] and made.at_rest() and not is_released(made)
-    made.faults.agent_ms = (500, 500)
-    made.edit(lambda tree: set_meta(tree, "primitive", "db", "is-managed", "true"))
-    wait_until_drained(made)
-    assert is_released(made) and not fenced(made)
+    cluster = (served if deleted == "n4" else hosted)()
+    cluster.edit(lambda tree: set_meta(tree, "primitive", "db", "is-managed", "false"))
+    cluster.until(cluster.at_rest, 10_000)
+    delete(cluster, deleted)
+    cluster.run(10_000)
+    assert cluster.active("db") == ["n4"] and cluster.at_rest() and not is_released(cluster)
+    cluster.faults.agent_ms = (500, 500)
+    cluster.edit(lambda tree: set_meta(tree, "primitive", "db", "is-managed", "true"))
+    wait_until_drained(cluster)
+    assert is_released(cluster) and not fenced(cluster)
 
 
 def test_the_services_of_a_hung_guest_wait_if_its_machine_fails_to_stop(monkeypatch):
-    made = hosted()
-    host = host_of(made)
+    cluster = hosted()
+    host = host_of(cluster)
     fail_stops(monkeypatch, "vm")
-    made.faults.fence_ms = (3000, 3000)
-    made.pause(4, 300_000)
-    delete(made, "vm-meta")
-    made.until(lambda: any("vm stop failed" in line for line in made.story[-20:]), 30_000)
-    made.run(500)
-    state = made.machines[1].node.member.cluster_state
+    cluster.faults.fence_ms = (3000, 3000)
+    cluster.pause(4, 300_000)
+    delete(cluster, "vm-meta")
+    cluster.until(lambda: any("vm stop failed" in line for line in cluster.story[-20:]), 30_000)
+    cluster.run(500)
+    state = cluster.machines[1].node.member.cluster_state
     assert "db" in state.node_table.nodes[state.id_of("n4")].history.active
-    wait_until_drained(made)
-    assert fenced(made) == {f"n{host}"}
+    wait_until_drained(cluster)
+    assert fenced(cluster) == {f"n{host}"}
 
 
 def test_a_removed_guest_stays_connected_for_its_probes():
-    made = hosted()
-    made.edit(lambda tree: set_meta(tree, "primitive", "sentry", "target-role", "Stopped"))
-    made.until(lambda: not made.active("sentry") and made.at_rest(), 10_000)
-    made.faults.agent_ms = (500, 500)
-    since = len(made.story)
-    made.ask(1, Cleanup("db", refresh=True))
-    delete(made, "vm-meta")
-    wait_until_drained(made)
-    assert [line.split()[3] for line in made.story[since:] if " stop ok" in line] == ["db", "n4"]
+    cluster = hosted()
+    cluster.edit(lambda tree: set_meta(tree, "primitive", "sentry", "target-role", "Stopped"))
+    cluster.until(lambda: not cluster.active("sentry") and cluster.at_rest(), 10_000)
+    cluster.faults.agent_ms = (500, 500)
+    since = len(cluster.story)
+    cluster.ask(1, Cleanup("db", refresh=True))
+    delete(cluster, "vm-meta")
+    wait_until_drained(cluster)
+    assert [line.split()[3] for line in cluster.story[since:] if " stop ok" in line] == ["db", "n4"]

@@ -12,81 +12,85 @@ from tests.sim.remotes.remotes_support import UNFENCED, boot_of, calls_of
 
 
 def test_a_guest_node_runs_resources_beside_its_host():
-    made = hosted()
-    assert made.host_of("n4").id == host_of(made) and not made.judge.fencings
+    cluster = hosted()
+    assert cluster.host_of("n4").id == host_of(cluster) and not cluster.judge.fencings
 
 
 @pytest.mark.parametrize("properties", [(), UNFENCED])
 def test_a_guest_node_is_recovered_with_its_lost_host(properties: Any):
-    made = hosted(properties=properties)
-    old = host_of(made)
-    boot = boot_of(made, "n4")
-    made.power_off(old)
-    made.until(lambda: made.active("vm") != [], 60_000)
-    made.until(lambda: made.active("db") == ["n4"], 30_000)
-    assert boot_of(made, "n4") > boot
-    assert {name for _, name, _ in made.judge.fencings} == (set() if properties else {f"n{old}"})
+    cluster = hosted(properties=properties)
+    old = host_of(cluster)
+    boot = boot_of(cluster, "n4")
+    cluster.power_off(old)
+    cluster.until(lambda: cluster.active("vm") != [], 60_000)
+    cluster.until(lambda: cluster.active("db") == ["n4"], 30_000)
+    assert boot_of(cluster, "n4") > boot
+    assert {name for _, name, _ in cluster.judge.fencings} == (set() if properties else {f"n{old}"})
 
 
 @pytest.mark.parametrize("properties", [(), UNFENCED])
 def test_a_host_that_is_cut_off_never_has_the_guest_run_twice(properties: Any):
-    made = hosted(properties=properties)
-    old = host_of(made)
-    made.partition((old, 4), tuple({1, 2, 3} - {old}))
-    made.until(lambda: made.active("vm") not in ([], [f"n{old}"]), 60_000)
-    made.partition()
-    made.until(lambda: made.active("db") == ["n4"], 60_000)
-    made.until(made.at_rest, 60_000)
+    cluster = hosted(properties=properties)
+    old = host_of(cluster)
+    cluster.partition((old, 4), tuple({1, 2, 3} - {old}))
+    cluster.until(lambda: cluster.active("vm") not in ([], [f"n{old}"]), 60_000)
+    cluster.partition()
+    cluster.until(lambda: cluster.active("db") == ["n4"], 60_000)
+    cluster.until(cluster.at_rest, 60_000)
 
 
 def test_a_guest_that_hangs_is_restarted_and_no_node_is_fenced():
-    made = hosted()
-    boot = boot_of(made, "n4")
-    made.pause(4, 300_000)
-    made.until(lambda: not made.machines[4].powered, 30_000)
-    made.machines[4].paused_until_ms = made.now_ms
-    made.until(lambda: made.active("db") == ["n4"], 60_000)
-    made.until(made.at_rest, 20_000)
-    assert boot_of(made, "n4") > boot and not made.judge.fencings
+    cluster = hosted()
+    boot = boot_of(cluster, "n4")
+    cluster.pause(4, 300_000)
+    cluster.until(lambda: not cluster.machines[4].powered, 30_000)
+    cluster.machines[4].paused_until_ms = cluster.now_ms
+    cluster.until(lambda: cluster.active("db") == ["n4"], 60_000)
+    cluster.until(cluster.at_rest, 20_000)
+    assert boot_of(cluster, "n4") > boot and not cluster.judge.fencings
 
 
 def test_a_machine_that_ends_is_started_again_with_its_resources():
-    made = hosted()
-    made.power_off(4)
-    made.until(lambda: made.active("db") == ["n4"], 60_000)
-    made.until(made.at_rest, 20_000)
-    assert not made.judge.fencings
+    cluster = hosted()
+    cluster.power_off(4)
+    cluster.until(lambda: cluster.active("db") == ["n4"], 60_000)
+    cluster.until(cluster.at_rest, 20_000)
+    assert not cluster.judge.fencings
 
 
 def test_a_killed_daemon_in_a_guest_comes_back_without_a_restart_of_the_machine():
-    made = hosted()
-    since = len(made.story)
-    made.kill(4)
-    made.run(500)
-    made.boot(4)
-    made.until(lambda: made.online("n4"), 10_000)
-    made.until(made.at_rest, 20_000)
-    assert made.active("db") == ["n4"] and not made.judge.fencings
-    assert not [each for each in calls_of(made, f"n{host_of(made)}", since) if "vm stop" in each]
+    cluster = hosted()
+    since = len(cluster.story)
+    cluster.kill(4)
+    cluster.run(500)
+    cluster.boot(4)
+    cluster.until(lambda: cluster.online("n4"), 10_000)
+    cluster.until(cluster.at_rest, 20_000)
+    assert cluster.active("db") == ["n4"] and not cluster.judge.fencings
+    assert not [
+        each for each in calls_of(cluster, f"n{host_of(cluster)}", since) if "vm stop" in each
+    ]
 
 
 def test_a_guest_daemon_that_ends_in_order_leaves_its_machine_running():
-    made = hosted()
-    made.terminate(4)
-    made.until(lambda: made.machines[4].quits[-1:] == [0], 20_000)
-    made.until(made.at_rest, 20_000)
-    assert len(made.active("db")) == 1 and "n4" not in made.active("db")
-    since = len(made.story)
-    made.run(90_000)
-    assert made.active("vm") and not made.judge.fencings
-    assert not [each for each in calls_of(made, f"n{host_of(made)}", since) if "vm st" in each]
-    made.boot(4)
-    made.until(lambda: made.active("db") == ["n4"], 20_000)
+    cluster = hosted()
+    cluster.terminate(4)
+    cluster.until(lambda: cluster.machines[4].quits[-1:] == [0], 20_000)
+    cluster.until(cluster.at_rest, 20_000)
+    assert len(cluster.active("db")) == 1 and "n4" not in cluster.active("db")
+    since = len(cluster.story)
+    cluster.run(90_000)
+    assert cluster.active("vm") and not cluster.judge.fencings
+    assert not [
+        each for each in calls_of(cluster, f"n{host_of(cluster)}", since) if "vm st" in each
+    ]
+    cluster.boot(4)
+    cluster.until(lambda: cluster.active("db") == ["n4"], 20_000)
 
 
 def test_a_guest_node_that_is_removed_leaves_its_machine():
-    made = hosted()
-    since = len(made.story)
+    cluster = hosted()
+    since = len(cluster.story)
 
     def change(tree: Any) -> None:
         meta = tree.find(".//*[@id='vm-meta']")
@@ -94,32 +98,32 @@ def test_a_guest_node_that_is_removed_leaves_its_machine():
         for rule in tree.findall(".//*[@node='n4']"):
             rule.getparent().remove(rule)
 
-    made.edit(change)
-    made.until(lambda: made.active("db") not in ([], ["n4"]), 20_000)
-    made.until(made.at_rest, 20_000)
-    call = made.ask(1, RemoteRemove("n4", "10.0.0.4"))
-    made.until(lambda: call.done, 5000)
+    cluster.edit(change)
+    cluster.until(lambda: cluster.active("db") not in ([], ["n4"]), 20_000)
+    cluster.until(cluster.at_rest, 20_000)
+    call = cluster.ask(1, RemoteRemove("n4", "10.0.0.4"))
+    cluster.until(lambda: call.done, 5000)
     assert call.ok == {"removed": "n4"}
-    made.until(lambda: 4 not in made.credentials, 10_000)
-    made.until(made.at_rest, 20_000)
-    host = f"n{host_of(made)}"
-    assert not made.judge.fencings
-    assert not [each for each in calls_of(made, host, since) if each.startswith("vm st")]
+    cluster.until(lambda: 4 not in cluster.credentials, 10_000)
+    cluster.until(cluster.at_rest, 20_000)
+    host = f"n{host_of(cluster)}"
+    assert not cluster.judge.fencings
+    assert not [each for each in calls_of(cluster, host, since) if each.startswith("vm st")]
 
 
 def test_a_restart_of_the_host_s_daemon_leaves_the_guest_alone():
-    made = hosted()
-    host = host_of(made)
-    boot = boot_of(made, "n4")
-    since = len(made.story)
-    made.kill(host)
-    made.run(500)
-    made.boot(host)
-    made.run(10_000)
-    made.until(made.at_rest, 30_000)
-    made.until(lambda: made.online("n4"), 10_000)
-    assert boot_of(made, "n4") == boot and made.active("db") == ["n4"]
-    logged = [line.split(maxsplit=3)[3] for line in made.story[since:] if " executor " in line]
+    cluster = hosted()
+    host = host_of(cluster)
+    boot = boot_of(cluster, "n4")
+    since = len(cluster.story)
+    cluster.kill(host)
+    cluster.run(500)
+    cluster.boot(host)
+    cluster.run(10_000)
+    cluster.until(cluster.at_rest, 30_000)
+    cluster.until(lambda: cluster.online("n4"), 10_000)
+    assert boot_of(cluster, "n4") == boot and cluster.active("db") == ["n4"]
+    logged = [line.split(maxsplit=3)[3] for line in cluster.story[since:] if " executor " in line]
     assert not [text for text in logged if text.startswith(("vm st", "db st"))]
 
 

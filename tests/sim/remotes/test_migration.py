@@ -19,31 +19,31 @@ def test_a_service_runs_once_although_its_lost_target_cannot_be_fenced(
     takes_ms: int, dc_restarts_after_ms: int
 ) -> None:
     """The connection fails before or after the migration ends, and a new DC sees the return."""
-    made = migrating_to_remote(takes_ms)
-    made.faults = Faults(fence_fails=1)
-    made.pause(4, 40_000)
-    made.run(dc_restarts_after_ms)
-    made.kill(1)
-    made.run(300)
-    made.boot(1)
-    made.run(35_000 - dc_restarts_after_ms)
-    assert made.active("db") == ["n4"]
-    made.prefer("db", "n4", "0")
-    made.run(20_000)
-    made.faults = Faults()
-    made.until(made.at_rest, 120_000)
-    assert len(made.active("db")) == 1
+    cluster = migrating_to_remote(takes_ms)
+    cluster.faults = Faults(fence_fails=1)
+    cluster.pause(4, 40_000)
+    cluster.run(dc_restarts_after_ms)
+    cluster.kill(1)
+    cluster.run(300)
+    cluster.boot(1)
+    cluster.run(35_000 - dc_restarts_after_ms)
+    assert cluster.active("db") == ["n4"]
+    cluster.prefer("db", "n4", "0")
+    cluster.run(20_000)
+    cluster.faults = Faults()
+    cluster.until(cluster.at_rest, 120_000)
+    assert len(cluster.active("db")) == 1
 
 
 def test_a_service_is_recovered_after_one_fencing_of_its_lost_target() -> None:
     """The migration ends only after the fencing, and must not count as a start on the target."""
-    made = migrating_to_remote(20_000)
-    made.faults = Faults()
-    made.switch_off(made.machines[4])
-    made.run(40_000)
-    made.until(made.at_rest, 60_000)
-    assert made.active("db") == ["n2"]
-    assert [name for _, name, _ in made.judge.fencings] == ["n4"]
+    cluster = migrating_to_remote(20_000)
+    cluster.faults = Faults()
+    cluster.switch_off(cluster.machines[4])
+    cluster.run(40_000)
+    cluster.until(cluster.at_rest, 60_000)
+    assert cluster.active("db") == ["n2"]
+    assert [name for _, name, _ in cluster.judge.fencings] == ["n4"]
 
 
 @pytest.mark.parametrize("earlier_ms", [-4, 0, 4, 8])
@@ -67,63 +67,65 @@ def test_a_service_runs_once_although_its_target_hangs_and_loses_its_connection(
     after_ms: int | None,
 ) -> None:
     """The DC dies during `migrate_to`, or *after_ms* after it, as it orders `migrate_from`."""
-    made = migrating_to_remote(4000)
-    made.faults = Faults()
-    made.pause(4, 40_000)
-    made.prefer("db", "n4", "0")
+    cluster = migrating_to_remote(4000)
+    cluster.faults = Faults()
+    cluster.pause(4, 40_000)
+    cluster.prefer("db", "n4", "0")
     if after_ms is not None:
-        made.until(lambda: "db migrate_to ok" in made.tail(), 5000, 1)
-        made.run(after_ms)
-    made.kill(1)  # the DC, which holds the connection
-    made.run(300)
-    made.boot(1)
-    made.run(50_000)
-    made.until(made.at_rest, 60_000)
-    assert made.active("db") == ["n2"]
+        cluster.until(lambda: "db migrate_to ok" in cluster.tail(), 5000, 1)
+        cluster.run(after_ms)
+    cluster.kill(1)  # the DC, which holds the connection
+    cluster.run(300)
+    cluster.boot(1)
+    cluster.run(50_000)
+    cluster.until(cluster.at_rest, 60_000)
+    assert cluster.active("db") == ["n2"]
 
 
 def test_a_migration_that_was_interrupted_long_ago_causes_no_restart() -> None:
-    made = migrating_to_remote(3000)
-    made.faults = Faults()
-    made.power_off(2)
-    made.run(30_000)
-    made.prefer("db", "n4", "0")
-    made.until(lambda: made.active("db") == ["n2"] and made.at_rest(), 60_000)
-    known = len(made.story)
-    made.switch_off(made.machines[4])
-    made.power_off(1)  # the DC
-    made.run(60_000)
-    assert made.active("db") == ["n2"]
-    assert not [line for line in made.story[known:] if "executor db stop" in line]
+    cluster = migrating_to_remote(3000)
+    cluster.faults = Faults()
+    cluster.power_off(2)
+    cluster.run(30_000)
+    cluster.prefer("db", "n4", "0")
+    cluster.until(lambda: cluster.active("db") == ["n2"] and cluster.at_rest(), 60_000)
+    known = len(cluster.story)
+    cluster.switch_off(cluster.machines[4])
+    cluster.power_off(1)  # the DC
+    cluster.run(60_000)
+    assert cluster.active("db") == ["n2"]
+    assert not [line for line in cluster.story[known:] if "executor db stop" in line]
 
 
 @pytest.mark.parametrize("target_hangs", [False, True])
 def test_a_service_runs_once_although_it_arrived_by_a_failed_migration(target_hangs: bool) -> None:
-    made = with_remote()
-    made.faults = Faults(agent_ms=(4000, 4000), migration_fails=1, migration_failures=("arrived",))
-    made.prefer("db", "n4", "500")
-    made.until(lambda: "db" in made.migrating, 5000, 10)
-    made.run(1000)
-    made.faults = Faults(fence_fails=1)
+    cluster = with_remote()
+    cluster.faults = Faults(
+        agent_ms=(4000, 4000), migration_fails=1, migration_failures=("arrived",)
+    )
+    cluster.prefer("db", "n4", "500")
+    cluster.until(lambda: "db" in cluster.migrating, 5000, 10)
+    cluster.run(1000)
+    cluster.faults = Faults(fence_fails=1)
     if target_hangs:
-        made.pause(4, 35_000)
-    made.prefer("db", "n4", "0")
-    made.run(50_000)
-    made.faults = Faults()
-    made.until(made.at_rest, 120_000)
-    assert made.active("db") == ["n2"]
+        cluster.pause(4, 35_000)
+    cluster.prefer("db", "n4", "0")
+    cluster.run(50_000)
+    cluster.faults = Faults()
+    cluster.until(cluster.at_rest, 120_000)
+    assert cluster.active("db") == ["n2"]
 
 
 def test_a_later_dc_does_not_probe_the_target_again() -> None:
     """Such a probe would also clear the fail count."""
-    made = migrating_to_remote(3000)
-    made.faults = Faults()
+    cluster = migrating_to_remote(3000)
+    cluster.faults = Faults()
     for _ in range(2):
-        known = len(made.story)
-        (dc,) = [each.id for each in made.members() if each.node.member.cluster_state.leading]
-        made.kill(dc)
-        made.run(300)
-        made.boot(dc)
-        made.run(20_000)
-    assert made.active("db") == ["n4"]
-    assert not [line for line in made.story[known:] if "n4 executor db" in line]
+        known = len(cluster.story)
+        (dc,) = [each.id for each in cluster.members() if each.node.member.cluster_state.leading]
+        cluster.kill(dc)
+        cluster.run(300)
+        cluster.boot(dc)
+        cluster.run(20_000)
+    assert cluster.active("db") == ["n4"]
+    assert not [line for line in cluster.story[known:] if "n4 executor db" in line]

@@ -22,13 +22,13 @@ CONSTRAINTS = (
 
 @pytest.mark.parametrize("loses_host", (True, False))
 def test_a_dependent_waits_for_a_promotion_on_a_remote_node(loses_host: bool, monkeypatch):
-    made = served()
-    remote = made.machines[4]
-    spawn = made._spawn
+    cluster = served()
+    remote = cluster.machines[4]
+    spawn = cluster._spawn
 
     def slow(machine, child, invocation):
         if invocation.argv[-1] == "promote":
-            made._later(machine, 15_000, lambda: made._child(machine, child))
+            cluster._later(machine, 15_000, lambda: cluster._child(machine, child))
         else:
             spawn(machine, child, invocation)
 
@@ -38,12 +38,14 @@ def test_a_dependent_waits_for_a_promotion_on_a_remote_node(loses_host: bool, mo
         for constraint in CONSTRAINTS:
             append_to(tree, "configuration/constraints", constraint)
 
-    monkeypatch.setattr(made, "_spawn", slow)
-    made.edit(change)
-    made.until(lambda: any(each.argv[-1] == "promote" for each in remote.children.values()), 9000)
-    since = len(made.story)
-    hosts = {"n4" in each.node.member.local.history.active: each.id for each in made.members()}
-    made.power_off(hosts[loses_host])
-    made.until(lambda: bool(made.active("app")), 17_000)
+    monkeypatch.setattr(cluster, "_spawn", slow)
+    cluster.edit(change)
+    cluster.until(
+        lambda: any(each.argv[-1] == "promote" for each in remote.children.values()), 9000
+    )
+    since = len(cluster.story)
+    hosts = {"n4" in each.node.member.local.history.active: each.id for each in cluster.members()}
+    cluster.power_off(hosts[loses_host])
+    cluster.until(lambda: bool(cluster.active("app")), 17_000)
     assert remote.services["store"] == "promoted"
-    assert sum("store promote" in each for each in calls_of(made, "n4", since)) == 1
+    assert sum("store promote" in each for each in calls_of(cluster, "n4", since)) == 1

@@ -31,91 +31,93 @@ PROMOTE_ON = '<rsc_location id="lead-{0}" rsc="store" role="Promoted" node="{0}"
 
 
 def cut_off_and_not_fenced() -> RemoteCluster:
-    made = served()
-    made.faults = Faults(fence_fails=1)
-    made.partition((1, 2, 3), (4,))
-    restart_cluster_nodes(made)
-    made.run(30_000)
-    assert made.active("db") == ["n4"] and not made.judge.fencings
-    return made
+    cluster = served()
+    cluster.faults = Faults(fence_fails=1)
+    cluster.partition((1, 2, 3), (4,))
+    restart_cluster_nodes(cluster)
+    cluster.run(30_000)
+    assert cluster.active("db") == ["n4"] and not cluster.judge.fencings
+    return cluster
 
 
 def test_services_wait_until_the_fencing_of_an_unseen_node_succeeds() -> None:
-    made = cut_off_and_not_fenced()
-    assert "pcsx stonith confirm n4" in texts(state(made, 1))
-    made.faults = Faults()
-    made.until(lambda: made.active("db") not in ([], ["n4"]), 120_000)
-    assert [name for _, name, _ in made.judge.fencings] == ["n4"]
+    cluster = cut_off_and_not_fenced()
+    assert "pcsx stonith confirm n4" in texts(state(cluster, 1))
+    cluster.faults = Faults()
+    cluster.until(lambda: cluster.active("db") not in ([], ["n4"]), 120_000)
+    assert [name for _, name, _ in cluster.judge.fencings] == ["n4"]
 
 
 def test_services_start_once_an_unseen_node_is_confirmed_to_be_off() -> None:
-    made = cut_off_and_not_fenced()
-    made.switch_off(made.machines[4])
-    made.ask(1, ConfirmFence("n4"))
-    made.until(lambda: bool(made.active("db")), 10_000)
-    made.partition()
-    made.switch_on(made.machines[4])
-    made.until(lambda: made.active("db") == ["n4"], 30_000)
+    cluster = cut_off_and_not_fenced()
+    cluster.switch_off(cluster.machines[4])
+    cluster.ask(1, ConfirmFence("n4"))
+    cluster.until(lambda: bool(cluster.active("db")), 10_000)
+    cluster.partition()
+    cluster.switch_on(cluster.machines[4])
+    cluster.until(lambda: cluster.active("db") == ["n4"], 30_000)
 
 
 def test_an_unseen_node_that_responds_again_keeps_its_services() -> None:
-    made = cut_off_and_not_fenced()
-    made.partition()
-    made.until(lambda: made.online("n4") and made.at_rest(), 60_000)
-    assert made.active("db") == ["n4"] and not made.judge.fencings
+    cluster = cut_off_and_not_fenced()
+    cluster.partition()
+    cluster.until(lambda: cluster.online("n4") and cluster.at_rest(), 60_000)
+    assert cluster.active("db") == ["n4"] and not cluster.judge.fencings
 
 
 def test_the_target_of_a_migration_is_waited_for_like_any_unseen_node() -> None:
-    made = migrating_to_remote(4000)
-    made.faults = Faults(fence_fails=1)
-    made.pause(4, 50_000)
-    made.run(25_000)
-    restart_cluster_nodes(made)
-    made.run(40_000)
-    assert made.online("n4") and made.active("db") == ["n4"]
+    cluster = migrating_to_remote(4000)
+    cluster.faults = Faults(fence_fails=1)
+    cluster.pause(4, 50_000)
+    cluster.run(25_000)
+    restart_cluster_nodes(cluster)
+    cluster.run(40_000)
+    assert cluster.online("n4") and cluster.active("db") == ["n4"]
 
 
 def test_without_startup_fencing_nothing_waits_for_an_unseen_node() -> None:
-    made = served(properties=(("startup-fencing", "false"),))
-    made.faults = Faults(fence_fails=1)
-    made.switch_off(made.machines[4])
-    restart_cluster_nodes(made)
-    made.until(lambda: bool(made.active("db")), 20_000)
+    cluster = served(properties=(("startup-fencing", "false"),))
+    cluster.faults = Faults(fence_fails=1)
+    cluster.switch_off(cluster.machines[4])
+    restart_cluster_nodes(cluster)
+    cluster.until(lambda: bool(cluster.active("db")), 20_000)
 
 
 def test_without_fencing_an_unseen_node_is_taken_over_after_the_usual_wait() -> None:
-    made = served(properties=UNFENCED)
-    made.partition((1, 2, 3), (4,))
-    restart_cluster_nodes(made)
-    made.until(lambda: made.active("db") not in ([], ["n4"]), 40_000)
+    cluster = served(properties=UNFENCED)
+    cluster.partition((1, 2, 3), (4,))
+    restart_cluster_nodes(cluster)
+    cluster.until(lambda: cluster.active("db") not in ([], ["n4"]), 40_000)
 
 
 @pytest.mark.parametrize("reason", ["left", "disabled", "cluster stopped"])
 def test_nothing_waits_for_a_node_that_was_drained(reason: str) -> None:
-    made = served()
+    cluster = served()
     if reason == "left":
-        made.terminate(4)
+        cluster.terminate(4)
     elif reason == "disabled":
-        set_role(made, "Stopped")
+        set_role(cluster, "Stopped")
     else:
-        made.delays_ms[4, "db", "stop"] = 1000  # the other nodes have nothing left to stop by then
+        cluster.delays_ms[4, "db", "stop"] = (
+            1000  # the other nodes have nothing left to stop by then
+        )
         for id in (1, 2, 3):
-            made.terminate(id)
-    made.run(10_000)
-    made.faults = Faults(fence_fails=1)
-    lose_power(made)
-    made.until(lambda: bool(made.active("db")), 30_000)
+            cluster.terminate(id)
+    cluster.run(10_000)
+    cluster.faults = Faults(fence_fails=1)
+    lose_power(cluster)
+    cluster.until(lambda: bool(cluster.active("db")), 30_000)
 
 
 def test_a_drained_node_is_used_again_without_a_failure() -> None:
-    made = served()
-    set_role(made, "Stopped")
-    made.run(10_000)
-    known = len(made.story)
-    set_role(made, "Started")
-    made.until(lambda: made.active("db") == ["n4"], 5000)
-    assert not [line for line in made.story[known:] if "failed" in line or "is lost" in line]
-    assert made.machines[4].quits[-1] == EXIT_RESTART_AT_ONCE
+    cluster = served()
+    set_role(cluster, "Stopped")
+    cluster.run(10_000)
+    known = len(cluster.story)
+    set_role(cluster, "Started")
+    cluster.until(lambda: cluster.active("db") == ["n4"], 5000)
+    assert not [line for line in cluster.story[known:] if "failed" in line or "is lost" in line]
+    assert cluster.machines[4].quits[-1] == EXIT_RESTART_AT_ONCE
 
 
 @pytest.mark.parametrize(
@@ -146,51 +148,51 @@ def test_a_boot_ends_only_if_the_node_is_known_to_be_empty(doubt: str | None) ->
 
 def with_prerequisite() -> RemoteCluster:
     """Return a cluster whose connection to n4 starts after the resource `route`."""
-    made = served()
+    cluster = served()
 
     def add(tree) -> None:
         append_to(tree, "configuration/resources", ROUTE)
         append_to(tree, "configuration/constraints", ROUTE_NOT_ON_N4)
 
-    made.edit(add)
-    made.run(3000)
+    cluster.edit(add)
+    cluster.run(3000)
     order = '<rsc_order id="route-first" first="route" then="n4"/>'
-    made.edit(lambda tree: append_to(tree, "configuration/constraints", order))
-    made.run(3000)
-    return made
+    cluster.edit(lambda tree: append_to(tree, "configuration/constraints", order))
+    cluster.run(3000)
+    return cluster
 
 
 @pytest.mark.parametrize("event", ["disabled", "power cut"])
 def test_a_connection_starts_again_after_the_resource_that_it_needs(event: str) -> None:
-    made = with_prerequisite()
+    cluster = with_prerequisite()
     if event == "disabled":
-        set_role(made, "Stopped", "route")
-        made.until(lambda: not made.active("route"), 10_000)
-        made.run(3000)
-        set_role(made, "Started", "route")
+        set_role(cluster, "Stopped", "route")
+        cluster.until(lambda: not cluster.active("route"), 10_000)
+        cluster.run(3000)
+        set_role(cluster, "Started", "route")
     else:
-        lose_power(made)
-        made.switch_on(made.machines[4])
-    known = len(made.story)
-    made.until(lambda: made.online("n4") and made.active("db") == ["n4"], 30_000)
-    made.run(1000)
-    assert [line for line in made.story[known:] if "n4 executor route monitor" in line]
+        lose_power(cluster)
+        cluster.switch_on(cluster.machines[4])
+    known = len(cluster.story)
+    cluster.until(lambda: cluster.online("n4") and cluster.active("db") == ["n4"], 30_000)
+    cluster.run(1000)
+    assert [line for line in cluster.story[known:] if "n4 executor route monitor" in line]
 
 
 def test_services_wait_while_the_connection_to_an_unseen_node_cannot_start() -> None:
-    made = with_prerequisite()
-    made.prefer("db", "n4", "0")
-    made.prefer("db", "n2", "5")
-    maintain(made, "cluster", on=True)
-    restart_cluster_nodes(made)
-    set_role(made, "Stopped", "route")
-    maintain(made, "cluster", on=False)
-    made.run(20_000)
-    assert made.active("db") == ["n4"] and not made.active("route")
+    cluster = with_prerequisite()
+    cluster.prefer("db", "n4", "0")
+    cluster.prefer("db", "n2", "5")
+    maintain(cluster, "cluster", on=True)
+    restart_cluster_nodes(cluster)
+    set_role(cluster, "Stopped", "route")
+    maintain(cluster, "cluster", on=False)
+    cluster.run(20_000)
+    assert cluster.active("db") == ["n4"] and not cluster.active("route")
 
 
 def test_a_connection_in_a_group_still_has_its_node() -> None:
-    made = with_prerequisite()
+    cluster = with_prerequisite()
 
     def group(tree) -> None:
         (order,) = tree.iterfind("configuration/constraints/rsc_order[@id='route-first']")
@@ -199,121 +201,121 @@ def test_a_connection_in_a_group_still_has_its_node() -> None:
         members = [resources.find(f"primitive[@id='{id}']") for id in ("route", "n4")]
         etree.SubElement(resources, "group", id="link").extend(members)
 
-    made.edit(group)
-    made.run(10_000)
-    assert made.active("db") == ["n4"]
-    made.switch_off(made.machines[4])
-    made.until(lambda: bool(made.active("db")), 30_000)
-    made.switch_on(made.machines[4])
-    made.until(lambda: made.active("db") == ["n4"], 30_000)
-    assert [name for _, name, _ in made.judge.fencings] == ["n4"]
+    cluster.edit(group)
+    cluster.run(10_000)
+    assert cluster.active("db") == ["n4"]
+    cluster.switch_off(cluster.machines[4])
+    cluster.until(lambda: bool(cluster.active("db")), 30_000)
+    cluster.switch_on(cluster.machines[4])
+    cluster.until(lambda: cluster.active("db") == ["n4"], 30_000)
+    assert [name for _, name, _ in cluster.judge.fencings] == ["n4"]
 
 
 def test_an_empty_node_is_not_restarted_when_its_connection_fails_over() -> None:
-    made = served()
-    made.edit(lambda tree: set_meta(tree, "primitive", "n4", "allow-migrate", "false"))
+    cluster = served()
+    cluster.edit(lambda tree: set_meta(tree, "primitive", "n4", "allow-migrate", "false"))
     for resource in ("db", "all"):
-        made.prefer(resource, "n4", "-INFINITY")
-    made.run(5000)
-    boot = boot_of(made, "n4")
-    made.prefer("n4", "n2" if made.host_of("n4").name != "n2" else "n3")
-    made.run(5000)
-    made.power_off(made.host_of("n4").id)
-    made.run(30_000)
-    assert made.online("n4") and boot_of(made, "n4") == boot
+        cluster.prefer(resource, "n4", "-INFINITY")
+    cluster.run(5000)
+    boot = boot_of(cluster, "n4")
+    cluster.prefer("n4", "n2" if cluster.host_of("n4").name != "n2" else "n3")
+    cluster.run(5000)
+    cluster.power_off(cluster.host_of("n4").id)
+    cluster.run(30_000)
+    assert cluster.online("n4") and boot_of(cluster, "n4") == boot
 
 
 @pytest.mark.parametrize("is_restarted_first", [False, True])
 def test_disabling_the_connection_is_no_proof_that_a_node_is_empty(is_restarted_first) -> None:
-    made = served()
-    maintain(made, "cluster", on=True)
+    cluster = served()
+    maintain(cluster, "cluster", on=True)
     if not is_restarted_first:
-        maintain(made, "resource", on=True)
-        set_role(made, "Stopped")
-        maintain(made, "cluster", on=False)
-        made.run(10_000)
-    restart_cluster_nodes(made)
-    made.run(10_000)
-    assert "pcsx stonith confirm n4" in texts(state(made, 1))
-    set_role(made, "Stopped")
-    maintain(made, "resource", on=False)
-    maintain(made, "cluster", on=False)
-    made.run(20_000)
-    assert made.active("db") == ["n4"]
+        maintain(cluster, "resource", on=True)
+        set_role(cluster, "Stopped")
+        maintain(cluster, "cluster", on=False)
+        cluster.run(10_000)
+    restart_cluster_nodes(cluster)
+    cluster.run(10_000)
+    assert "pcsx stonith confirm n4" in texts(state(cluster, 1))
+    set_role(cluster, "Stopped")
+    maintain(cluster, "resource", on=False)
+    maintain(cluster, "cluster", on=False)
+    cluster.run(20_000)
+    assert cluster.active("db") == ["n4"]
 
 
 @pytest.mark.parametrize("properties", [(), UNFENCED], ids=["fencing", "no fencing"])
 def test_services_wait_while_the_connection_to_an_unseen_node_is_unmanaged(properties) -> None:
-    made = served(properties=properties)
-    maintain(made, "connection", on=True)
-    restart_cluster_nodes(made)
-    made.run(20_000)
-    assert "might be running on n4" in texts(state(made, 1))
-    maintain(made, "connection", on=False)
-    made.until(lambda: made.online("n4") and made.at_rest(), 30_000)
-    assert len(made.active("db")) == 1 and not made.judge.fencings
+    cluster = served(properties=properties)
+    maintain(cluster, "connection", on=True)
+    restart_cluster_nodes(cluster)
+    cluster.run(20_000)
+    assert "might be running on n4" in texts(state(cluster, 1))
+    maintain(cluster, "connection", on=False)
+    cluster.until(lambda: cluster.online("n4") and cluster.at_rest(), 30_000)
+    assert len(cluster.active("db")) == 1 and not cluster.judge.fencings
 
 
 def test_an_unseen_node_is_not_fenced_once_its_connection_is_unmanaged() -> None:
-    made = cut_off_and_not_fenced()
-    maintain(made, "connection", on=True)
-    made.run(20_000)  # the attempt that is under way
-    made.faults = Faults()
-    made.prefer("db", "n1")
-    made.run(60_000)
-    assert made.active("db") == ["n4"] and not made.judge.fencings
+    cluster = cut_off_and_not_fenced()
+    maintain(cluster, "connection", on=True)
+    cluster.run(20_000)  # the attempt that is under way
+    cluster.faults = Faults()
+    cluster.prefer("db", "n1")
+    cluster.run(60_000)
+    assert cluster.active("db") == ["n4"] and not cluster.judge.fencings
 
 
 def test_only_possible_duplicates_wait_until_a_node_that_is_left_alone_is_confirmed() -> None:
-    made = served()
-    maintain(made, "connection", on=True)
-    lose_power(made)
-    made.run(20_000)
-    assert "executor power start ok" in made.tail(60) and len(made.active("sentry")) == 3
-    assert made.active("db") == made.active("vip") == []
-    made.ask(1, ConfirmFence("n4"))
-    made.until(lambda: bool(made.active("db") and made.active("vip")), 10_000)
+    cluster = served()
+    maintain(cluster, "connection", on=True)
+    lose_power(cluster)
+    cluster.run(20_000)
+    assert "executor power start ok" in cluster.tail(60) and len(cluster.active("sentry")) == 3
+    assert cluster.active("db") == cluster.active("vip") == []
+    cluster.ask(1, ConfirmFence("n4"))
+    cluster.until(lambda: bool(cluster.active("db") and cluster.active("vip")), 10_000)
 
 
 def test_an_unmanaged_connection_to_a_known_node_delays_nothing() -> None:
-    made = served()
-    maintain(made, "connection", on=True)
-    made.edit(lambda tree: append_to(tree, "configuration/resources", PROMOTABLE))
-    made.edit(
+    cluster = served()
+    maintain(cluster, "connection", on=True)
+    cluster.edit(lambda tree: append_to(tree, "configuration/resources", PROMOTABLE))
+    cluster.edit(
         lambda tree: append_to(tree, "configuration/constraints", PROMOTE_ON.format("n2", 900))
     )
-    made.until(lambda: promoted(made) == ["n2"], 10_000)
+    cluster.until(lambda: promoted(cluster) == ["n2"], 10_000)
 
 
-def promoted(made: RemoteCluster) -> list[str]:
-    return [m.name for m in made.machines.values() if m.services.get("copy") == "promoted"]
+def promoted(cluster: RemoteCluster) -> list[str]:
+    return [m.name for m in cluster.machines.values() if m.services.get("copy") == "promoted"]
 
 
 @pytest.mark.parametrize("leader", ["n1", "n4"])
 def test_an_instance_is_promoted_only_if_the_unseen_node_cannot_have_the_role(leader: str) -> None:
-    made = served()
+    cluster = served()
 
     def add(tree) -> None:
         append_to(tree, "configuration/resources", PROMOTABLE)
         append_to(tree, "configuration/constraints", PROMOTE_ON.format(leader, 500))
 
-    made.edit(add)
-    made.until(lambda: promoted(made) == [leader] and made.at_rest(), 20_000)
-    maintain(made, "connection", on=True)
-    restart_cluster_nodes(made)
-    made.run(10_000)
-    made.edit(
+    cluster.edit(add)
+    cluster.until(lambda: promoted(cluster) == [leader] and cluster.at_rest(), 20_000)
+    maintain(cluster, "connection", on=True)
+    restart_cluster_nodes(cluster)
+    cluster.run(10_000)
+    cluster.edit(
         lambda tree: append_to(tree, "configuration/constraints", PROMOTE_ON.format("n2", 900))
     )
-    made.run(10_000)
-    assert promoted(made) == (["n4"] if leader == "n4" else ["n2"])
+    cluster.run(10_000)
+    assert promoted(cluster) == (["n4"] if leader == "n4" else ["n2"])
 
 
 def test_a_running_service_still_moves_while_others_wait_for_an_unseen_node() -> None:
-    made = served()
-    maintain(made, "connection", on=True)
-    restart_cluster_nodes(made)
-    made.run(10_000)
-    assert made.active("vip") == ["n1"]
-    made.prefer("service", "n2", "INFINITY")
-    made.until(lambda: made.active("web") == ["n2"], 10_000)
+    cluster = served()
+    maintain(cluster, "connection", on=True)
+    restart_cluster_nodes(cluster)
+    cluster.run(10_000)
+    assert cluster.active("vip") == ["n1"]
+    cluster.prefer("service", "n2", "INFINITY")
+    cluster.until(lambda: cluster.active("web") == ["n2"], 10_000)

@@ -20,16 +20,18 @@ FREEZE = (("no-quorum-policy", "freeze"),)
 def returning_host(monkeypatch: pytest.MonkeyPatch, kind: type[RemoteNode]) -> RemoteCluster:
     """Have a host that another one has replaced attend again, by its old claim."""
     monkeypatch.setattr(RemoteCluster, "remote_node", kind)
-    made = served()
-    old = made.host_of("n4")
-    made.switch.dead.add(old.id)
+    cluster = served()
+    old = cluster.host_of("n4")
+    cluster.switch.dead.add(old.id)
     others = tuple(id for id in (1, 2, 3) if id != old.id)
-    made.partition((old.id,), (*others, 4))
-    took_ms = made.until(lambda: any(m.id in others for m in made.hosts_of_remote("n4")), 6500)
-    made.run(7000 - took_ms)  # it has closed its silent stream, and not given up yet
-    made.partition((old.id,), others)
-    made.run(8000)
-    return made
+    cluster.partition((old.id,), (*others, 4))
+    took_ms = cluster.until(
+        lambda: any(m.id in others for m in cluster.hosts_of_remote("n4")), 6500
+    )
+    cluster.run(7000 - took_ms)  # it has closed its silent stream, and not given up yet
+    cluster.partition((old.id,), others)
+    cluster.run(8000)
+    return cluster
 
 
 def test_a_remote_node_that_obeys_any_claim_is_caught(monkeypatch: pytest.MonkeyPatch):
@@ -38,16 +40,16 @@ def test_a_remote_node_that_obeys_any_claim_is_caught(monkeypatch: pytest.Monkey
 
 
 def test_a_host_with_an_old_claim_is_refused(monkeypatch: pytest.MonkeyPatch):
-    made = returning_host(monkeypatch, RemoteNode)
-    assert made.active("db") == ["n4"]
+    cluster = returning_host(monkeypatch, RemoteNode)
+    assert cluster.active("db") == ["n4"]
 
 
 def cut_off() -> RemoteCluster:
-    made = served()
-    made.switch.dead.add(4)
-    made.partition((1, 2, 3), (4,))
-    made.run(20_000)
-    return made
+    cluster = served()
+    cluster.switch.dead.add(4)
+    cluster.partition((1, 2, 3), (4,))
+    cluster.run(20_000)
+    return cluster
 
 
 def test_recovery_before_fencing_is_caught(monkeypatch: pytest.MonkeyPatch):
@@ -60,23 +62,23 @@ def test_a_remote_node_that_cannot_be_fenced_keeps_its_resources():
     assert cut_off().active("db") == ["n4"]
 
 
-def cut_off_promoted(made: RemoteCluster) -> int:
+def cut_off_promoted(cluster: RemoteCluster) -> int:
     """Cut off the host of the promoted replica; return its number."""
-    (inside,) = promoted(made)
-    old = bundle_host(made, inside)
-    made.partition((old,), tuple({1, 2, 3} - {old}))
+    (inside,) = promoted(cluster)
+    old = bundle_host(cluster, inside)
+    cluster.partition((old,), tuple({1, 2, 3} - {old}))
     return old
 
 
 def test_two_promoted_replicas_are_caught():
-    made = bundled(properties=FREEZE)
-    made.switch.lies.add(cut_off_promoted(made))
+    cluster = bundled(properties=FREEZE)
+    cluster.switch.lies.add(cut_off_promoted(cluster))
     with pytest.raises(Violation, match="one promoted"):
-        made.run(20_000)
+        cluster.run(20_000)
 
 
 def test_no_other_replica_is_promoted_before_the_host_is_fenced():
-    made = bundled(properties=FREEZE)
-    made.switch.dead.add(cut_off_promoted(made))
-    made.run(20_000)
-    assert len(promoted(made)) == 1
+    cluster = bundled(properties=FREEZE)
+    cluster.switch.dead.add(cut_off_promoted(cluster))
+    cluster.run(20_000)
+    assert len(promoted(cluster)) == 1

@@ -9,25 +9,25 @@ from tests.sim.cluster import Cluster
 from tests.sim.resources.remote_node_configuration_support import REMOTE
 
 
-def shown(made: Cluster, id: int) -> etree._Element:
-    call = made.ask(id, GetCib())
-    made.until(lambda: call.done, 10_000)
+def shown(cluster: Cluster, id: int) -> etree._Element:
+    call = cluster.ask(id, GetCib())
+    cluster.until(lambda: call.done, 10_000)
     return etree.fromstring(call.ok["cib"].encode())
 
 
 def test_a_lone_node_of_a_pair_shows_the_policy_that_was_set():
-    made = Cluster(1, 2, properties=(("no-quorum-policy", "stop"),))
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    made.faults.fence_fails = 1.0
-    made.power_off(2)
-    made.run(8_000)
-    assert not made.machines[1].node.member.cluster_state.quorum.quorate
-    assert shown(made, 1).xpath("//nvpair[@name='no-quorum-policy']/@value") == ["stop"]
+    cluster = Cluster(1, 2, properties=(("no-quorum-policy", "stop"),))
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    cluster.faults.fence_fails = 1.0
+    cluster.power_off(2)
+    cluster.run(8_000)
+    assert not cluster.machines[1].node.member.cluster_state.quorum.quorate
+    assert shown(cluster, 1).xpath("//nvpair[@name='no-quorum-policy']/@value") == ["stop"]
 
 
 def test_a_remote_node_in_the_configuration_is_in_what_users_edit():
-    made = Cluster(1, 3, resources=REMOTE)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    assert shown(made, 2).find("configuration/resources/primitive[@id='rem1']") is not None
+    cluster = Cluster(1, 3, resources=REMOTE)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    assert shown(cluster, 2).find("configuration/resources/primitive[@id='rem1']") is not None

@@ -18,15 +18,17 @@ class Talkers:
     """A cluster with a member of one group on each node."""
 
     def __init__(self, seed: int = 1, count: int = 3, **options) -> None:
-        self.made = made = Cluster(seed, count, resources=RESOURCES, **options)
-        made.boot()
-        made.until(made.at_rest, 40_000)
-        self.joins = {id: (made.ask(id, GroupJoin("g")), made._clients) for id in made.machines}
-        self.sent = {id: [] for id in made.machines}
-        made.run(500)
-        for id in made.machines:
+        self.made = cluster = Cluster(seed, count, resources=RESOURCES, **options)
+        cluster.boot()
+        cluster.until(cluster.at_rest, 40_000)
+        self.joins = {
+            id: (cluster.ask(id, GroupJoin("g")), cluster._clients) for id in cluster.machines
+        }
+        self.sent = {id: [] for id in cluster.machines}
+        cluster.run(500)
+        for id in cluster.machines:
             self.send(id)
-        made.run(1000)
+        cluster.run(1000)
 
     def send(self, id: int, filler: bytes = b"") -> None:
         self.sent[id].append(b"%d %d " % (id, len(self.sent[id])) + filler)
@@ -58,10 +60,10 @@ def test_messages_need_no_heart_also_with_the_next_keys():
 
 
 def test_a_cluster_without_groups_gives_its_brains_no_session():
-    made = Cluster(1, 3, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    assert not any(machine.heart.ring.reads_direct for machine in made.machines.values())
+    cluster = Cluster(1, 3, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    assert not any(machine.heart.ring.reads_direct for machine in cluster.machines.values())
 
 
 def test_messages_arrive_although_the_path_loses_everything(monkeypatch):

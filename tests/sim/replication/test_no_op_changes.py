@@ -13,20 +13,20 @@ AGENT = (("OCF_RESOURCE_INSTANCE", "db"),)
 
 
 def in_maintenance() -> Cluster:
-    made = Cluster(3, 3, resources=RESOURCES, properties=(("maintenance-mode", "true"),))
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    made.faults.fence_fails = 1.0
-    return made
+    cluster = Cluster(3, 3, resources=RESOURCES, properties=(("maintenance-mode", "true"),))
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    cluster.faults.fence_fails = 1.0
+    return cluster
 
 
-def leader_of(made: Cluster) -> int:
-    return made.machines[1].node.member.cluster_state.leader
+def leader_of(cluster: Cluster) -> int:
+    return cluster.machines[1].node.member.cluster_state.leader
 
 
-def answered(made: Cluster, id: int, request):
-    call = made.ask(id, request)
-    made.until(lambda: call.done, 30_000)
+def answered(cluster: Cluster, id: int, request):
+    call = cluster.ask(id, request)
+    cluster.until(lambda: call.done, 30_000)
     return call
 
 
@@ -36,10 +36,10 @@ def succeeds(call) -> bool:
 
 @pytest.fixture(scope="module")
 def cut_off() -> Cluster:
-    made = in_maintenance()
-    made.partition((1, 2), (3,))
-    made.run(12_000)
-    return made
+    cluster = in_maintenance()
+    cluster.partition((1, 2), (3,))
+    cluster.run(12_000)
+    return cluster
 
 
 @pytest.mark.parametrize(
@@ -66,14 +66,14 @@ def test_a_node_without_quorum_shows_its_copy_and_warns_where_that_lacks_somethi
 
 
 def test_only_a_new_value_of_an_attribute_runs_the_scheduler():
-    made = in_maintenance()
-    leader = made.machines[leader_of(made)].node.member
+    cluster = in_maintenance()
+    leader = cluster.machines[leader_of(cluster)].node.member
     node = leader.me % 3 + 1
 
     def transition_after(*values):
         for value in values:
-            made.ask(node, Tool("crm_attribute", ("-n", "score", "-l", "reboot", "-v", value)))
-        made.run(3000)
+            cluster.ask(node, Tool("crm_attribute", ("-n", "score", "-l", "reboot", "-v", value)))
+        cluster.run(3000)
         assert leader.cluster_state.node_table.nodes[node].attributes["score"] == values[-1]
         return leader.controller.number
 
@@ -88,53 +88,53 @@ def test_a_tool_needs_quorum_to_change_nothing_unless_an_agent_calls_it(cut_off)
 
 @pytest.mark.parametrize("by", ["shell", "tool"])
 def test_a_node_that_lags_makes_the_change_that_its_old_copy_has(typed, by):
-    made = in_maintenance()
-    leader = leader_of(made)
-    slow = next(id for id in made.machines if id != leader)
-    made.pause(slow, 300)
-    off = made.commit(leader, lambda tree: set_property(tree, "maintenance-mode", "false"))
-    made.until(lambda: off.done, 250, 1)
+    cluster = in_maintenance()
+    leader = leader_of(cluster)
+    slow = next(id for id in cluster.machines if id != leader)
+    cluster.pause(slow, 300)
+    off = cluster.commit(leader, lambda tree: set_property(tree, "maintenance-mode", "false"))
+    cluster.until(lambda: off.done, 250, 1)
     if by == "shell":
-        assert typed(made, slow, "maintenance on").status == 0
+        assert typed(cluster, slow, "maintenance on").status == 0
     else:
-        assert succeeds(answered(made, slow, Tool("crm_attribute", ON)))
-    assert made.machines[leader].node.member.shutdown.is_maintenance
+        assert succeeds(answered(cluster, slow, Tool("crm_attribute", ON)))
+    assert cluster.machines[leader].node.member.shutdown.is_maintenance
 
 
 def test_a_change_waits_for_an_election_even_if_it_changes_nothing(typed):
-    made = in_maintenance()
-    leader = leader_of(made)
-    made.power_off(leader)
-    assert typed(made, leader % 3 + 1, "maintenance on").status == 0
+    cluster = in_maintenance()
+    leader = leader_of(cluster)
+    cluster.power_off(leader)
+    assert typed(cluster, leader % 3 + 1, "maintenance on").status == 0
 
 
 def test_a_leader_whose_lease_is_over_does_not_answer_that_nothing_changed():
-    made = in_maintenance()
-    leader = leader_of(made)
-    made.partition((leader,), tuple(id for id in made.machines if id != leader))
-    log = made.machines[leader].node.member.ring.log
+    cluster = in_maintenance()
+    leader = leader_of(cluster)
+    cluster.partition((leader,), tuple(id for id in cluster.machines if id != leader))
+    log = cluster.machines[leader].node.member.ring.log
     log.role.rounds.lease_until_ms = 0
     wishes = (TicketSet("t", forgotten=True), QuorumUpdate((("votes.n1", "1"),)))
-    calls = [made.ask(leader, wish) for wish in wishes]
-    calls.append(made.commit(leader, lambda tree: None))
-    made.until(lambda: all(call.done for call in calls), 30_000)
+    calls = [cluster.ask(leader, wish) for wish in wishes]
+    calls.append(cluster.commit(leader, lambda tree: None))
+    cluster.until(lambda: all(call.done for call in calls), 30_000)
     assert [call.replies[-1]["error"]["code"] for call in calls] == ["no-quorum"] * 3
 
 
 @pytest.mark.parametrize("is_cut_off", [False, True])
 def test_a_change_that_repeats_an_open_one_ends_as_that_one_does(is_cut_off):
-    made = in_maintenance()
-    leader = leader_of(made)
+    cluster = in_maintenance()
+    leader = leader_of(cluster)
     if is_cut_off:
-        made.partition((leader,), tuple(id for id in made.machines if id != leader))
-    calls = [made.commit(leader, lambda tree: set_property(tree, "a", "1")) for _ in range(2)]
-    made.until(lambda: all(call.done for call in calls), 30_000)
+        cluster.partition((leader,), tuple(id for id in cluster.machines if id != leader))
+    calls = [cluster.commit(leader, lambda tree: set_property(tree, "a", "1")) for _ in range(2)]
+    cluster.until(lambda: all(call.done for call in calls), 30_000)
     assert [call.ok is None for call in calls] == [is_cut_off] * 2
 
 
 def test_a_node_whose_disk_failed_does_not_answer_by_its_old_copy(typed):
-    made = in_maintenance()
-    made.machines[3].disk.failing = "No space left on device"
-    assert typed(made, 1, "maintenance off").status == 0
-    made.run(500)
-    assert typed(made, 3, "maintenance on").status == 7
+    cluster = in_maintenance()
+    cluster.machines[3].disk.failing = "No space left on device"
+    assert typed(cluster, 1, "maintenance off").status == 0
+    cluster.run(500)
+    assert typed(cluster, 3, "maintenance on").status == 7

@@ -27,56 +27,56 @@ class Counting(Cluster):
 
 
 def settled(seed: int) -> Counting:
-    made = Counting(seed)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    return made
+    cluster = Counting(seed)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    return cluster
 
 
-def write(made: Cluster, count: int) -> None:
-    leader = made.members()[0].id
+def write(cluster: Cluster, count: int) -> None:
+    leader = cluster.members()[0].id
     for number in range(count):
-        made.commit(leader, lambda tree, n=number: set_property(tree, f"note-{n}", "x"))
-        made.run(300)
+        cluster.commit(leader, lambda tree, n=number: set_property(tree, f"note-{n}", "x"))
+        cluster.run(300)
 
 
 def test_a_snapshot_is_written_while_decisions_go_on_and_a_start_goes_by_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(applying, "SNAPSHOT_ENTRIES", 10)
-    made = settled(3)
-    write(made, 25)
-    assert made.written >= 3
-    for machine in made.machines.values():
+    cluster = settled(3)
+    write(cluster, 25)
+    assert cluster.written >= 3
+    for machine in cluster.machines.values():
         assert machine.disk.snapshot.index > 10
-        made.kill(machine.id)
-    made.boot()
-    made.until(made.at_rest, 30_000)
+        cluster.kill(machine.id)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 30_000)
 
 
 def test_a_log_taken_anew_is_read_before_it_is_gone_by(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(applying, "VALIDATE_IN_THREAD_BYTES", 1)
-    made = settled(4)
-    write(made, 3)
-    leader = made.members()[0].node
+    cluster = settled(4)
+    write(cluster, 3)
+    leader = cluster.members()[0].node
     assert leader is not None and leader.member is not None
-    lost = next(id for id in made.machines if id != leader.member.cluster_state.leader)
-    made.power_off(lost)
-    made.machines[lost].disk.rot()
-    made.run(4000)
-    made.boot(lost)
-    made.until(lambda: len(made.members()) == 3 and made.at_rest(), 60_000)
-    assert made.read >= 1
+    lost = next(id for id in cluster.machines if id != leader.member.cluster_state.leader)
+    cluster.power_off(lost)
+    cluster.machines[lost].disk.rot()
+    cluster.run(4000)
+    cluster.boot(lost)
+    cluster.until(lambda: len(cluster.members()) == 3 and cluster.at_rest(), 60_000)
+    assert cluster.read >= 1
 
 
 def test_an_answer_for_a_member_that_has_left_the_ring_is_dropped() -> None:
     from pcsx.daemon.events import StateWritten
 
-    made = settled(5)
-    node = made.machines[1].node
+    cluster = settled(5)
+    node = cluster.machines[1].node
     assert node is not None and node.member is not None
     member = node.member
-    now = made.machines[1].clock.now(made.now_ms)
+    now = cluster.machines[1].clock.now(cluster.now_ms)
     written = []
 
     def then(state: bytes, _: object) -> list[out.Effect]:

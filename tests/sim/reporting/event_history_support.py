@@ -65,10 +65,10 @@ def started(
     *, on_dc: bool = True, action: str = "reboot", kind: type = Cluster
 ) -> tuple[Cluster, int]:
     """Return a cluster with an alert, and the node that runs `web`."""
-    made = kind(1, 3, resources=DEVICE, properties=(("stonith-action", action),))
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    dc = state(made, 1).leader
+    cluster = kind(1, 3, resources=DEVICE, properties=(("stonith-action", action),))
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    dc = state(cluster, 1).leader
     home = dc if on_dc else dc % 3 + 1
 
     def furnish(root: Any) -> None:
@@ -77,28 +77,28 @@ def started(
         wish = f'<rsc_location id="l" rsc="web" node="n{home}" score="10"/>'
         root.find("configuration/constraints").append(etree.fromstring(wish))
 
-    made.commit(dc, furnish)
-    made.until(lambda: made.active("web") == [f"n{home}"], 10_000)
-    made.run(2000)
-    return made, home
+    cluster.commit(dc, furnish)
+    cluster.until(lambda: cluster.active("web") == [f"n{home}"], 10_000)
+    cluster.run(2000)
+    return cluster, home
 
 
-def state(made: Cluster, at: int) -> Any:
-    return made.machines[at].node.member.cluster_state
+def state(cluster: Cluster, at: int) -> Any:
+    return cluster.machines[at].node.member.cluster_state
 
 
-def answer(made: Cluster, at: int, request: Any) -> Any:
-    call = made.ask(at, request)
-    made.until(lambda: call.done, 30_000, 10)
+def answer(cluster: Cluster, at: int, request: Any) -> Any:
+    call = cluster.ask(at, request)
+    cluster.until(lambda: call.done, 30_000, 10)
     return call.ok
 
 
-def events(made: Cluster, at: int) -> list[dict[str, Any]]:
-    return answer(made, at, GetEvents())["events"][::-1]
+def events(cluster: Cluster, at: int) -> list[dict[str, Any]]:
+    return answer(cluster, at, GetEvents())["events"][::-1]
 
 
-def texts(made: Cluster, at: int) -> list[str]:
-    return [event["text"] for event in events(made, at)]
+def texts(cluster: Cluster, at: int) -> list[str]:
+    return [event["text"] for event in events(cluster, at)]
 
 
 def lines(message: dict[str, Any], heading: str) -> str:

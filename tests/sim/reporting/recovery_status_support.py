@@ -25,9 +25,9 @@ def texts(shown: dict[str, Any]) -> str:
     return "\n".join(f"{problem['text']} [{problem['next']}]" for problem in shown["problems"])
 
 
-def made_of(resources: str = RESOURCES, **properties: str) -> Cluster:
+def start_cluster(resources: str = RESOURCES, **properties: str) -> Cluster:
     words = tuple((name.replace("_", "-"), value) for name, value in properties.items())
-    made = Cluster(1, 3, resources=resources, properties=words)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    return made
+    cluster = Cluster(1, 3, resources=resources, properties=words)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    return cluster

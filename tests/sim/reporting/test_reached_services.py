@@ -54,11 +54,11 @@ class Site(Planning):
 
 
 def site(resources: str = f'<group id="site">{VIP}{WEB}</group>', constraints: str = "") -> Site:
-    made = Site(1, 2, resources=resources + POWER, constraints=constraints)
-    made.switch.report({})
-    made.boot()
-    made.reserve()
-    return made
+    cluster = Site(1, 2, resources=resources + POWER, constraints=constraints)
+    cluster.switch.report({})
+    cluster.boot()
+    cluster.reserve()
+    return cluster
 
 
 def visit_standby(typed, made: Site) -> None:
@@ -78,13 +78,13 @@ def visit_standby(typed, made: Site) -> None:
     ],
 )
 def test_standby_is_tested_only_while_its_last_run_was_reached_on_every_port(typed, layout):
-    made = site(*layout)
-    typed(made, 1, "resource defaults update resource-stickiness=100")
-    visit_standby(typed, made)
-    assert made.ratings() == {"tested"}
-    made.blocked = frozenset({("n1", 443), ("n2", 443)})
-    visit_standby(typed, made)
-    assert made.ratings() == {"checked"}
+    cluster = site(*layout)
+    typed(cluster, 1, "resource defaults update resource-stickiness=100")
+    visit_standby(typed, cluster)
+    assert cluster.ratings() == {"tested"}
+    cluster.blocked = frozenset({("n1", 443), ("n2", 443)})
+    visit_standby(typed, cluster)
+    assert cluster.ratings() == {"checked"}
 
 
 @pytest.mark.parametrize(
@@ -94,25 +94,25 @@ def test_service_without_a_known_port_is_tested_only_if_it_has_no_virtual_ip(
     monkeypatch, typed, resources, rating
 ):
     monkeypatch.setattr(Site, "listeners", ())
-    made = site(resources)
-    typed(made, 1, "resource defaults update resource-stickiness=100")
-    visit_standby(typed, made)
-    assert made.ratings() == {rating}
+    cluster = site(resources)
+    typed(cluster, 1, "resource defaults update resource-stickiness=100")
+    visit_standby(typed, cluster)
+    assert cluster.ratings() == {rating}
 
 
 def test_virtual_ip_without_a_carrier_is_critical_and_stays_where_it_is(typed):
-    made = site()
-    (home,) = made.active("vip")
+    cluster = site()
+    (home,) = cluster.active("vip")
     for unplugged in ("n1", "n2", ""):
-        made.unplugged = unplugged
-        for machine in made.members():
-            made.hand(machine, events.CarrierChanged())
-        made.run(2000)
-        checked = typed(made, 1, "status --check")
+        cluster.unplugged = unplugged
+        for machine in cluster.members():
+            cluster.hand(machine, events.CarrierChanged())
+        cluster.run(2000)
+        checked = typed(cluster, 1, "status --check")
         is_cut_off = f"CRITICAL: Clients cannot reach vip, because the interface eth1 on {home}"
         assert checked.out.startswith(is_cut_off) == (unplugged == home)
-        assert (made.reserve()["state"] == "lost") == (unplugged == home)
-        assert made.active("vip") == [home]
+        assert (cluster.reserve()["state"] == "lost") == (unplugged == home)
+        assert cluster.active("vip") == [home]
 
 
 def is_reported_as_closed(typed, made: Site, port: int) -> bool:
@@ -122,15 +122,15 @@ def is_reported_as_closed(typed, made: Site, port: int) -> bool:
 
 
 def test_port_that_stops_answering_is_critical_and_moves_nothing(typed):
-    made = site()
-    (home,) = made.active("vip")
-    assert not is_reported_as_closed(typed, made, 443)
+    cluster = site()
+    (home,) = cluster.active("vip")
+    assert not is_reported_as_closed(typed, cluster, 443)
     for blocked in ({(home, 443)}, set(), {(home, 443)}):
-        made.blocked = frozenset(blocked)
-        assert is_reported_as_closed(typed, made, 443) == bool(blocked)
-        assert made.active("vip") == [home]
-    assert not typed(made, 1, "resource meta vip pcsx-skip-checks=ports").status
-    assert not is_reported_as_closed(typed, made, 443)
+        cluster.blocked = frozenset(blocked)
+        assert is_reported_as_closed(typed, cluster, 443) == bool(blocked)
+        assert cluster.active("vip") == [home]
+    assert not typed(cluster, 1, "resource meta vip pcsx-skip-checks=ports").status
+    assert not is_reported_as_closed(typed, cluster, 443)
 
 
 @pytest.mark.parametrize(("agent", "is_reported"), [("dummy", False), ("redis", True)])
@@ -138,16 +138,16 @@ def test_port_that_never_answered_is_critical_unless_it_is_a_guess(
     monkeypatch, typed, agent, is_reported
 ):
     monkeypatch.setattr(Site, "listeners", (("0.0.0.0", 8081),))
-    made = site(f'<group id="g">{VIP}{WEB.replace("dummy", agent)}</group>')
-    assert is_reported_as_closed(typed, made, 8081) == is_reported
+    cluster = site(f'<group id="g">{VIP}{WEB.replace("dummy", agent)}</group>')
+    assert is_reported_as_closed(typed, cluster, 8081) == is_reported
 
 
 def test_optional_port_counts_only_after_it_has_answered(monkeypatch, typed):
     examine = Machine.examine
     monkeypatch.setattr(Machine, "examine", lambda m: examine(m)._replace(optional_ports=(6380,)))
     monkeypatch.setattr(Site, "blocked", frozenset({("n1", 6380), ("n2", 6380)}))
-    made = site()
-    (home,) = made.active("vip")
+    cluster = site()
+    (home,) = cluster.active("vip")
     for ports, is_reported in (([6380], False), ([443, 6380], True), ([], False), ([6380], True)):
-        made.blocked = frozenset((home, port) for port in ports)
-        assert is_reported_as_closed(typed, made, min(ports, default=6380)) == is_reported
+        cluster.blocked = frozenset((home, port) for port in ports)
+        assert is_reported_as_closed(typed, cluster, min(ports, default=6380)) == is_reported

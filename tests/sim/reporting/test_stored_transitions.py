@@ -5,30 +5,30 @@ from __future__ import annotations
 from typing import Any
 
 from pcsx.protocol import Transitions
-from tests.sim.cluster_support import cluster
+from tests.sim.cluster_support import create_cluster
 
 
 def test_any_node_tells_the_decisions_of_the_one_in_charge_also_after_a_restart() -> None:
-    made = cluster()
-    made.until(made.at_rest, 10_000)
-    node = made.machines[1].node
+    cluster = create_cluster()
+    cluster.until(cluster.at_rest, 10_000)
+    node = cluster.machines[1].node
     assert node is not None and node.member is not None
     leader = node.member.cluster_state.leader
-    other = next(id for id in made.machines if id != leader)
+    other = next(id for id in cluster.machines if id != leader)
 
     def shown_by(id: int) -> list[dict[str, Any]]:
-        call = made.ask(id, Transitions())
-        made.run(2_000)
+        call = cluster.ask(id, Transitions())
+        cluster.run(2_000)
         assert call.ok is not None
         rows: list[dict[str, Any]] = call.ok["transitions"]
         return rows
 
     rows = shown_by(other)
     assert rows and {row["node"] for row in rows} == {f"n{leader}"}
-    whole = made.ask(other, Transitions(rows[0]["number"]))
-    made.run(2_000)
+    whole = cluster.ask(other, Transitions(rows[0]["number"]))
+    cluster.run(2_000)
     assert whole.ok is not None and whole.ok["cib"].startswith("<cib ")
-    made.kill(leader)
-    made.at(500, lambda: made.boot(leader))
-    made.until(made.at_rest, 20_000)
+    cluster.kill(leader)
+    cluster.at(500, lambda: cluster.boot(leader))
+    cluster.until(cluster.at_rest, 20_000)
     assert [row for row in shown_by(leader) if row["node"] == f"n{leader}"][-len(rows) :] == rows

@@ -11,13 +11,13 @@ from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster, set_property
 
 
-def made_of(count: int = 3, **properties: str) -> Cluster:
+def start_cluster(count: int = 3, **properties: str) -> Cluster:
     words = tuple((name.replace("_", "-"), value) for name, value in properties.items())
-    made = Cluster(3, count, resources=RESOURCES, properties=words)
-    made.judge.exclusive = set(EXCLUSIVE)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    return made
+    cluster = Cluster(3, count, resources=RESOURCES, properties=words)
+    cluster.judge.exclusive = set(EXCLUSIVE)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    return cluster
 
 
 def set_meta(tree: etree._Element, kind: str, id: str, name: str, value: str) -> None:
@@ -39,7 +39,7 @@ def prefer(tree: etree._Element, resource: str, node: str) -> None:
     etree.SubElement(tree.find("configuration/constraints"), "rsc_location", wish)
 
 
-def maintain(made: Cluster, scope: str, id: int, *, on: bool) -> None:
+def maintain(cluster: Cluster, scope: str, id: int, *, on: bool) -> None:
     """Put the cluster, the node *id*, or its resource `db` into maintenance, or end that."""
 
     def change(tree: etree._Element) -> None:
@@ -50,28 +50,28 @@ def maintain(made: Cluster, scope: str, id: int, *, on: bool) -> None:
         else:
             set_meta(tree, "primitive", "db", "is-managed", str(not on).lower())
 
-    asker = next(each.id for each in made.members() if each.id != id)
-    call = made.commit(asker, change)
-    made.until(lambda: call.done, 5000)
+    asker = next(each.id for each in cluster.members() if each.id != id)
+    call = cluster.commit(asker, change)
+    cluster.until(lambda: call.done, 5000)
     assert call.ok is not None, call.replies
 
 
-def stop_daemon(made: Cluster, id: int) -> None:
-    before = len(made.machines[id].quits)
-    made._node(made.machines[id], events.Terminate())
-    made.until(lambda: made.machines[id].quits[before:] == [0], 30_000)
+def stop_daemon(cluster: Cluster, id: int) -> None:
+    before = len(cluster.machines[id].quits)
+    cluster._node(cluster.machines[id], events.Terminate())
+    cluster.until(lambda: cluster.machines[id].quits[before:] == [0], 30_000)
 
 
-def where_db_runs(made: Cluster) -> int:
-    (name,) = made.active("db")
+def where_db_runs(cluster: Cluster) -> int:
+    (name,) = cluster.active("db")
     return int(name.removeprefix("n"))
 
 
-def shown(made: Cluster, resource: str) -> list[str]:
+def shown(cluster: Cluster, resource: str) -> list[str]:
     """Return where the members' status shows *resource*."""
-    cluster_state = made.members()[0].node.member.cluster_state
+    cluster_state = cluster.members()[0].node.member.cluster_state
     state, _ = status_object(
-        cluster_state.document(), None, made.machines[1].clock.now(made.now_ms).wall
+        cluster_state.document(), None, cluster.machines[1].clock.now(cluster.now_ms).wall
     )
     (one,) = [each for each in leaves(state["resources"]) if each["id"] == resource]
     return list(one["nodes"])

@@ -9,18 +9,22 @@ from tests.sim.cluster import Cluster
 from tests.sim.reporting.recovery_status_support import state
 
 
-def holders(made: Cluster, resource: str, *, promoted: bool = False) -> list[str]:
+def holders(cluster: Cluster, resource: str, *, promoted: bool = False) -> list[str]:
     """Return the nodes that have a committed claim to *resource*."""
-    known = made.members()[0].node.member.cluster_state
+    known = cluster.members()[0].node.member.cluster_state
     claims = known.ledger.claims.claims_to((resource, promoted))
     return sorted(known.name_of(claim.node) for claim in claims)
 
 
-def holds(made: Cluster) -> list[tuple[list[str], str]]:
+def holds(cluster: Cluster) -> list[tuple[list[str], str]]:
     """Return the resources and the advice of each hold in the status, on which all nodes agree."""
     first, *others = (
-        [(p["resources"], p["next"]) for p in state(made, m.id)["problems"] if p["code"] == "held"]
-        for m in made.members()
+        [
+            (p["resources"], p["next"])
+            for p in state(cluster, m.id)["problems"]
+            if p["code"] == "held"
+        ]
+        for m in cluster.members()
     )
     assert all(other == first for other in others)
     return first

@@ -36,14 +36,14 @@ class Poisoned(Cluster):
 
 
 def running(count=3, **more):
-    made = Poisoned(1, count, resources=TWO, profile="fast", **more)
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    return made
+    cluster = Poisoned(1, count, resources=TWO, profile="fast", **more)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    return cluster
 
 
-def answered(made, call):
-    made.until(lambda: call.done, 10_000)
+def answered(cluster, call):
+    cluster.until(lambda: call.done, 10_000)
     return call
 
 

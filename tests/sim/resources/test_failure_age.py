@@ -17,56 +17,56 @@ WEB = """
 WISH = '<rsc_location id="wish" rsc="web" node="n3" score="100"/>'
 
 
-def failures(made: Cluster) -> list[str]:
+def failures(cluster: Cluster) -> list[str]:
     """Return the attributes by which the DC counts failures of `web`."""
-    cluster_state = made.machines[1].node.member.cluster_state
+    cluster_state = cluster.machines[1].node.member.cluster_state
     return [name for name in cluster_state.node_table.nodes[3].attributes if "web#" in name]
 
 
-def made_of() -> Cluster:
-    made = Cluster(2, 3, resources=WEB, constraints=WISH)
-    made.judge.exclusive = {"web"}
-    made.boot()
-    made.until(made.at_rest, 10_000)
-    assert made.active("web") == ["n3"]
-    assert made.machines[1].node.member.cluster_state.leader != 3
-    return made
+def start_cluster() -> Cluster:
+    cluster = Cluster(2, 3, resources=WEB, constraints=WISH)
+    cluster.judge.exclusive = {"web"}
+    cluster.boot()
+    cluster.until(cluster.at_rest, 10_000)
+    assert cluster.active("web") == ["n3"]
+    assert cluster.machines[1].node.member.cluster_state.leader != 3
+    return cluster
 
 
 @pytest.mark.sample(3)
 @pytest.mark.parametrize("seconds", [-3600, -40, 40, 3600])
 @pytest.mark.parametrize("new_view", [False, True])
 def test_a_failure_counts_for_its_time_with_any_clock(seconds: int, new_view: bool):
-    made = made_of()
-    made.machines[3].clock.jump(seconds)
-    made.run(5000)
-    began = len(made.story)
-    made.machines[3].services.pop("web")
-    made.until(lambda: made.active("web") == ["n3"], 5000)
-    made.run(3000)
-    assert failures(made)
+    cluster = start_cluster()
+    cluster.machines[3].clock.jump(seconds)
+    cluster.run(5000)
+    began = len(cluster.story)
+    cluster.machines[3].services.pop("web")
+    cluster.until(lambda: cluster.active("web") == ["n3"], 5000)
+    cluster.run(3000)
+    assert failures(cluster)
     if new_view:
-        made.kill(2)
-        made.run(1500)
-        made.boot(2)
-    made.run(10_000)
-    assert failures(made)
-    made.run(30_000)
-    assert not failures(made)
-    assert made.active("web") == ["n3"]
-    decided = [line for line in made.story[began:] if "controller transition" in line]
+        cluster.kill(2)
+        cluster.run(1500)
+        cluster.boot(2)
+    cluster.run(10_000)
+    assert failures(cluster)
+    cluster.run(30_000)
+    assert not failures(cluster)
+    assert cluster.active("web") == ["n3"]
+    decided = [line for line in cluster.story[began:] if "controller transition" in line]
     assert len(decided) < 20
 
 
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("seconds", [-3600, 3600])
 def test_a_failure_counts_for_its_time_when_the_clock_of_the_dc_is_set(seconds: int):
-    made = made_of()
-    made.machines[3].services.pop("web")
-    made.until(lambda: made.active("web") == ["n3"], 5000)
-    made.run(3000)
-    made.machines[1].clock.jump(seconds)
-    made.run(10_000)
-    assert failures(made)
-    made.run(30_000)
-    assert not failures(made)
+    cluster = start_cluster()
+    cluster.machines[3].services.pop("web")
+    cluster.until(lambda: cluster.active("web") == ["n3"], 5000)
+    cluster.run(3000)
+    cluster.machines[1].clock.jump(seconds)
+    cluster.run(10_000)
+    assert failures(cluster)
+    cluster.run(30_000)
+    assert not failures(cluster)

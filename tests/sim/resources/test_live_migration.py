@@ -23,22 +23,22 @@ def test_a_service_is_not_started_elsewhere_while_it_migrates_and_the_view_chang
     seed: int, options: str
 ) -> None:
     wish = '<rsc_location id="wish" rsc="db" node="n4" score="100"/>'
-    made = Cluster(seed, 4, profile="fast", resources=DB.format(options), constraints=wish)
-    made.judge.exclusive = {"db"}
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    made.switch.lies.add(4)  # it stays off
-    made.power_off(4)
-    made.until(lambda: made.active("db") not in ([], ["n4"]) and made.at_rest(), 60_000)
-    (source,) = made.active("db")
-    made.faults = Faults(agent_ms=(5000, 6000))
-    made.commit(1, lambda tree: set_standby(tree, source, "on"))
-    made.until(lambda: any("migrate db" in line for line in made.story), 5000)
-    made.run(200)
-    made.boot(4)
-    made.run(4000)
-    made.until(made.at_rest, 60_000)
-    assert made.moved and len(made.active("db")) == 1
+    cluster = Cluster(seed, 4, profile="fast", resources=DB.format(options), constraints=wish)
+    cluster.judge.exclusive = {"db"}
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    cluster.switch.lies.add(4)  # it stays off
+    cluster.power_off(4)
+    cluster.until(lambda: cluster.active("db") not in ([], ["n4"]) and cluster.at_rest(), 60_000)
+    (source,) = cluster.active("db")
+    cluster.faults = Faults(agent_ms=(5000, 6000))
+    cluster.commit(1, lambda tree: set_standby(tree, source, "on"))
+    cluster.until(lambda: any("migrate db" in line for line in cluster.story), 5000)
+    cluster.run(200)
+    cluster.boot(4)
+    cluster.run(4000)
+    cluster.until(cluster.at_rest, 60_000)
+    assert cluster.moved and len(cluster.active("db")) == 1
 
 
 @pytest.mark.parametrize("fencing", ["true", "false"])
@@ -49,7 +49,7 @@ def test_a_service_is_not_started_elsewhere_while_it_migrates_and_the_view_chang
 def test_a_service_runs_once_although_a_node_is_lost_while_it_migrates(
     fencing: str, lost: str, after_ms: int, how: str
 ) -> None:
-    made = Cluster(
+    cluster = Cluster(
         after_ms,
         4,
         profile="fast",
@@ -57,37 +57,37 @@ def test_a_service_runs_once_although_a_node_is_lost_while_it_migrates(
         properties=(("stonith-enabled", fencing),),
         options=(("auto_tie_breaker", "1"),),
     )
-    made.judge.exclusive = {"db"}
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    (source,) = made.active("db")
-    made.faults = Faults(agent_ms=(5000, 5000))
-    made.commit(1, lambda tree: set_standby(tree, source, "on"))
-    made.until(lambda: any("migrate db" in line for line in made.story), 5000)
-    made.run(after_ms)
-    line = next(line for line in made.story if "migrate db" in line)
+    cluster.judge.exclusive = {"db"}
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    (source,) = cluster.active("db")
+    cluster.faults = Faults(agent_ms=(5000, 5000))
+    cluster.commit(1, lambda tree: set_standby(tree, source, "on"))
+    cluster.until(lambda: any("migrate db" in line for line in cluster.story), 5000)
+    cluster.run(after_ms)
+    line = next(line for line in cluster.story if "migrate db" in line)
     name = source if lost == "source" else line.split()[-1]
     id = int(name.removeprefix("n"))
-    (made.power_off if how == "power" else made.kill)(id)
-    made.faults = Faults()
-    made.run({"power": 12_000, "daemon": 500}.get(how, 3000))
-    made.power_on(id) if how == "power" else made.boot(id)
-    made.until(made.at_rest, 60_000)
-    assert len(made.active("db")) == 1
+    (cluster.power_off if how == "power" else cluster.kill)(id)
+    cluster.faults = Faults()
+    cluster.run({"power": 12_000, "daemon": 500}.get(how, 3000))
+    cluster.power_on(id) if how == "power" else cluster.boot(id)
+    cluster.until(cluster.at_rest, 60_000)
+    assert len(cluster.active("db")) == 1
 
 
-def call_off_migration(made: Cluster, source: str) -> None:
+def call_off_migration(cluster: Cluster, source: str) -> None:
     """Let the service reach its target, although the next plan wants it on *source* again.
 
     The last daemon restarts meanwhile, because only a membership change interrupts a migration.
     """
-    made.commit(1, lambda tree: set_standby(tree, source, "on"))
-    made.until(lambda: "db" in made.migrating, 5000, 10)
-    made.commit(1, lambda tree: set_standby(tree, source, "off"))
-    last = max(made.machines)
-    made.kill(last)
-    made.boot(last)
-    made.until(lambda: made.moved > 0, 10_000)
+    cluster.commit(1, lambda tree: set_standby(tree, source, "on"))
+    cluster.until(lambda: "db" in cluster.migrating, 5000, 10)
+    cluster.commit(1, lambda tree: set_standby(tree, source, "off"))
+    last = max(cluster.machines)
+    cluster.kill(last)
+    cluster.boot(last)
+    cluster.until(lambda: cluster.moved > 0, 10_000)
 
 
 @pytest.mark.parametrize("options", ["", 'record-pending="false"'])
@@ -99,58 +99,58 @@ def test_a_service_that_migrated_and_is_being_stopped_is_not_started_elsewhere(
     """Nothing but its running stop tells that it is there, and the view changes meanwhile."""
     stop = f'<op id="s" name="stop" interval="0" timeout="60s" {options}/></operations>'
     db = DB.format(options).replace("</operations>", stop)
-    made = Cluster(seed, 4, profile="fast", resources=db)
-    made.judge.exclusive = {"db"}
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    (source,) = made.active("db")
-    made.faults = Faults(agent_ms=(500, 9000))
-    call_off_migration(made, source)
-    (target,) = made.active("db")
-    third = next(each for each in made.machines.values() if each.name not in (source, target))
+    cluster = Cluster(seed, 4, profile="fast", resources=db)
+    cluster.judge.exclusive = {"db"}
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    (source,) = cluster.active("db")
+    cluster.faults = Faults(agent_ms=(500, 9000))
+    call_off_migration(cluster, source)
+    (target,) = cluster.active("db")
+    third = next(each for each in cluster.machines.values() if each.name not in (source, target))
 
     def stops_on_target() -> bool:
         running = {
             (each.name, one.argv[-1])
-            for each in made.machines.values()
+            for each in cluster.machines.values()
             for one in each.children.values()
         }
         return (target, "stop") in running and (source, "stop") not in running
 
-    made.until(stops_on_target, 30_000)
-    made.power_off(third.node_id)
-    made.run(12_000)
-    made.faults = Faults()
-    made.until(made.at_rest, 60_000)
-    assert len(made.active("db")) == 1
+    cluster.until(stops_on_target, 30_000)
+    cluster.power_off(third.node_id)
+    cluster.run(12_000)
+    cluster.faults = Faults()
+    cluster.until(cluster.at_rest, 60_000)
+    assert len(cluster.active("db")) == 1
 
 
 @pytest.mark.sample(4)
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_a_migrated_service_is_stopped_on_its_target_before_its_source(seed: int) -> None:
     """Until its source is stopped, that one tells where the service went."""
-    made = Cluster(seed, 3, profile="fast", resources=DB.format(""))
-    made.judge.exclusive = {"db"}
-    made.boot()
-    made.until(made.at_rest, 60_000)
-    (source,) = made.active("db")
-    made.faults = Faults(agent_ms=(1000, 2000))
-    call_off_migration(made, source)
-    (target,) = made.active("db")
+    cluster = Cluster(seed, 3, profile="fast", resources=DB.format(""))
+    cluster.judge.exclusive = {"db"}
+    cluster.boot()
+    cluster.until(cluster.at_rest, 60_000)
+    (source,) = cluster.active("db")
+    cluster.faults = Faults(agent_ms=(1000, 2000))
+    call_off_migration(cluster, source)
+    (target,) = cluster.active("db")
 
     def stopping() -> list[str]:
         return [
             each.name
-            for each in made.machines.values()
+            for each in cluster.machines.values()
             if any(one.argv[-1] == "stop" for one in each.children.values())
         ]
 
-    made.until(lambda: bool(stopping()), 10_000)
+    cluster.until(lambda: bool(stopping()), 10_000)
     assert stopping() == [target]
-    made.until(lambda: stopping() == [source], 10_000)
-    assert made.active("db") == []
-    made.until(made.at_rest, 60_000)
-    assert made.active("db") == [source]
+    cluster.until(lambda: stopping() == [source], 10_000)
+    assert cluster.active("db") == []
+    cluster.until(cluster.at_rest, 60_000)
+    assert cluster.active("db") == [source]
 
 
 @pytest.mark.parametrize("delay_ms", [0, 3, 10])
@@ -162,40 +162,40 @@ def test_a_service_runs_once_although_its_source_falls_silent_as_it_orders_the_m
         f'<rsc_location id="on-{node}" rsc="db" node="{node}" score="{score}"/>'
         for node, score in (("n1", 200), ("n3", 100))
     )
-    made = Cluster(1, 3, resources=DB.format(""), constraints=wishes)
-    made.judge.exclusive = {"db"}
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    made.commit(1, lambda tree: set_standby(tree, "n3", "on"))
-    made.until(made.at_rest, 40_000)
-    made.faults = Faults(agent_ms=(50, 50))
-    member = made.machines[1].node.member
-    assert (made.active("db"), member.cluster_state.leader) == (["n1"], 1)
+    cluster = Cluster(1, 3, resources=DB.format(""), constraints=wishes)
+    cluster.judge.exclusive = {"db"}
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    cluster.commit(1, lambda tree: set_standby(tree, "n3", "on"))
+    cluster.until(cluster.at_rest, 40_000)
+    cluster.faults = Faults(agent_ms=(50, 50))
+    member = cluster.machines[1].node.member
+    assert (cluster.active("db"), member.cluster_state.leader) == (["n1"], 1)
     multicast = member.multicast
 
     def mute() -> None:
-        made.network.deaf = {(1, 2), (1, 3)}
+        cluster.network.deaf = {(1, 2), (1, 3)}
 
     def tell(message, now, **how):
         if isinstance(message, Orders) and message.orders[0].task == "migrate_to":
             member.multicast = multicast
-            made.at(delay_ms, mute) if delay_ms else mute()
+            cluster.at(delay_ms, mute) if delay_ms else mute()
         return multicast(message, now, **how)
 
     member.multicast = tell
-    made.commit(1, lambda tree: set_standby(tree, "n1", "on"))
-    made.until(lambda: bool(made.network.deaf), 5000, 1)
-    made.run(100)
+    cluster.commit(1, lambda tree: set_standby(tree, "n1", "on"))
+    cluster.until(lambda: bool(cluster.network.deaf), 5000, 1)
+    cluster.run(100)
     if does_crash:
-        made.kill(1)
-        made.network.deaf.clear()
-        made.boot(1)
-    made.commit(2, lambda tree: set_standby(tree, "n3", "off"))  # the next plan chooses n3
-    made.until(lambda: does_crash or not made.machines[1].powered, 20_000)
-    made.network.deaf.clear()
-    made.run(5000)
-    made.until(made.at_rest, 60_000)
-    assert len(made.active("db")) == 1
+        cluster.kill(1)
+        cluster.network.deaf.clear()
+        cluster.boot(1)
+    cluster.commit(2, lambda tree: set_standby(tree, "n3", "off"))  # the next plan chooses n3
+    cluster.until(lambda: does_crash or not cluster.machines[1].powered, 20_000)
+    cluster.network.deaf.clear()
+    cluster.run(5000)
+    cluster.until(cluster.at_rest, 60_000)
+    assert len(cluster.active("db")) == 1
 
 
 def running_on_n2(*, may_run_on_n1: bool = True) -> Cluster:
@@ -205,18 +205,18 @@ def running_on_n2(*, may_run_on_n1: bool = True) -> Cluster:
         f'<rsc_location id="on-{node}" rsc="db" node="{node}" score="{score}"/>'
         for node, score in scores.items()
     )
-    made = Cluster(1, 3, profile="fast", resources=DB.format(""), constraints=wishes)
-    made.judge.exclusive = {"db"}
-    made.boot()
-    made.until(lambda: made.active("db") == ["n2"] and made.at_rest(), 60_000)
-    return made
+    cluster = Cluster(1, 3, profile="fast", resources=DB.format(""), constraints=wishes)
+    cluster.judge.exclusive = {"db"}
+    cluster.boot()
+    cluster.until(lambda: cluster.active("db") == ["n2"] and cluster.at_rest(), 60_000)
+    return cluster
 
 
-def begin_migration(made: Cluster) -> None:
+def begin_migration(cluster: Cluster) -> None:
     """Put n2 in standby, and return when the migration, which takes 4 s, has begun."""
-    made.faults = Faults(agent_ms=(4000, 4000))
-    made.commit(2, lambda tree: set_standby(tree, "n2", "on"))
-    made.until(lambda: "db" in made.migrating, 5000, 10)
+    cluster.faults = Faults(agent_ms=(4000, 4000))
+    cluster.commit(2, lambda tree: set_standby(tree, "n2", "on"))
+    cluster.until(lambda: "db" in cluster.migrating, 5000, 10)
 
 
 @pytest.mark.parametrize("after_ms", [1000, 3500])
@@ -226,35 +226,37 @@ def test_a_service_runs_once_although_its_lost_target_returns_before_it_is_fence
     after_ms: int, fencing: str, has_other_node: bool
 ) -> None:
     """The target has no record of the service, and its frozen daemon cannot stop it."""
-    made = running_on_n2(may_run_on_n1=has_other_node)
-    begin_migration(made)
-    made.run(after_ms)
-    made.faults = Faults(fence_ms=(15_000, 15_000)) if fencing == "slow" else Faults(fence_fails=1)
-    made.pause(3, 7000)
-    made.until(lambda: any("fence n3" in line for line in made.story), 10_000, 10)
-    made.run(5000)
-    assert made.active("db") == ["n3"]
-    made.commit(1, lambda tree: set_standby(tree, "n2", "off"))
-    made.run(4000)
-    made.faults = Faults()
-    made.until(made.at_rest, 120_000)
-    assert len(made.active("db")) == 1
+    cluster = running_on_n2(may_run_on_n1=has_other_node)
+    begin_migration(cluster)
+    cluster.run(after_ms)
+    cluster.faults = (
+        Faults(fence_ms=(15_000, 15_000)) if fencing == "slow" else Faults(fence_fails=1)
+    )
+    cluster.pause(3, 7000)
+    cluster.until(lambda: any("fence n3" in line for line in cluster.story), 10_000, 10)
+    cluster.run(5000)
+    assert cluster.active("db") == ["n3"]
+    cluster.commit(1, lambda tree: set_standby(tree, "n2", "off"))
+    cluster.run(4000)
+    cluster.faults = Faults()
+    cluster.until(cluster.at_rest, 120_000)
+    assert len(cluster.active("db")) == 1
 
 
 def test_a_service_runs_once_although_quorum_is_lost_with_the_target_of_its_migration() -> None:
-    made = running_on_n2()
-    made.switch.lies.add(1)  # it stays off
-    made.power_off(1)
-    made.run(8000)
-    made.until(made.at_rest, 60_000)
-    begin_migration(made)
-    made.commit(2, lambda tree: set_standby(tree, "n2", "off"))
-    made.run(3500)
-    made.faults = Faults()
-    made.pause(3, 12_000)
-    made.run(20_000)
-    made.until(made.at_rest, 90_000)
-    assert len(made.active("db")) == 1
+    cluster = running_on_n2()
+    cluster.switch.lies.add(1)  # it stays off
+    cluster.power_off(1)
+    cluster.run(8000)
+    cluster.until(cluster.at_rest, 60_000)
+    begin_migration(cluster)
+    cluster.commit(2, lambda tree: set_standby(tree, "n2", "off"))
+    cluster.run(3500)
+    cluster.faults = Faults()
+    cluster.pause(3, 12_000)
+    cluster.run(20_000)
+    cluster.until(cluster.at_rest, 90_000)
+    assert len(cluster.active("db")) == 1
 
 
 @pytest.mark.parametrize("target", ["frozen", "cut off"])
@@ -263,61 +265,61 @@ def test_a_service_runs_once_although_only_its_lost_target_remembers_the_migrati
     target: str, restarted: tuple[int, ...]
 ) -> None:
     """A target that is cut off probes and stops the service before it has arrived."""
-    made = running_on_n2()
+    cluster = running_on_n2()
     with patch("tests.sim.moves._carry_out"):  # by chance, it would arrive at once
-        begin_migration(made)
-    made.run(1000)
-    made.faults = Faults(fence_fails=1)
+        begin_migration(cluster)
+    cluster.run(1000)
+    cluster.faults = Faults(fence_fails=1)
     if target == "frozen":
-        made.pause(3, 20_000)
+        cluster.pause(3, 20_000)
     else:
-        made.network.deaf = {(1, 3), (2, 3), (3, 1), (3, 2)}
-    made.run(8000)
-    assert made.active("db") == ["n3"]
+        cluster.network.deaf = {(1, 3), (2, 3), (3, 1), (3, 2)}
+    cluster.run(8000)
+    assert cluster.active("db") == ["n3"]
     for node in restarted:
-        made.kill(node)
-    made.run(300)
+        cluster.kill(node)
+    cluster.run(300)
     for node in restarted:
-        made.boot(node)
-    made.run(6000)
-    made.commit(1, lambda tree: set_standby(tree, "n2", "off"))
-    made.run(4000)
-    made.network.deaf = set()
-    made.run(8000)
-    made.faults = Faults()
-    made.until(made.at_rest, 120_000)
-    assert len(made.active("db")) == 1
+        cluster.boot(node)
+    cluster.run(6000)
+    cluster.commit(1, lambda tree: set_standby(tree, "n2", "off"))
+    cluster.run(4000)
+    cluster.network.deaf = set()
+    cluster.run(8000)
+    cluster.faults = Faults()
+    cluster.until(cluster.at_rest, 120_000)
+    assert len(cluster.active("db")) == 1
 
 
 def test_a_migration_that_has_ended_causes_no_probe_when_its_source_is_lost() -> None:
-    made = running_on_n2()
-    begin_migration(made)
-    made.faults = Faults()
-    made.until(lambda: made.active("db") == ["n3"] and made.at_rest(), 60_000)
-    made.commit(1, lambda tree: set_standby(tree, "n3", "on"))
-    made.until(lambda: made.active("db") == ["n1"] and made.at_rest(), 60_000)
-    known = len(made.story)
-    made.power_off(2)
-    made.run(8000)
-    made.until(made.at_rest, 60_000)
-    assert not [line for line in made.story[known:] if "n3 executor db" in line]
+    cluster = running_on_n2()
+    begin_migration(cluster)
+    cluster.faults = Faults()
+    cluster.until(lambda: cluster.active("db") == ["n3"] and cluster.at_rest(), 60_000)
+    cluster.commit(1, lambda tree: set_standby(tree, "n3", "on"))
+    cluster.until(lambda: cluster.active("db") == ["n1"] and cluster.at_rest(), 60_000)
+    known = len(cluster.story)
+    cluster.power_off(2)
+    cluster.run(8000)
+    cluster.until(cluster.at_rest, 60_000)
+    assert not [line for line in cluster.story[known:] if "n3 executor db" in line]
 
 
 def test_a_migration_whose_source_was_fenced_causes_no_probes_later() -> None:
     """Such a probe would also clear the fail count."""
-    made = running_on_n2()
-    begin_migration(made)
-    made.run(1000)
-    made.faults = Faults()
-    made.switch.lies.add(2)  # it stays off
-    made.power_off(2)
-    made.run(10_000)
-    made.commit(1, lambda tree: set_standby(tree, "n3", "on"))
-    made.until(lambda: made.active("db") == ["n1"] and made.at_rest(), 60_000)
-    known = len(made.story)
-    made.boot(2)
-    made.run(10_000)
-    assert not [line for line in made.story[known:] if "n3 executor db" in line]
+    cluster = running_on_n2()
+    begin_migration(cluster)
+    cluster.run(1000)
+    cluster.faults = Faults()
+    cluster.switch.lies.add(2)  # it stays off
+    cluster.power_off(2)
+    cluster.run(10_000)
+    cluster.commit(1, lambda tree: set_standby(tree, "n3", "on"))
+    cluster.until(lambda: cluster.active("db") == ["n1"] and cluster.at_rest(), 60_000)
+    known = len(cluster.story)
+    cluster.boot(2)
+    cluster.run(10_000)
+    assert not [line for line in cluster.story[known:] if "n3 executor db" in line]
 
 
 def test_the_dc_probes_a_returning_target_that_does_not_do_so_itself(monkeypatch) -> None:

@@ -16,60 +16,60 @@ CHECKED_WEB = (
 )
 
 
-def ledgers(made: Planning) -> list[Ledger]:
-    made.until(made.at_rest, 30_000)
-    made.run(1000)
-    return [machine.node.member.ledger for machine in made.members()]
+def ledgers(cluster: Planning) -> list[Ledger]:
+    cluster.until(cluster.at_rest, 30_000)
+    cluster.run(1000)
+    return [machine.node.member.ledger for machine in cluster.members()]
 
 
-def is_unproven(made: Planning) -> bool:
-    (keys,) = {frozenset(ledger.unproven_checks) for ledger in ledgers(made)}
+def is_unproven(cluster: Planning) -> bool:
+    (keys,) = {frozenset(ledger.unproven_checks) for ledger in ledgers(cluster)}
     return bool(keys)
 
 
-def report(made: Planning, *, result: str) -> None:
+def report(cluster: Planning, *, result: str) -> None:
     """Publish the *result* of the check of web, as its node's checker would."""
-    (entry,) = configured(ledgers(made)[0].replica.cib)
-    (node,) = made.active("web")
+    (entry,) = configured(ledgers(cluster)[0].replica.cib)
+    (node,) = cluster.active("web")
     passed = {PASSED_PREFIX + entry.key: "true"} if result == "holds" else {}
     for name, value in {entry.attribute: result, **passed}.items():
         words = (f"--name={name}", f"--node={node}", f"--update={value}")
-        made.ask(made.members()[0].id, Tool("attrd_updater", words))
-    made.run(500)
+        cluster.ask(cluster.members()[0].id, Tool("attrd_updater", words))
+    cluster.run(500)
 
 
-def restart_all(made: Planning) -> None:
-    for id in made.machines:
-        made.power_off(id)
-    for id in made.machines:
-        made.power_on(id)
-    made.run(10_000)
+def restart_all(cluster: Planning) -> None:
+    for id in cluster.machines:
+        cluster.power_off(id)
+    for id in cluster.machines:
+        cluster.power_on(id)
+    cluster.run(10_000)
 
 
 def test_new_check_is_unproven_until_it_passes_whatever_restarts(typed):
-    made = started()
-    made.reserve()
-    assert not typed(made, 1, f"resource meta web pcsx-check-1={CHECK}").status
-    report(made, result="unsure")
-    assert "has not passed since it was added" in typed(made, 2, "status --check").out
-    restart_all(made)
-    assert is_unproven(made) and Ledger.restored(ledgers(made)[0].snapshot()).unproven_checks
-    report(made, result="holds")
-    assert not is_unproven(made)
-    restart_all(made)
-    assert not is_unproven(made)
-    report(made, result="holds")
-    typed(made, 1, f"resource meta web pcsx-check-1={CHECK}1")
-    assert is_unproven(made)
-    typed(made, 1, "resource check remove web --all")
-    assert not is_unproven(made)
+    cluster = started()
+    cluster.reserve()
+    assert not typed(cluster, 1, f"resource meta web pcsx-check-1={CHECK}").status
+    report(cluster, result="unsure")
+    assert "has not passed since it was added" in typed(cluster, 2, "status --check").out
+    restart_all(cluster)
+    assert is_unproven(cluster) and Ledger.restored(ledgers(cluster)[0].snapshot()).unproven_checks
+    report(cluster, result="holds")
+    assert not is_unproven(cluster)
+    restart_all(cluster)
+    assert not is_unproven(cluster)
+    report(cluster, result="holds")
+    typed(cluster, 1, f"resource meta web pcsx-check-1={CHECK}1")
+    assert is_unproven(cluster)
+    typed(cluster, 1, "resource check remove web --all")
+    assert not is_unproven(cluster)
 
 
 def test_check_from_before_an_upgrade_keeps_protecting(typed):
-    made = started(resources=CHECKED_WEB + POWER)
-    made.reserve()
-    assert not typed(made, 1, "resource meta web priority=1").status
-    assert not is_unproven(made)
+    cluster = started(resources=CHECKED_WEB + POWER)
+    cluster.reserve()
+    assert not typed(cluster, 1, "resource meta web priority=1").status
+    assert not is_unproven(cluster)
 
 
 @pytest.mark.parametrize(
@@ -83,17 +83,17 @@ def test_check_from_before_an_upgrade_keeps_protecting(typed):
     ],
 )
 def test_removing_a_check_removes_its_failures(typed, command, is_cleared):
-    made = started()
-    made.reserve()
-    typed(made, 1, "resource meta web migration-threshold=1")
-    typed(made, 1, f"resource meta web pcsx-check-1={CHECK}")
-    made.reserve()
-    made.ask(1, FailResource("web", *made.active("web")))
-    made.run(500)
-    made.reserve()
-    home = made.active("web")
-    assert "its check failed" in typed(made, 1, "status").out
-    assert not typed(made, 2, command).status
-    made.reserve()
-    assert ("its check failed" not in typed(made, 1, "status").out) == is_cleared
-    assert is_cleared or made.active("web") == home
+    cluster = started()
+    cluster.reserve()
+    typed(cluster, 1, "resource meta web migration-threshold=1")
+    typed(cluster, 1, f"resource meta web pcsx-check-1={CHECK}")
+    cluster.reserve()
+    cluster.ask(1, FailResource("web", *cluster.active("web")))
+    cluster.run(500)
+    cluster.reserve()
+    home = cluster.active("web")
+    assert "its check failed" in typed(cluster, 1, "status").out
+    assert not typed(cluster, 2, command).status
+    cluster.reserve()
+    assert ("its check failed" not in typed(cluster, 1, "status").out) == is_cleared
+    assert is_cleared or cluster.active("web") == home

@@ -68,90 +68,92 @@ class Slow(RoleCluster):
 
 
 def test_no_promotion_comes_before_the_probe_of_a_restarted_node():
-    made = Slow()
-    made.slow = {("", "store", "demote")}
-    old = made.move_role("store", "demote")
-    made.slow = {(old.name, "store", "monitor")}
-    made.restart(old)
-    made.settle()
-    assert made.promoted() != [old] and not made.judge.fencings
+    cluster = Slow()
+    cluster.slow = {("", "store", "demote")}
+    old = cluster.move_role("store", "demote")
+    cluster.slow = {(old.name, "store", "monitor")}
+    cluster.restart(old)
+    cluster.settle()
+    assert cluster.promoted() != [old] and not cluster.judge.fencings
 
 
 def test_no_promotion_comes_before_the_probe_that_follows_a_refresh():
-    made = Slow(properties=(("transition-delay", "2s"),))
-    (old,) = made.promoted()
-    made.slow = {(old.name, "store", "monitor")}
-    made.commit(made.dc.id, lambda tree: set_standby(tree, old.name, "on"))
-    made.ask(made.dc.id, Cleanup(resource="store", node=old.name, refresh=True))
-    made.until(lambda: made.promoted() not in ([], [old]), 60_000)
+    cluster = Slow(properties=(("transition-delay", "2s"),))
+    (old,) = cluster.promoted()
+    cluster.slow = {(old.name, "store", "monitor")}
+    cluster.commit(cluster.dc.id, lambda tree: set_standby(tree, old.name, "on"))
+    cluster.ask(cluster.dc.id, Cleanup(resource="store", node=old.name, refresh=True))
+    cluster.until(lambda: cluster.promoted() not in ([], [old]), 60_000)
 
 
 @pytest.mark.parametrize("was_promoted", (True, False))
 def test_a_failed_stop_blocks_promotions_if_its_instance_may_be_promoted(was_promoted: bool):
-    made = Slow(properties=(("stonith-enabled", "false"),))
-    (old,) = made.promoted()
-    stuck = old if was_promoted else next(each for each in made.members() if each is not old)
-    stuck.barren_until_ms = made.now_ms + 60_000  # no agent can be started there
+    cluster = Slow(properties=(("stonith-enabled", "false"),))
+    (old,) = cluster.promoted()
+    stuck = old if was_promoted else next(each for each in cluster.members() if each is not old)
+    stuck.barren_until_ms = cluster.now_ms + 60_000  # no agent can be started there
 
     def empty(tree: etree._Element) -> None:
         for machine in (old, stuck):
             set_standby(tree, machine.name, "on")
 
-    made.restart(stuck, meanwhile=empty) if was_promoted else made.commit(made.dc.id, empty)
-    made.run(10_000)
-    (now,) = made.promoted()
+    cluster.restart(stuck, meanwhile=empty) if was_promoted else cluster.commit(
+        cluster.dc.id, empty
+    )
+    cluster.run(10_000)
+    (now,) = cluster.promoted()
     assert "store" in stuck.services and (now is old) is was_promoted
 
 
 def test_a_resource_that_was_deleted_during_a_restart_is_stopped():
-    made = Slow(constraints=FAR.format("spare", "n1"))
-    home = made.host_of("spare")
-    assert home is not made.dc
-    made.restart(home, meanwhile=delete_spare)
-    made.settle()
-    assert not made.active("spare") and not made.judge.fencings
+    cluster = Slow(constraints=FAR.format("spare", "n1"))
+    home = cluster.host_of("spare")
+    assert home is not cluster.dc
+    cluster.restart(home, meanwhile=delete_spare)
+    cluster.settle()
+    assert not cluster.active("spare") and not cluster.judge.fencings
     assert "spare" not in home.node.member.local.history.resources
 
 
 def test_a_resource_that_was_deleted_just_before_all_daemons_restart_is_stopped():
-    made = Slow(properties=(("transition-delay", "2s"),))
-    made.commit(made.dc.id, delete_spare)
-    made.run(1000)
-    assert made.active("spare")
-    made.restart(*made.members())
-    made.settle()
-    assert not made.active("spare") and not made.judge.fencings
+    cluster = Slow(properties=(("transition-delay", "2s"),))
+    cluster.commit(cluster.dc.id, delete_spare)
+    cluster.run(1000)
+    assert cluster.active("spare")
+    cluster.restart(*cluster.members())
+    cluster.settle()
+    assert not cluster.active("spare") and not cluster.judge.fencings
 
 
 def test_a_resource_that_was_deleted_just_after_a_refresh_is_stopped():
-    made = Slow(properties=(("transition-delay", "2s"),))
-    made.ask(made.dc.id, Cleanup(refresh=True))
-    made.run(100)
-    made.commit(made.dc.id, delete_spare)
-    made.settle()
-    assert not made.active("spare")
+    cluster = Slow(properties=(("transition-delay", "2s"),))
+    cluster.ask(cluster.dc.id, Cleanup(refresh=True))
+    cluster.run(100)
+    cluster.commit(cluster.dc.id, delete_spare)
+    cluster.settle()
+    assert not cluster.active("spare")
 
 
 def test_a_restart_leaves_alone_what_an_administrator_took_out_of_the_cluster():
-    made = Slow()
-    home = made.host_of("spare")
+    cluster = Slow()
+    home = cluster.host_of("spare")
     for change in (lambda tree: set_property(tree, "maintenance-mode", "true"), delete_spare):
-        made.commit(made.dc.id, change)
-        made.run(500)
-    made.ask(made.dc.id, Cleanup(refresh=True))
-    made.run(1000)
-    made.commit(made.dc.id, lambda tree: set_property(tree, "maintenance-mode", "false"))
-    made.run(1000)
-    made.restart(home)
-    made.run(500)
-    made.until(made.at_rest, 30_000)
-    assert made.active("spare") == [home.name]
+        cluster.commit(cluster.dc.id, change)
+        cluster.run(500)
+    cluster.ask(cluster.dc.id, Cleanup(refresh=True))
+    cluster.run(1000)
+    cluster.commit(cluster.dc.id, lambda tree: set_property(tree, "maintenance-mode", "false"))
+    cluster.run(1000)
+    cluster.restart(home)
+    cluster.run(500)
+    cluster.until(cluster.at_rest, 30_000)
+    assert cluster.active("spare") == [home.name]
 
 
 def test_what_a_node_left_running_is_probed_although_discovery_is_off():
-    made = Slow()
-    home = made.host_of("spare")
-    made.judge.exclusive.add("spare")
+    cluster = Slow()
+    home = cluster.host_of("spare")
+    cluster.judge.exclusive.add("spare")
 
     def never(tree: etree._Element) -> None:
         etree.SubElement(
@@ -160,9 +162,9 @@ def test_what_a_node_left_running_is_probed_although_discovery_is_off():
             {"id": "l", "rsc": "spare", "node": home.name, "score": "-5"},
         ).set("resource-discovery", "never")
 
-    made.restart(home, meanwhile=never)
-    made.settle()
-    assert made.active("spare") != [home.name] and not made.judge.fencings
+    cluster.restart(home, meanwhile=never)
+    cluster.settle()
+    assert cluster.active("spare") != [home.name] and not cluster.judge.fencings
 
 
 @pytest.mark.parametrize("loses_dc", (False, True))
@@ -171,30 +173,30 @@ def test_an_operation_under_way_keeps_its_orders_and_is_called_once(
     slow: tuple[str, str], loses_dc: bool
 ):
     lost = "n1" if loses_dc else "n3"
-    made = Slow(constraints=FAR.format("stores", lost))
-    assert made.dc.name == "n1"
-    made.slow = {("", *slow)}
-    busy = made.move_role(*slow)
-    made.power_off(int(lost[1]))
-    made.until(lambda: bool(made.judge.fencings), SLOW_MS - 2000)
-    made.settle()
-    assert made.calls_of(*slow) == [busy.name]
+    cluster = Slow(constraints=FAR.format("stores", lost))
+    assert cluster.dc.name == "n1"
+    cluster.slow = {("", *slow)}
+    busy = cluster.move_role(*slow)
+    cluster.power_off(int(lost[1]))
+    cluster.until(lambda: bool(cluster.judge.fencings), SLOW_MS - 2000)
+    cluster.settle()
+    assert cluster.calls_of(*slow) == [busy.name]
 
 
 @pytest.mark.parametrize("ends", ["before the new DC begins", "afterwards"])
 def test_a_new_dc_sends_the_notifications_that_the_old_one_owed_once(ends: str):
-    made = Slow(notify=True, constraints=FAR.format("stores", "n1"))
-    assert made.dc.name == "n1"
-    made.slow = {("", "store", "promote")}
-    new = made.move_role("store", "promote")
-    made.run(0 if ends == "afterwards" else SLOW_MS - 1000)
-    made.judge.services.calls.clear()
-    made.power_off(1)
-    made.until(lambda: bool(made.judge.fencings), 8000)
-    made.settle()
+    cluster = Slow(notify=True, constraints=FAR.format("stores", "n1"))
+    assert cluster.dc.name == "n1"
+    cluster.slow = {("", "store", "promote")}
+    new = cluster.move_role("store", "promote")
+    cluster.run(0 if ends == "afterwards" else SLOW_MS - 1000)
+    cluster.judge.services.calls.clear()
+    cluster.power_off(1)
+    cluster.until(lambda: bool(cluster.judge.fencings), 8000)
+    cluster.settle()
     calls = [
         (name, each.task, dict(each.meta).get("notify_operation"))
-        for name, each in made.judge.services.calls
+        for name, each in cluster.judge.services.calls
         if each.task != "monitor" and each.resource in ("store", "app")
     ]
     assert calls[:2] == [(new.name, "notify", "promote"), (new.name, "start", None)]
@@ -202,14 +204,14 @@ def test_a_new_dc_sends_the_notifications_that_the_old_one_owed_once(ends: str):
 
 
 def test_the_notifications_of_an_operation_follow_it_across_a_change_of_the_view():
-    made = Slow(notify=True, constraints=FAR.format("stores", "n3"))
-    made.slow = {("", "store", "promote")}
-    new = made.move_role("store", "promote")
-    made.judge.services.calls.clear()
-    made.power_off(3)
-    made.until(lambda: bool(made.judge.fencings), SLOW_MS - 2000)
-    made.settle()
-    calls = [(name, each) for name, each in made.judge.services.calls if each.task != "monitor"]
+    cluster = Slow(notify=True, constraints=FAR.format("stores", "n3"))
+    cluster.slow = {("", "store", "promote")}
+    new = cluster.move_role("store", "promote")
+    cluster.judge.services.calls.clear()
+    cluster.power_off(3)
+    cluster.until(lambda: bool(cluster.judge.fencings), SLOW_MS - 2000)
+    cluster.settle()
+    calls = [(name, each) for name, each in cluster.judge.services.calls if each.task != "monitor"]
     (name, first), *_ = (each for each in calls if each[1].resource in ("store", "app"))
     meta = dict(first.meta)
     assert (name, meta["notify_type"], meta["notify_operation"]) == (new.name, "post", "promote")

@@ -12,52 +12,53 @@ from tests.sim.resources.scheduler_faults_support import answered, delete, runni
 
 
 def test_a_node_that_boots_slowly_has_dc_deadtime_before_it_is_fenced():
-    made = running(properties=(("dc-deadtime", "3s"),))
+    cluster = running(properties=(("dc-deadtime", "3s"),))
     for id in (1, 2, 3):
-        made.power_off(id)
-    made.power_on(1)
-    made.power_on(2)
-    made.until(
-        lambda: any("this partition has quorum" in each for each in made.story[-5:]), 20_000, 5
+        cluster.power_off(id)
+    cluster.power_on(1)
+    cluster.power_on(2)
+    cluster.until(
+        lambda: any("this partition has quorum" in each for each in cluster.story[-5:]), 20_000, 5
     )
-    made.run(2500)
-    assert not made.active("a")
-    made.until(lambda: bool(made.active("a")), 5000)
+    cluster.run(2500)
+    assert not cluster.active("a")
+    cluster.until(lambda: bool(cluster.active("a")), 5000)
 
 
 def test_a_plan_waits_for_transition_delay_until_that_is_removed():
-    made = running(properties=(("transition-delay", "3s"),))
-    answered(made, made.commit(1, delete("a")))
-    made.run(2500)
-    assert made.active("a")
-    made.until(lambda: not made.active("a"), 2000)
+    cluster = running(properties=(("transition-delay", "3s"),))
+    answered(cluster, cluster.commit(1, delete("a")))
+    cluster.run(2500)
+    assert cluster.active("a")
+    cluster.until(lambda: not cluster.active("a"), 2000)
     for delay in ("1h", "0"):
         answered(
-            made, made.commit(1, lambda tree, d=delay: set_property(tree, "transition-delay", d))
+            cluster,
+            cluster.commit(1, lambda tree, d=delay: set_property(tree, "transition-delay", d)),
         )
-        made.run(100)
-    made.until(made.at_rest, 2000)
+        cluster.run(100)
+    cluster.until(cluster.at_rest, 2000)
 
 
 @pytest.mark.parametrize(("interval", "plans"), [("4s", 2), ("0", 0)])
 def test_an_idle_cluster_is_planned_at_the_recheck_interval(interval, plans):
-    made = running(1, properties=(("cluster-recheck-interval", interval),))
-    made.run(2000)
-    perform = made._perform_one
+    cluster = running(1, properties=(("cluster-recheck-interval", interval),))
+    cluster.run(2000)
+    perform = cluster._perform_one
     seen = []
-    made._perform_one = lambda machine, effect: (seen.append(effect), perform(machine, effect))
-    made.run(8000)
+    cluster._perform_one = lambda machine, effect: (seen.append(effect), perform(machine, effect))
+    cluster.run(8000)
     assert sum(isinstance(effect, PlanTransition) for effect in seen) == plans
 
 
 @pytest.mark.parametrize(("unsafe", "takes_over"), [("true", True), ("false", False)])
 def test_one_of_an_unsafe_pair_takes_over_without_fencing(unsafe, takes_over):
     options = {"stonith-enabled": "false", "no-quorum-policy": "Ignore", "unsafe-two-node": unsafe}
-    made = running(2, properties=tuple(options.items()))
-    (where,) = made.active("a")
-    made.power_off(int(where[1:]))
-    made.run(15_000)
-    assert bool(made.active("a")) is takes_over
+    cluster = running(2, properties=tuple(options.items()))
+    (where,) = cluster.active("a")
+    cluster.power_off(int(where[1:]))
+    cluster.run(15_000)
+    assert bool(cluster.active("a")) is takes_over
 
 
 def test_a_daemon_that_ends_outside_of_a_window_of_maintenance_hands_its_resources_over():
@@ -68,9 +69,9 @@ def test_a_daemon_that_ends_outside_of_a_window_of_maintenance_hands_its_resourc
         parser = etree.XMLParser(remove_blank_text=True)
         tree.find("configuration/crm_config").append(etree.fromstring(window, parser))
 
-    made = running()
-    assert answered(made, made.commit(1, add_window)).ok
-    made.until(made.at_rest, 5000)
-    (where,) = made.active("a")
-    made.hand(made.machines[int(where[1:])], Terminate())
-    made.until(lambda: made.active("a") not in ([], [where]), 10_000)
+    cluster = running()
+    assert answered(cluster, cluster.commit(1, add_window)).ok
+    cluster.until(cluster.at_rest, 5000)
+    (where,) = cluster.active("a")
+    cluster.hand(cluster.machines[int(where[1:])], Terminate())
+    cluster.until(lambda: cluster.active("a") not in ([], [where]), 10_000)

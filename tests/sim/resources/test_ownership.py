@@ -20,55 +20,55 @@ from tests.sim.roles import RoleCluster
 
 
 def started(kind=Cluster, count=3, **more) -> Cluster:
-    made = kind(1, count, resources=RESOURCES, **more)
-    made.judge.exclusive = set(EXCLUSIVE)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    made.run(1200)
-    return made
+    cluster = kind(1, count, resources=RESOURCES, **more)
+    cluster.judge.exclusive = set(EXCLUSIVE)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    cluster.run(1200)
+    return cluster
 
 
-def entries(made: Cluster) -> list[ClaimsChanged]:
-    stored = (entry for entry in made.members()[0].disk.entries if entry.kind is EntryKind.APP)
+def entries(cluster: Cluster) -> list[ClaimsChanged]:
+    stored = (entry for entry in cluster.members()[0].disk.entries if entry.kind is EntryKind.APP)
     facts = (decode(entry.payload) for entry in stored)
     return [fact for fact in facts if isinstance(fact, ClaimsChanged)]
 
 
-def home_and_other(made: Cluster, resource: str):
-    home = next(m for m in made.machines.values() if resource in m.services)
-    return home, next(m for m in made.machines.values() if m is not home)
+def home_and_other(cluster: Cluster, resource: str):
+    home = next(m for m in cluster.machines.values() if resource in m.services)
+    return home, next(m for m in cluster.machines.values() if m is not home)
 
 
-def move(made: Cluster, resource: str, node: str, role: str = "Started") -> None:
+def move(cluster: Cluster, resource: str, node: str, role: str = "Started") -> None:
     wish = f'<rsc_location id="move" rsc="{resource}" node="{node}" role="{role}" score="900"/>'
-    made.commit(1, lambda tree: append_to(tree, "configuration/constraints", wish))
+    cluster.commit(1, lambda tree: append_to(tree, "configuration/constraints", wish))
 
 
 def move_forgotten_service(monkeypatch):
-    made = started()
-    home, other = home_and_other(made, "db")
+    cluster = started()
+    home, other = home_and_other(cluster, "db")
     forget(monkeypatch, "db", home.name)
-    move(made, "db", other.name)
-    made.run(2000)
-    return made, home, other
+    move(cluster, "db", other.name)
+    cluster.run(2000)
+    return cluster, home, other
 
 
 def move_forgotten_primary(monkeypatch):
-    made = started(RoleCluster, notify=True)
-    (home,) = made.promoted()
+    cluster = started(RoleCluster, notify=True)
+    (home,) = cluster.promoted()
     forget(monkeypatch, "store", home.name, rc=0)
-    move(made, "stores", "n1" if home.name != "n1" else "n2", "Promoted")
-    made.run(3000)
-    return made, home
+    move(cluster, "stores", "n1" if home.name != "n1" else "n2", "Promoted")
+    cluster.run(3000)
+    return cluster, home
 
 
 def test_forgotten_service_is_held_until_a_probe_finds_it_stopped(monkeypatch):
-    made, home, other = move_forgotten_service(monkeypatch)
-    assert made.active("db") == holders(made, "db") == [home.name] and made.at_rest()
-    assert holds(made) == [(["db"], "pcsx resource refresh db")]
+    cluster, home, other = move_forgotten_service(monkeypatch)
+    assert cluster.active("db") == holders(cluster, "db") == [home.name] and cluster.at_rest()
+    assert holds(cluster) == [(["db"], "pcsx resource refresh db")]
     del home.services["db"]
-    made.until(lambda: made.active("db") == [other.name] and made.at_rest(), 12_000)
-    assert holds(made) == []
+    cluster.until(lambda: cluster.active("db") == [other.name] and cluster.at_rest(), 12_000)
+    assert holds(cluster) == []
 
 
 def turn_record_off(monkeypatch) -> None:
@@ -76,9 +76,9 @@ def turn_record_off(monkeypatch) -> None:
 
 
 def test_forgotten_primary_gets_no_rival(monkeypatch):
-    made, home = move_forgotten_primary(monkeypatch)
-    assert made.promoted() == [home] and made.at_rest()
-    assert holds(made) == [(["store"], "pcsx resource refresh store")]
+    cluster, home = move_forgotten_primary(monkeypatch)
+    assert cluster.promoted() == [home] and cluster.at_rest()
+    assert holds(cluster) == [(["store"], "pcsx resource refresh store")]
 
 
 @pytest.mark.parametrize("scenario", [move_forgotten_service, move_forgotten_primary])
@@ -89,102 +89,104 @@ def test_judge_fails_if_the_scheduler_forgets_and_the_record_is_off(monkeypatch,
 
 
 def test_forgotten_service_stays_held_after_all_daemons_restart(monkeypatch):
-    made, home, _ = move_forgotten_service(monkeypatch)
-    for id in made.machines:
-        made.kill(id)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    made.run(1000)
-    assert made.active("db") == [home.name] and holds(made)
+    cluster, home, _ = move_forgotten_service(monkeypatch)
+    for id in cluster.machines:
+        cluster.kill(id)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    cluster.run(1000)
+    assert cluster.active("db") == [home.name] and holds(cluster)
 
 
 def test_probe_releases_an_outdated_promotion_claim_of_a_standby(monkeypatch):
     monkeypatch.setattr(NodeHistory, "newest", NodeHistory.last_action)  # as without monitors
-    made = started(RoleCluster)
-    standby, target = (m for m in made.members() if m not in made.promoted())
-    dc = made.machine_of(standby.member.cluster_state.dc).member
+    cluster = started(RoleCluster)
+    standby, target = (m for m in cluster.members() if m not in cluster.promoted())
+    dc = cluster.machine_of(standby.member.cluster_state.dc).member
     dc.controller.runs.interlock._evidence.add(Claim("store", True, standby.id, 1, 1))
-    move(made, "stores", target.name, "Promoted")
-    made.until(lambda: made.promoted() == [target], 2000)
+    move(cluster, "stores", target.name, "Promoted")
+    cluster.until(lambda: cluster.promoted() == [target], 2000)
 
 
 def test_move_of_a_group_commits_once_and_before_its_stops_end():
-    made = started()
-    home, other = home_and_other(made, "vip")
-    known = len(entries(made))
-    made.faults.agent_ms = (200, 200)
-    move(made, "service", other.name)
-    made.until(lambda: not made.active("web"), 1000, 5)
-    assert holders(made, "vip") == holders(made, "web") == sorted((home.name, other.name))
-    made.until(lambda: made.active("web") == [other.name], 1000, 5)
-    assert sum(bool(entry.added) for entry in entries(made)[known:]) == 1
-    made.run(1500)
-    assert holders(made, "vip") == holders(made, "web") == [other.name]
+    cluster = started()
+    home, other = home_and_other(cluster, "vip")
+    known = len(entries(cluster))
+    cluster.faults.agent_ms = (200, 200)
+    move(cluster, "service", other.name)
+    cluster.until(lambda: not cluster.active("web"), 1000, 5)
+    assert holders(cluster, "vip") == holders(cluster, "web") == sorted((home.name, other.name))
+    cluster.until(lambda: cluster.active("web") == [other.name], 1000, 5)
+    assert sum(bool(entry.added) for entry in entries(cluster)[known:]) == 1
+    cluster.run(1500)
+    assert holders(cluster, "vip") == holders(cluster, "web") == [other.name]
 
 
 def test_start_waits_for_its_commit():
-    made = started()
-    _, other = home_and_other(made, "db")
-    for machine in made.machines.values():
+    cluster = started()
+    _, other = home_and_other(cluster, "db")
+    for machine in cluster.machines.values():
         machine.disk.slow_ms = 400
-    move(made, "db", other.name)
-    made.until(lambda: made.active("db") == [other.name], COMMIT_WAIT_MS, 5)
-    assert other.name in holders(made, "db")
+    move(cluster, "db", other.name)
+    cluster.until(lambda: cluster.active("db") == [other.name], COMMIT_WAIT_MS, 5)
+    assert other.name in holders(cluster, "db")
 
 
 def test_restart_on_the_same_node_commits_nothing():
-    made = started()
-    home, _ = home_and_other(made, "vip")
-    move(made, "service", home.name)
-    made.run(500)
-    known = entries(made)
-    made.faults.agent_ms = (700, 700)
+    cluster = started()
+    home, _ = home_and_other(cluster, "vip")
+    move(cluster, "service", home.name)
+    cluster.run(500)
+    known = entries(cluster)
+    cluster.faults.agent_ms = (700, 700)
     del home.services["vip"]
-    made.until(lambda: made.active("vip") == [home.name] and made.at_rest(), 12_000)
-    made.run(1200)
-    assert entries(made) == known != []
+    cluster.until(lambda: cluster.active("vip") == [home.name] and cluster.at_rest(), 12_000)
+    cluster.run(1200)
+    assert entries(cluster) == known != []
 
 
 @pytest.mark.parametrize("count", [2, 3])
 @pytest.mark.parametrize("fault", ["all hang", "the leader's is full"])
 def test_failed_service_moves_although_state_disks_fail(fault, count):
-    made = started(count=count)
-    made.commit(1, lambda tree: set_meta(tree, "primitive", "vip", "migration-threshold", "1"))
-    made.run(1500)
-    home, _ = home_and_other(made, "vip")
-    for machine in made.machines.values():
+    cluster = started(count=count)
+    cluster.commit(1, lambda tree: set_meta(tree, "primitive", "vip", "migration-threshold", "1"))
+    cluster.run(1500)
+    home, _ = home_and_other(cluster, "vip")
+    for machine in cluster.machines.values():
         if fault == "all hang":
-            made.hang_disk(machine.id, 60_000)
+            cluster.hang_disk(machine.id, 60_000)
         elif machine.node.member.cluster_state.leading:
             machine.disk.failing = "No space left on device"
     del home.services["vip"]
-    made.until(lambda: made.active("web") not in ([], [home.name]), 6000 + COMMIT_WAIT_MS)
+    cluster.until(lambda: cluster.active("web") not in ([], [home.name]), 6000 + COMMIT_WAIT_MS)
 
 
 def test_running_services_get_their_claims_if_the_stored_state_has_none(monkeypatch):
     with monkeypatch.context() as earlier_release:
         turn_record_off(earlier_release)
-        made = started(RoleCluster)
-    assert entries(made) == []
+        cluster = started(RoleCluster)
+    assert entries(cluster) == []
 
-    known = len(made.story)
-    for machine in made.machines.values():
-        made.kill(machine.id)
-        made.boot(machine.id)
-        made.run(500)
-        made.until(made.at_rest, 20_000)
-    made.run(2000)
-    assert all(holders(made, id) == made.active(id) != [] for id in EXCLUSIVE)
-    assert holders(made, "store", promoted=True) == [made.promoted()[0].name]
-    assert holders(made, "sentry") == holders(made, "store") == holders(made, "power") == []
-    assert not any("db start" in line for line in made.story[known:])
-    ledger = made.members()[0].node.member.ledger
+    known = len(cluster.story)
+    for machine in cluster.machines.values():
+        cluster.kill(machine.id)
+        cluster.boot(machine.id)
+        cluster.run(500)
+        cluster.until(cluster.at_rest, 20_000)
+    cluster.run(2000)
+    assert all(holders(cluster, id) == cluster.active(id) != [] for id in EXCLUSIVE)
+    assert holders(cluster, "store", promoted=True) == [cluster.promoted()[0].name]
+    assert (
+        holders(cluster, "sentry") == holders(cluster, "store") == holders(cluster, "power") == []
+    )
+    assert not any("db start" in line for line in cluster.story[known:])
+    ledger = cluster.members()[0].node.member.ledger
     assert set(Ledger.restored(ledger.snapshot()).claims) == set(ledger.claims)
 
 
 def test_stopped_deleted_cloned_and_released_services_leave_no_claims(typed):
-    made = started()
-    made.judge.exclusive.remove("vip")
+    cluster = started()
+    cluster.judge.exclusive.remove("vip")
     for command in (
         "resource delete web",
         "resource clone service",
@@ -192,34 +194,34 @@ def test_stopped_deleted_cloned_and_released_services_leave_no_claims(typed):
         "resource delete db",
         "resource refresh db",
     ):
-        assert holders(made, "db") == made.active("db")
-        ran = typed(made, 1, f"{command} --force")
+        assert holders(cluster, "db") == cluster.active("db")
+        ran = typed(cluster, 1, f"{command} --force")
         assert ran.status == 0, ran
-        made.run(1500)
-    assert len(made.active("db")) == 1 and len(made.active("vip")) == 3
-    assert list(made.members()[0].node.member.ledger.claims) == []
+        cluster.run(1500)
+    assert len(cluster.active("db")) == 1 and len(cluster.active("vip")) == 3
+    assert list(cluster.members()[0].node.member.ledger.claims) == []
 
 
 def test_migration_claims_both_ends():
-    made = started()
-    home, other = home_and_other(made, "db")
-    made.commit(1, lambda tree: set_meta(tree, "primitive", "db", "allow-migrate", "true"))
-    made.run(200)
-    made.faults.agent_ms = (1500, 1500)
-    move(made, "db", other.name)
+    cluster = started()
+    home, other = home_and_other(cluster, "db")
+    cluster.commit(1, lambda tree: set_meta(tree, "primitive", "db", "allow-migrate", "true"))
+    cluster.run(200)
+    cluster.faults.agent_ms = (1500, 1500)
+    move(cluster, "db", other.name)
     for _ in range(2):  # during migrate_to, and during migrate_from
-        made.run(1400)
-        assert holders(made, "db") == sorted((home.name, other.name))
-    made.run(3000)
-    assert made.moved and holders(made, "db") == [other.name]
+        cluster.run(1400)
+        assert holders(cluster, "db") == sorted((home.name, other.name))
+    cluster.run(3000)
+    assert cluster.moved and holders(cluster, "db") == [other.name]
 
 
 def test_service_that_requires_only_quorum_does_not_wait_for_fencing():
-    made = started()
-    home, _ = home_and_other(made, "db")
-    made.commit(1, lambda tree: set_meta(tree, "primitive", "db", "requires", "quorum"))
-    made.run(200)
-    made.judge.exclusive.remove("db")
-    made.faults.fence_fails = 1
-    made.power_off(home.id)
-    made.until(lambda: bool(made.active("db")), 20_000)
+    cluster = started()
+    home, _ = home_and_other(cluster, "db")
+    cluster.commit(1, lambda tree: set_meta(tree, "primitive", "db", "requires", "quorum"))
+    cluster.run(200)
+    cluster.judge.exclusive.remove("db")
+    cluster.faults.fence_fails = 1
+    cluster.power_off(home.id)
+    cluster.until(lambda: bool(cluster.active("db")), 20_000)

@@ -32,14 +32,16 @@ def test_first_plan_after_a_loss_is_ready(
                 planned.append((machine, effect))
             super()._perform_one(machine, effect)
 
-    made = Watched(seed, 5, resources=RESOURCES)
-    made.boot()
-    made.until(made.at_rest, 20_000)
-    made.run(quiet_ms)
+    cluster = Watched(seed, 5, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 20_000)
+    cluster.run(quiet_ms)
     planned.clear()
-    assert any(machine.prepared for machine in made.members()) == (is_large and quiet_ms > 10_000)
-    made.power_off(leader_of(made) if is_leader else leader_of(made) % 5 + 1)
-    made.until(lambda: bool(planned), 20_000)
+    assert any(machine.prepared for machine in cluster.members()) == (
+        is_large and quiet_ms > 10_000
+    )
+    cluster.power_off(leader_of(cluster) if is_leader else leader_of(cluster) % 5 + 1)
+    cluster.until(lambda: bool(planned), 20_000)
     machine, plan = planned[0]
     plans = LossPlans()
     written = UpdateWriter()

@@ -17,36 +17,36 @@ GUEST = """<primitive id="vm" class="ocf" provider="pcsx" type="dummy"><meta_att
 <nvpair id="vm-r" name="remote-node" value="guest1"/></meta_attributes></primitive>"""
 
 
-def decided(made: Cluster, since: int) -> int:
-    return sum("controller transition" in line for line in made.story[since:])
+def decided(cluster: Cluster, since: int) -> int:
+    return sum("controller transition" in line for line in cluster.story[since:])
 
 
 @pytest.mark.parametrize("part", [REMOTE, GUEST])
 def test_a_cluster_with_a_remote_node_goes_on_as_without(part: str):
-    made = Cluster(1, 3, resources=RESOURCES + part)
-    made.judge.exclusive = set(EXCLUSIVE)
-    made.boot()
-    made.until(made.at_rest, 10_000)
-    made.run(20_000)
-    assert decided(made, 0) < 6 and not made.judge.fencings
-    assert len(made.active("vm")) == (part is GUEST)
-    (where,) = made.active("db")
-    made.power_off(int(where[1:]))
-    made.until(lambda: made.active("db") != [], 10_000)
-    assert {name for _, name, _ in made.judge.fencings} == {where}
+    cluster = Cluster(1, 3, resources=RESOURCES + part)
+    cluster.judge.exclusive = set(EXCLUSIVE)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 10_000)
+    cluster.run(20_000)
+    assert decided(cluster, 0) < 6 and not cluster.judge.fencings
+    assert len(cluster.active("vm")) == (part is GUEST)
+    (where,) = cluster.active("db")
+    cluster.power_off(int(where[1:]))
+    cluster.until(lambda: cluster.active("db") != [], 10_000)
+    assert {name for _, name, _ in cluster.judge.fencings} == {where}
 
 
 def test_a_node_that_is_not_a_member_is_not_fenced():
-    made = Cluster(1, 3, resources=RESOURCES)
-    cib = Ledger.restored(made.machines[1].disk.snapshot.state).replica.cib.edited(add_foreign)
+    cluster = Cluster(1, 3, resources=RESOURCES)
+    cib = Ledger.restored(cluster.machines[1].disk.snapshot.state).replica.cib.edited(add_foreign)
     state = Ledger(Replica(cib)).snapshot()
-    for machine in made.machines.values():
+    for machine in cluster.machines.values():
         machine.disk.snapshot = replace(machine.disk.snapshot, state=state)
-    made.boot()
-    made.until(made.at_rest, 10_000)
-    made.run(30_000)
-    assert decided(made, 0) < 4 and not made.judge.fencings
-    assert len(made.active("db")) == 1
+    cluster.boot()
+    cluster.until(cluster.at_rest, 10_000)
+    cluster.run(30_000)
+    assert decided(cluster, 0) < 4 and not cluster.judge.fencings
+    assert len(cluster.active("db")) == 1
 
 
 def add_foreign(tree: etree._Element) -> None:

@@ -33,33 +33,33 @@ ORDER = '<rsc_order id="order" first="db" then="app"/>'
 def leaving(*, migrates: bool = False, order: str = "", properties=()) -> Cluster:
     """Return a cluster whose node n3, with `db`, was just told to end. Agents take 50 s."""
     resources = DB.format(str(migrates).lower())
-    made = Cluster(1, 3, resources=resources, constraints=PLACES + order, properties=properties)
-    made.judge.exclusive = {"db"}
-    made.boot()
-    made.until(made.at_rest, 40_000)
-    made.faults = Faults(agent_ms=(50_000, 50_000))
-    made.hand(made.machines[3], events.Terminate())
-    return made
+    cluster = Cluster(1, 3, resources=resources, constraints=PLACES + order, properties=properties)
+    cluster.judge.exclusive = {"db"}
+    cluster.boot()
+    cluster.until(cluster.at_rest, 40_000)
+    cluster.faults = Faults(agent_ms=(50_000, 50_000))
+    cluster.hand(cluster.machines[3], events.Terminate())
+    return cluster
 
 
 @pytest.mark.parametrize("migrates", [False, True])
 def test_a_slow_stop_or_migration_is_not_interrupted(migrates: bool):
-    made = leaving(migrates=migrates)
-    made.until(lambda: made.machines[3].quits == [0], 155_000 if migrates else 55_000)
-    assert bool(made.moved) == migrates
-    assert not made.judge.fencings
+    cluster = leaving(migrates=migrates)
+    cluster.until(lambda: cluster.machines[3].quits == [0], 155_000 if migrates else 55_000)
+    assert bool(cluster.moved) == migrates
+    assert not cluster.judge.fencings
 
 
 def test_a_service_is_not_stopped_before_its_slow_dependent_on_another_node():
-    made = leaving(order=ORDER)
-    made.run(45_000)
-    assert made.active("app") == ["n2"]
-    assert not made.machines[3].children
-    made.until(lambda: made.machines[3].quits == [0], 60_000)
+    cluster = leaving(order=ORDER)
+    cluster.run(45_000)
+    assert cluster.active("app") == ["n2"]
+    assert not cluster.machines[3].children
+    cluster.until(lambda: cluster.machines[3].quits == [0], 60_000)
 
 
 @pytest.mark.parametrize("limit_s", [10, 40])
 def test_after_shutdown_escalation_the_node_stops_its_services_within_their_timeouts(limit_s: int):
-    made = leaving(order=ORDER, properties=(("shutdown-escalation", f"{limit_s}s"),))
-    made.run(1000 * (limit_s + 5))
-    assert [call.timeout_ms for call in made.machines[3].children.values()] == [300_000]
+    cluster = leaving(order=ORDER, properties=(("shutdown-escalation", f"{limit_s}s"),))
+    cluster.run(1000 * (limit_s + 5))
+    assert [call.timeout_ms for call in cluster.machines[3].children.values()] == [300_000]

@@ -7,35 +7,35 @@ import pytest
 from pcsx.cib import Cib
 from pcsx.cib.resources.left_alone import instances_of, left_alone
 from pcsx.daemon import events
-from tests.sim.resources.left_running_support import made_of, maintain, prefer, shown
+from tests.sim.resources.left_running_support import maintain, prefer, shown, start_cluster
 
 
 @pytest.mark.parametrize("scope", ["resource", "node"])
 def test_they_run_on_and_are_remembered_if_the_dc_waits_for_a_fencing(scope):
-    made = made_of(5)
-    made.commit(1, lambda tree: prefer(tree, "db", "n5"))
-    made.until(lambda: made.active("db") == ["n5"] and made.at_rest(), 10_000)
-    maintain(made, scope, 5, on=True)
-    made.faults.fence_hangs = 1.0
-    made.power_off(4)
-    made.run(6000)
-    made.hand(made.machines[5], events.Terminate())
+    cluster = start_cluster(5)
+    cluster.commit(1, lambda tree: prefer(tree, "db", "n5"))
+    cluster.until(lambda: cluster.active("db") == ["n5"] and cluster.at_rest(), 10_000)
+    maintain(cluster, scope, 5, on=True)
+    cluster.faults.fence_hangs = 1.0
+    cluster.power_off(4)
+    cluster.run(6000)
+    cluster.hand(cluster.machines[5], events.Terminate())
 
     def has_left() -> bool:
         # Otherwise the DC would release a node in maintenance, which has nothing to move.
-        made.hung_workers = {machine.name for machine in made.members() if scope == "node"}
-        return made.machines[5].quits == [0]
+        cluster.hung_workers = {machine.name for machine in cluster.members() if scope == "node"}
+        return cluster.machines[5].quits == [0]
 
-    made.until(has_left, 60_000, 1)
-    made.hung_workers.clear()
-    assert any("n5 executor stopping all" in line for line in made.story)
-    assert ("n5" in made.active("sentry")) is (scope == "node")
-    made.run(1000)
-    assert made.active("db") == shown(made, "db") == ["n5"]
-    made.faults.fence_hangs = 0.0
-    maintain(made, scope, 5, on=False)
-    made.until(lambda: made.active("db") not in ([], ["n5"]), 240_000, 500)
-    assert "n5" in {name for _, name, _ in made.judge.fencings}
+    cluster.until(has_left, 60_000, 1)
+    cluster.hung_workers.clear()
+    assert any("n5 executor stopping all" in line for line in cluster.story)
+    assert ("n5" in cluster.active("sentry")) is (scope == "node")
+    cluster.run(1000)
+    assert cluster.active("db") == shown(cluster, "db") == ["n5"]
+    cluster.faults.fence_hangs = 0.0
+    maintain(cluster, scope, 5, on=False)
+    cluster.until(lambda: cluster.active("db") not in ([], ["n5"]), 240_000, 500)
+    assert "n5" in {name for _, name, _ in cluster.judge.fencings}
 
 
 def meta(name: str, value: str, rule: str = "") -> str:
