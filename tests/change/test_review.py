@@ -16,10 +16,10 @@ from pcsx.errors import NotAuthorised
 from pcsx.protocol import Changes
 from pcsx.shell.core.review_facts import pending_change
 from pcsx.shell.core.run import Run
+from tests.change.support import live
 from tests.change.verdicts_support import BMC, CASES, EXPORT, GROUP, UPDATE, A, vip
 from tests.change.ways import WAYS, Case, RunningCluster, Trial, edited
 from tests.shell.support import EMPTY
-from tests.shell.validation.support import live
 
 __all__ = ["live"]
 

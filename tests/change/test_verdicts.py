@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from pcsx.change import review
+from tests.change.every_way_in_support import FAULTS
+from tests.change.support import live
 from tests.change.verdicts_support import (
     CASES,
 )
 from tests.change.ways import WAYS, Trial
-from tests.shell.validation.every_way_in_support import FAULTS
-from tests.shell.validation.support import live
 
 __all__ = ["live"]
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from tests.change.every_way_in_support import FAULTS, IP, START, STATEFUL
 from tests.change.ways import Case
 from tests.shell.guest_changes_support import definition
-from tests.shell.validation.every_way_in_support import FAULTS, IP, START, STATEFUL
 
 A = "primitive a ocf:test:Service params path=/a"
 B = f"primitive b {STATEFUL}"

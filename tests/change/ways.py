@@ -25,9 +25,9 @@ from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.editing.session import Session
 from pcsx.shell.invocation import runner
 from pcsx.shell.sources import shadows
+from tests.change.support import LiveShell, TwoNodes
 from tests.pe import small
 from tests.shell.support import EMPTY
-from tests.shell.validation.support import LiveShell, TwoNodes
 
 
 @dataclass

@@ -23,7 +23,7 @@ TARGETS: Final = {
     "pcsx/daemon/state/ownership.py": ("tests/daemon/state/test_ownership.py",),
     # Promotion
     "pcsx/pe/assign/promotable.py": (
-        "tests/pe/assign/test_promotion_rules.py",
+        "tests/pe/assign/test_promotable.py",
         "tests/pe/assign/test_promotion.py",
     ),
     "pcsx/agents/bundled/postgresql/election.py": (
@@ -34,9 +34,9 @@ TARGETS: Final = {
     ),
     "pcsx/agents/bundled/postgresql/rules.py": ("tests/agents/bundled/test_postgresql_rules.py",),
     # Readiness ratings
-    "pcsx/readiness/fence_readiness.py": ("tests/readiness/test_fence_grades.py",),
+    "pcsx/readiness/fence_readiness.py": ("tests/readiness/test_fence_readiness.py",),
     "pcsx/readiness/obstacles.py": ("tests/readiness/test_obstacles.py",),
-    "pcsx/readiness/assessment.py": ("tests/readiness/test_rating_rules.py",),
-    "pcsx/readiness/takeovers.py": ("tests/readiness/test_rating_rules.py",),
-    "pcsx/readiness/verdict.py": ("tests/readiness/test_rating_rules.py",),
+    "pcsx/readiness/assessment.py": ("tests/readiness/test_assessment.py",),
+    "pcsx/readiness/takeovers.py": ("tests/readiness/test_assessment.py",),
+    "pcsx/readiness/verdict.py": ("tests/readiness/test_assessment.py",),
 }

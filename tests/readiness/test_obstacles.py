@@ -13,7 +13,7 @@ from pcsx.readiness.model import FaultyLink, LossFacts, Obstacle
 from pcsx.readiness.obstacles import LossAnalysis, RecoveryFacts
 from pcsx.ring.config import RingConfig
 from pcsx.ring.quorum import Voters
-from tests.readiness.fence_grades_support import evidence, fencing
+from tests.readiness.fence_readiness_support import evidence, fencing
 from tests.ring.world import WITNESS_CONFIG, config_of
 
 QUORUM_STATUS = "pcsx quorum status"

@@ -2,8 +2,8 @@
 
 from pcsx.cib.edit import nodes
 from pcsx.cib.properties.cluster_options import cluster_options
-from tests.shell.validation.every_way_in_support import store
-from tests.shell.validation.support import live
+from tests.change.every_way_in_support import store
+from tests.change.support import live
 
 __all__ = ["live"]
 

@@ -5,9 +5,9 @@ import pytest
 from pcsx.cib.changes import running_state
 from pcsx.cib.edit import nodes, procedures
 from pcsx.cib.edit.procedures import RUNNING, Turn
+from tests.change.every_way_in_support import store
+from tests.change.support import live
 from tests.pe.small import cluster, primitive
-from tests.shell.validation.every_way_in_support import store
-from tests.shell.validation.support import live
 
 __all__ = ["live"]
 

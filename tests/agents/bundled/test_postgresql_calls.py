@@ -18,7 +18,7 @@ from pcsx.agents.bundled.postgresql.parameters import ActionFailed
 from pcsx.agents.bundled.postgresql.tools import call_tool
 from pcsx.common.health import AgentHealth, Condition
 from pcsx.tools.local.directory import install
-from tests.tools.launcher_support import daemon
+from tests.tools.local.launcher_support import daemon
 
 __all__ = ["daemon"]
 

@@ -15,8 +15,8 @@ from pcsx.daemon.ports.suite_report import encode_report
 from pcsx.errors import Failed
 from pcsx.ring.cipher_suites import ALL_SUITES, CipherSuite
 from pcsx.values import Now
+from tests.ring.cipher_suites_support import AFTER, BEFORE, OVERLAP, PREPARE
 from tests.ring.network import ring_of, secret_of
-from tests.ring.transport.cipher_suites_support import AFTER, BEFORE, OVERLAP, PREPARE
 
 DEFAULT, FIPS = CipherSuite
 NOW = Now(0, datetime(2026, 1, 1, tzinfo=UTC))

@@ -27,7 +27,7 @@ from tests.cib.security.xpaths_support import cib_of
 from tests.fuzz.input_support import CRM, NODES
 from tests.fuzz.inputs.odd import IN_XML, TEXTS, spoil_xml, spoiled_words
 from tests.fuzz.language import Language
-from tests.patterns_support import random_pattern
+from tests.text.patterns_support import random_pattern
 
 NOON = datetime(2030, 1, 31, 12, tzinfo=UTC)
 CONDITIONS = (

@@ -9,7 +9,7 @@ from pcsx import cli
 from pcsx.change.intent import Intent
 from pcsx.shell.core.tree import Tree
 from pcsx.shell.prompt.interpreter import Interpreter
-from tests.shell.validation.support import LiveShell, live
+from tests.change.support import LiveShell, live
 
 __all__ = ["live"]
 

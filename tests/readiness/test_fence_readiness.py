@@ -8,7 +8,7 @@ import pytest
 
 from pcsx.readiness.assessment import Assessment, Grade
 from pcsx.readiness.fence_readiness import FenceGrader, PastFencing
-from tests.readiness.fence_grades_support import BMC, evidence, fencing
+from tests.readiness.fence_readiness_support import BMC, evidence, fencing
 
 SUCCESS = PastFencing(True, "", ("bmc",), False, 1000, 1010, False)
 FAILURE = SUCCESS._replace(is_done=False, reason="timed out")

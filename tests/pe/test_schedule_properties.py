@@ -36,7 +36,7 @@ from hashlib import sha256
 from pcsx.pe.schedule import schedule
 from tests.fuzz.clusters import rich_cluster
 from tests.pe.small import NOON
-from tests.pe.test_properties import RICH, made
+from tests.pe.test_schedule_properties import RICH, made
 whole = sha256()
 for seed in (*range(30), *range(RICH, RICH + 10)):
     whole.update(schedule(made(seed), NOON).to_bytes())

@@ -4,15 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from tests.change.every_way_in_support import DEFINE, FAULTS, START, store, with_text
+from tests.change.support import LiveShell, live
 from tests.shell.support import Shell, shell
-from tests.shell.validation.every_way_in_support import (
-    DEFINE,
-    FAULTS,
-    START,
-    store,
-    with_text,
-)
-from tests.shell.validation.support import LiveShell, live
 
 __all__ = ["live", "shell"]
 

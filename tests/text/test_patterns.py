@@ -10,7 +10,7 @@ import pytest
 from pcsx.text import patterns
 from pcsx.text.pattern_syntax import parse
 from pcsx.text.patterns import BadPattern, compiled
-from tests.patterns_support import random_pattern
+from tests.text.patterns_support import random_pattern
 
 LONG = "production_database_server_primary_address1"
 

@@ -8,7 +8,7 @@ from pcsx.cib.document import Cib
 from pcsx.errors import Failed
 from pcsx.shell.takeover import compare, pacemaker
 from pcsx.shell.takeover.progress import TakeoverProgress
-from tests.shell.takeover_steps_support import BUNDLE, PROBE, REMOTE, cib, with_resource
+from tests.shell.takeover.compare_support import BUNDLE, PROBE, REMOTE, cib, with_resource
 
 MAINTENANCE = '<nvpair id="o-m" name="maintenance-mode" value="true"/>'
 

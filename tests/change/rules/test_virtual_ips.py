@@ -7,8 +7,8 @@ import pytest
 from pcsx.cib.resources.virtual_ips import require_no_virtual_ip
 from pcsx.errors import Failed, NotAuthorised, Refused
 from pcsx.readiness.machine.facts import MachineFacts
-from tests.shell.validation.every_way_in_support import IP, store
-from tests.shell.validation.support import LiveShell, live
+from tests.change.every_way_in_support import IP, store
+from tests.change.support import LiveShell, live
 
 __all__ = ["live"]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.protocol import GetStatus
-from tests.shell.validation.support import TwoNodes, live
+from tests.change.support import TwoNodes, live
 
 __all__ = ["live"]
 

@@ -19,7 +19,7 @@ from pcsx.shell.takeover import carry, compare, export, pacemaker, preflight
 from pcsx.shell.takeover.context import Context
 from pcsx.shell.takeover.prediction import as_probed
 from pcsx.shell.takeover.progress import TakeoverProgress
-from tests.shell.takeover_steps_support import BUNDLE, PROBE, REMOTE, cib, with_resource
+from tests.shell.takeover.compare_support import BUNDLE, PROBE, REMOTE, cib, with_resource
 
 NODES = ("n1", "n2")
 NEEDS_STATE = {

@@ -13,7 +13,7 @@ from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.pe.simulation.whatif import inject_events
 from pcsx.readiness.machine.agents import _check_file_system
 from pcsx.readiness.start_checks import StartCheck
-from tests.readiness.impact_support import (
+from tests.change.impact.planner_support import (
     DATABASE,
     NODES,
     ON_N1,

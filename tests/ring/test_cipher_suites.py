@@ -22,15 +22,8 @@ from pcsx.ring.transport.frames import Boot, ConfigureHeart
 from pcsx.ring.transport.packets import BEAT, FIPS_FLAG, FLAGS_AT, Dropped
 from pcsx.ring.transport.seal import AES_256_GCM, CHACHA20_POLY1305, EXPIRE_PACKETS, PACKET_CIPHERS
 from pcsx.ring.transport.session import Association, Gate, LocalIdentity, _cookie_cipher, _mac
+from tests.ring.cipher_suites_support import AFTER, BEFORE, DEFAULT, FIPS, OVERLAP, PREPARE
 from tests.ring.network import PSK, secret_of
-from tests.ring.transport.cipher_suites_support import (
-    AFTER,
-    BEFORE,
-    DEFAULT,
-    FIPS,
-    OVERLAP,
-    PREPARE,
-)
 from tests.ring.transport.direct_support import TO_2, packets_of, path_with
 from tests.ring.transport.first_trust_support import talk
 from tests.ring.transport.session_support import HERE, header, joined

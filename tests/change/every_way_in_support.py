@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pcsx.cib.editable import seal, unseal
 from pcsx.shell.crm import Workspace, read
-from tests.shell.validation.support import LiveShell
+from tests.change.support import LiveShell
 
 SERVICE = "ocf:test:Service"
 STATEFUL = "ocf:test:Stateful"

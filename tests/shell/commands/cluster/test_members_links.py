@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pcsx.shell.commands.cluster import members
-from tests.shell.validation.support import LiveShell, live
+from tests.change.support import LiveShell, live
 
 __all__ = ["live"]
 

@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.change.impact.planner import PlannedOperation
 from pcsx.cib.edit import clones, nodes, resources
-from tests.readiness.impact_support import (
+from tests.change.impact.planner_support import (
     DATABASE,
     after,
     cluster,

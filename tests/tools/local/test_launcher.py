@@ -16,7 +16,7 @@ from pcsx.protocol import Tool, pack, parse
 from pcsx.tools.local import launcher
 from pcsx.tools.local.directory import SYSTEM_PROGRAMS, install
 from pcsx.tools.table import TOOLS
-from tests.tools.launcher_support import Daemon, daemon
+from tests.tools.local.launcher_support import Daemon, daemon
 
 __all__ = ["daemon"]  # fixtures
 
