@@ -52,7 +52,7 @@ def server(tmp_path):
 
 
 def archive_of(server, *listed_by_peer: str, command: str = "false") -> WalArchive:
-    peers = SimpleNamespace(read_file=lambda *_: " ".join(listed_by_peer).encode())
+    peers = SimpleNamespace(read_on_all_nodes=lambda _: " ".join(listed_by_peer))
     wal_archive = WalArchive(server, peers)
     wal_archive._read_command = lambda name: command if name == "archive_command" else ""
     return wal_archive
@@ -260,3 +260,90 @@ def test_gap_is_closed_although_its_archived_segments_have_been_recycled(
     (node.own / "archived-to").write_text(start)
     assert "may be missing from the archive" in node.health()
     until(lambda: "may be missing" not in node.health(), 20, "the gap is closed")
+
+
+def bring_up_with_slow_archive(node: PostgresqlNode, seconds: float) -> Path:
+    """Start a primary whose `archive_command` refuses to overwrite; return the archive."""
+    os.mkdir(repository := node.place / "archive")
+    os.chown(repository, node.account.pw_uid, node.account.pw_gid)
+    target = f"{repository}/%f"
+    command = f"test ! -f {target} && touch {target} && sleep {seconds} && cp %p {target}"
+    node.create_database("archive_mode = on", f"archive_command = '{command}'")
+    node.bring_up()
+    until(lambda: not files_marked(node, ".ready"), 60, "the archiver is idle")
+    return repository
+
+
+def files_marked(node: PostgresqlNode, suffix: str) -> set[str]:
+    return {file.stem for file in node.data.glob(f"pg_wal/archive_status/*{suffix}")}
+
+
+def complete_segment(node: PostgresqlNode) -> str:
+    write = "CREATE TABLE t (); DROP TABLE t"
+    return node.sql(write, "SELECT pg_walfile_name(pg_switch_wal() - 1)")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_archiving", [False, True])
+@pytest.mark.parametrize("operation", ["restart", "switchover", "release"])
+def test_planned_shutdown_leaves_no_archived_file_unmarked(node, operation, is_archiving):
+    repository = bring_up_with_slow_archive(node, 3)
+    if is_archiving:
+        until((repository / complete_segment(node)).exists, 20, "the command is running")
+    node.sql("CREATE TABLE last ()")  # so that the shutdown completes a segment
+
+    if operation == "restart":
+        node.must("reload-agent", restart="n1:1")
+    elif operation == "release":
+        node.must("release", primary="n1")
+    else:
+        plan = {"type": "pre", "operation": "demote", "demote_uname": "n1", "promote_uname": "n2"}
+        node.must("notify", "demote", **{f"CRM_meta_notify_{k}": v for k, v in plan.items()})
+        assert files_marked(node, ".ready").isdisjoint(os.listdir(repository))
+        until(lambda: node.call("promote").returncode == 0, 60, "the switchover is taken back")
+
+    complete_segment(node)
+    until(lambda: not files_marked(node, ".ready"), 60, "all WAL is archived")
+    node.pg_ctl("stop")
+
+
+@pytest.mark.slow
+def test_stop_with_a_long_backlog_leaves_no_partial_file_in_the_archive(node: PostgresqlNode):
+    repository = bring_up_with_slow_archive(node, 1)
+    backlog = [complete_segment(node) for _ in range(16)]
+    node.must("stop", CRM_meta_timeout="15000")
+    assert backlog[-1] in files_marked(node, ".ready")
+    assert {file.stat().st_size for file in repository.iterdir()} == {SEGMENT_BYTES}
+
+
+@pytest.mark.parametrize(
+    ("is_replica", "mode", "state", "is_pending"),
+    [
+        (False, "on", "", False),
+        (False, "on", "promoted", True),
+        (False, "on", "queued", True),
+        (True, "on", "", True),
+        (True, "always", "promoted", False),
+    ],
+)
+def test_wal_that_only_the_agent_would_archive_is_noticed(
+    server, is_replica, mode, state, is_pending
+):
+    server.is_replica = lambda: is_replica
+    server.sql = lambda _: [[mode]]
+    if state == "promoted":
+        server.mark("archived-to", "0/4000000")
+    elif state == "queued":
+        archive_of(server).adopt_unarchived()
+    assert archive.has_inherited_wal(server) == is_pending
+
+
+@pytest.mark.slow
+def test_release_is_refused_while_inherited_wal_is_queued(node: PostgresqlNode):
+    node.create_database()
+    node.bring_up()
+    (node.own / "archive-queue").mkdir()
+    (queued := node.own / "archive-queue" / WAITING).touch()
+    assert "gap in the archive" in node.call("release-check", CRM_meta_timeout="1000").stderr
+    queued.unlink()
+    node.must("release-check")

@@ -49,7 +49,7 @@ from .replica import SCORE, SCORE_LAGGING, SCORE_OF_LAST_PRIMARY, SCORE_PAUSED, 
 from .restart import InPlaceRestart
 from .server import LOCKED, OPEN_S, LocalServer, wait
 from .slots import UserSlots
-from .switchover import shut_down_for_switchover
+from .switchover import prepare_shutdown, shut_down_for_switchover
 from .trial import try_settings
 
 HUNG_DISK_S: Final = 30
@@ -286,8 +286,7 @@ class Agent:
             self.replica.note_failed_promotion()
             return OK
         seconds = self.parameters.timeout_s - OPEN_S
-        promoted = frozenset(get_parameter("CRM_meta_notify_promote_uname").split())
-        successors = promoted - {self.parameters.node}
+        successors = self._successors()
         is_switchover = successors and self._is_responsive_primary()
         if is_switchover:
             seconds /= 2
@@ -315,6 +314,11 @@ class Agent:
         self.cluster.report(None if is_excluded else score, AgentHealth("replica, demoted"))
         return OK
 
+    def _successors(self) -> frozenset[str]:
+        """Return the other nodes that the current transition promotes."""
+        promoted = frozenset(get_parameter("CRM_meta_notify_promote_uname").split())
+        return promoted - {self.parameters.node}
+
     def _is_responsive_primary(self) -> bool:
         # If the notification hung too, it would delay the recovery until the failure expires. The
         # cluster would then start over with a monitor, and never fail over.
@@ -334,9 +338,11 @@ class Agent:
             if score is None or not (health.replica or {}).get("is_current", True):
                 self.cluster.report(score, health)
         elif self._is_responsive_primary():
-            self.server.sql(
-                f"SET statement_timeout = {self.parameters.timeout_s * 800:.0f}; CHECKPOINT"
-            )
+            seconds = self.parameters.timeout_s * 0.8
+            if self._successors():
+                prepare_shutdown(self.server, seconds)
+            else:  # nobody would archive the rest, so the archiver must keep working
+                self.server.sql(f"SET statement_timeout = {seconds * 1000:.0f}; CHECKPOINT")
         return OK
 
     def after_start(self) -> int:

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import contextlib
 import filecmp
+import glob
 import os
 import shutil
 from collections.abc import Callable, Collection
@@ -44,6 +45,8 @@ OVERDUE_S: Final = 60
 _LISTED_MAX: Final = 10_000
 _OUTBOX: Final = "pg_wal/pgsql_tmp.pcsx-outbox"
 """Holds the file that is being archived. Base backups and pg_rewind skip such names."""
+_QUEUE: Final = "archive-queue"
+_ARCHIVED_TO: Final = "archived-to"
 
 _SEGMENT_BYTES: Final = "pg_size_bytes(current_setting('wal_segment_size'))"
 _UNARCHIVED: Final = (
@@ -68,6 +71,25 @@ SELECT last_failed_time > coalesce(last_archived_time, '-infinity'), last_failed
 FROM pg_stat_archiver"""
 
 
+def _list_queue(queue: str) -> list[str]:
+    names = os.listdir(queue) if os.path.isdir(queue) else []
+    return sorted(name for name in names if not name.endswith(".new"))
+
+
+def has_inherited_wal(server: LocalServer) -> bool:
+    """Return whether the agent has yet to archive WAL from before the last promotion."""
+    # In this order, because a monitor may be moving the files on to the queue.
+    if not server.is_replica() and server.is_marked(_ARCHIVED_TO):
+        return True
+
+    # With `always`, a standby's own archiver takes care of the files that are ready.
+    ready = glob.glob(f"{glob.escape(server.data)}/pg_wal/archive_status/*.ready")
+    if server.is_replica() and ready and server.sql("SHOW archive_mode") == [["on"]]:
+        return True
+
+    return bool(_list_queue(f"{server.state_dir}/{_QUEUE}"))
+
+
 class WalArchive:
     """This node's part in WAL archiving."""
 
@@ -76,9 +98,9 @@ class WalArchive:
         self._peers = peers
         self._wal = f"{server.data}/pg_wal"
         self._status = f"{self._wal}/archive_status"
-        self._queue = f"{server.state_dir}/archive-queue"
+        self._queue = f"{server.state_dir}/{_QUEUE}"
         """Holds a copy of each queued file, or a link into `pg_wal` while the slot retains it."""
-        self._archived_to = f"{server.state_dir}/archived-to"
+        self._archived_to = f"{server.state_dir}/{_ARCHIVED_TO}"
         """On a replica, the LSN up to which the primary was last seen to have archived."""
         self._predecessor = f"{server.state_dir}/archive-predecessor"
         self._error = f"{server.state_dir}/archive-error"
@@ -96,8 +118,7 @@ class WalArchive:
         return sorted(name.removesuffix(suffix) for name in names if name.endswith(suffix))
 
     def _queued_files(self) -> list[str]:
-        names = os.listdir(self._queue) if os.path.isdir(self._queue) else []
-        return sorted(name for name in names if not name.endswith(".new"))
+        return _list_queue(self._queue)
 
     def _restore_lost_status(self, end: WalPoint) -> None:
         """Mark the segments without a status that this server has completed before *end* as ready.
@@ -276,11 +297,6 @@ class WalArchive:
         if new := sorted(set(names) - set(listed)):
             write(file, "\n".join([*listed, *new][-_LISTED_MAX:]))
 
-    def _read_list(self, node: str) -> list[str]:
-        with contextlib.suppress(ActionFailed):
-            return self._peers.read_file(node, ARCHIVED_LIST).decode(errors="replace").split()
-        return []
-
     def disown_copied_status(self) -> None:
         """Mark the files that a rewind copied as done, since the primary archives them."""
         self._mark_done(self._ready_files())
@@ -306,8 +322,11 @@ class WalArchive:
         try:
             if primary is not None:
                 self.adopt_unarchived()
-            if other := primary or read(self._predecessor):
-                self._dequeue(set(self._read_list(other)) & set(self._queued_files()))
+
+            # Not only the present primary: this node may have been away for several promotions.
+            archived = self._peers.read_on_all_nodes(ARCHIVED_LIST).split()
+            self._dequeue(set(archived) & set(self._queued_files()))
+
             if command := self._read_command("archive_command"):
                 self._archive_all(command)
             elif primary is None:

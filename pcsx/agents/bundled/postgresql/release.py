@@ -12,10 +12,10 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from ..handover import HandoverMarker, systemctl, unit_of_server
+from ..handover import VERIFY_S, HandoverMarker, systemctl, unit_of_server
 from .access import ACCESS_QUERY, judge_access
 from .adoption import UNITS
-from .archive import ARCHIVE_SLOT
+from .archive import ARCHIVE_SLOT, has_inherited_wal
 from .config_files import read_exactly, replace_durably
 from .configuration import ALTER_SYSTEM, CLUSTER
 from .evidence import STATE_FILE, DataEvidence
@@ -24,7 +24,7 @@ from .role import UNLOGGED_SESSION
 from .rules import slot_of
 from .server import FALLBACK, NO_SOURCE, OPEN_S, LocalServer, literal, wait
 from .settings import TIMELINE_FILTER, format_file, parse_file
-from .switchover import shut_down_for_switchover
+from .switchover import prepare_shutdown, shut_down_for_switchover
 
 _FORMER: Final = "before-adoption.json"
 _VERIFIER: Final = f"SELECT rolpassword FROM pg_authid WHERE rolname = '{ROLE}'"
@@ -169,6 +169,13 @@ class ServerRelease:
         if error := next(filter(None, errors), ""):
             raise ActionFailed(f"the server would not start with its own files ({error})")
 
+        # Only the agent archives these files. After a switchover, that takes a few seconds.
+        if not wait(lambda: not has_inherited_wal(server), min(VERIFY_S, self._step_s)):
+            raise ActionFailed(
+                "WAL from before the last promotion has not been archived yet, and a release "
+                "would leave a gap in the archive. For details, run pcsx status"
+            )
+
     def release(self) -> None:
         """Restart the server in its role, with the cluster's settings in its own files."""
         server = self._server
@@ -240,8 +247,8 @@ class ServerRelease:
     def _shut_down(self) -> None:
         server = self._server
         if server.is_open() and not server.is_replica():
-            with contextlib.suppress(ActionFailed):  # it only shortens the downtime
-                server.sql(f"SET statement_timeout = {self._step_s * 500:.0f}; CHECKPOINT")
+            with contextlib.suppress(ActionFailed):  # the server is shut down in any case
+                prepare_shutdown(server, self._step_s)
             shut_down_for_switchover(server, self._step_s)
         server.stop(max(self._step_s, OPEN_S))
 

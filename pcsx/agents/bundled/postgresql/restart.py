@@ -9,7 +9,7 @@ from .parameters import ActionFailed, get_parameter, read
 from .server import FALLBACK, OPEN_S, LocalServer, wait
 from .settings import STANDBY_LIMITS
 from .startup import recorded_limits
-from .switchover import shut_down_for_switchover
+from .switchover import prepare_shutdown, shut_down_for_switchover
 
 RECONNECT_S: Final = 15
 """How long to wait for replication to resume after a restart."""
@@ -45,18 +45,21 @@ class InPlaceRestart:
         step_s = server.parameters.timeout_s / 6  # four steps, and a margin for the caller
         if not server.has_own_options():
             raise ActionFailed("the server was not started by the cluster")
+
         is_primary = not server.is_replica()
         replication_query = _CAUGHT_UP.format("0/0") if is_primary else _IS_STREAMING
         replication_before = server.sql(replication_query)
-        with contextlib.suppress(ActionFailed):  # shortens the shutdown, and so the downtime
-            server.sql(f"SET statement_timeout = {step_s * 1000:.0f}; CHECKPOINT")
+
+        with contextlib.suppress(ActionFailed):  # the server is restarted in any case
+            prepare_shutdown(server, step_s)
         if is_primary:
             # so that a slow archiver adds no downtime
             shut_down_for_switchover(server, step_s / 2)
         server.stop(step_s)
-        # The role and the synchronous standbys stay in the files, so the cluster's view stays
-        # valid.
+
+        # The role and the synchronous standbys stay in the files, so the record stays valid.
         server.start(step_s, as_primary=is_primary)
+
         if is_primary and server.is_open():
             # Replicas can lower their limits only after they have replayed the primary's new ones.
             replication_query = _CAUGHT_UP.format(

@@ -564,19 +564,37 @@ class LocalServer:
         if seconds > 4 * HUNG_S:  # a shorter stop escalates soon enough
             self.begin_shutdown()
             seconds -= HUNG_S
-        for signal_number, share in (
-            (signal.SIGINT, 0.6),
-            (signal.SIGQUIT, 0.15),
-            (signal.SIGKILL, 0.15),
-        ):
-            postmaster = self.postmaster() if signal_number != signal.SIGKILL else 0
-            send_signal(
-                [postmaster] if postmaster else self.processes(),
-                signal_number if postmaster else signal.SIGKILL,
-            )
-            if wait(lambda: not self.postmaster() and not self.processes(), seconds * share):
-                return
-        raise ActionFailed("PostgreSQL's processes did not exit; a disk may be hung")
+
+        def is_down() -> bool:
+            return not self.postmaster() and not self.processes()
+
+        def signal_server(signal_number: signal.Signals) -> None:
+            if postmaster := self.postmaster():
+                send_signal([postmaster], signal_number)
+            else:  # nothing would end its children
+                send_signal(self.processes(), signal.SIGKILL)
+
+        signal_server(signal.SIGINT)
+        if wait(is_down, seconds * 0.3):
+            return
+
+        # An archiver with a backlog stops after its present file. The immediate shutdown would
+        # interrupt its command, and leave a partial file in the archive.
+        send_signal(self._archivers(), signal.SIGTERM)
+        if wait(is_down, seconds * 0.3):
+            return
+
+        signal_server(signal.SIGQUIT)
+        if wait(is_down, seconds * 0.15):
+            return
+
+        send_signal(self.processes(), signal.SIGKILL)
+        if not wait(is_down, seconds * 0.15):
+            raise ActionFailed("PostgreSQL's processes did not exit; a disk may be hung")
+
+    def _archivers(self) -> list[int]:
+        """Return the archiver's PID. A server that is shutting down cannot be asked for it."""
+        return [pid for pid in self.processes() if ": archiver" in _read_proc(str(pid), "cmdline")]
 
     def _last_lines(self) -> list[str]:
         """Return the end of the server's log since its last start, if that is a plain file."""

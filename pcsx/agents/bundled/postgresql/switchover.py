@@ -6,7 +6,9 @@ has finished, and each refused connection has closed.
 
 from __future__ import annotations
 
+import contextlib
 import signal
+import time
 from collections.abc import Collection
 from typing import Final
 
@@ -15,10 +17,35 @@ from .server import LocalServer, send_signal, wait
 
 GRACE_S: Final = 0.5
 """How long the shutdown waits for other replication clients, and then for the archiver."""
+ARCHIVE_COMMAND_S: Final = 45
+"""The longest wait for a running `archive_command`, during which clients are still served."""
+_ARCHIVER: Final = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'archiver'"
+_BUSY_ARCHIVER: Final = f"{_ARCHIVER} AND wait_event IS DISTINCT FROM 'ArchiverMain'"
 _PROCESSES: Final = f"""
 SELECT pid, application_name FROM pg_stat_replication
 WHERE usename = '{ROLE}' AND state IN ('streaming', 'catchup')
 UNION ALL SELECT pid, NULL FROM pg_stat_activity WHERE backend_type = 'archiver'"""
+
+
+def prepare_shutdown(server: LocalServer, seconds: float) -> None:
+    """Do the slow parts of `shut_down_for_switchover` within *seconds*, while clients are served.
+
+    If no shutdown follows, PostgreSQL replaces the paused archiver after a minute.
+    """
+    deadline_s = time.monotonic() + seconds
+
+    # The shutdown does not wait for `archive_command`. If one were running then, its file would
+    # reach the archive without being marked as done, and a command that refuses to overwrite it
+    # would block the archiver for good. After SIGTERM, the archiver begins no further file.
+    archivers = [int(pid) for (pid,) in server.sql(_ARCHIVER)]
+    send_signal(archivers, signal.SIGTERM)
+
+    with contextlib.suppress(ActionFailed):  # it only shortens the shutdown
+        server.sql(f"SET statement_timeout = {seconds * 1000:.0f}; CHECKPOINT")
+
+    if archivers:
+        remaining_s = min(deadline_s - time.monotonic(), ARCHIVE_COMMAND_S)
+        wait(lambda: not server.sql(_BUSY_ARCHIVER), remaining_s)
 
 
 def shut_down_for_switchover(
@@ -26,15 +53,20 @@ def shut_down_for_switchover(
 ) -> None:
     """Shut down cleanly, and send the last WAL to the *successors*, by default to all replicas.
 
-    The next primary archives the rest. Call `LocalServer.stop` afterwards.
+    The next primary, which may be this server, archives the rest. Call `prepare_shutdown` before,
+    and `LocalServer.stop` afterwards.
     """
     try:
         postmaster = server.postmaster()
         rows = server.sql(_PROCESSES)
     except ActionFailed:
         return  # or the successor's walsender could be terminated before it has sent all WAL
+
     senders = {int(pid) for pid, node in rows if node and (node in successors or not successors)}
     archivers = {int(pid) for pid, node in rows if not node}
+
+    # The shutdown completes a segment. This archiver may be newer than the one that was paused.
+    send_signal(sorted(archivers), signal.SIGTERM)
     server.begin_shutdown()
 
     def is_down() -> bool:
@@ -49,8 +81,9 @@ def shut_down_for_switchover(
 
     if wait(is_down, GRACE_S) or not wait(lambda: is_down() or has_sent_all_wal(), seconds):
         return
+
     if not wait(is_down, GRACE_S):
-        # A running `archive_command` survives this. Killing it could leave a partial file behind.
+        # A hung `archive_command` survives this. Killing it could leave a partial file behind.
         send_signal(sorted(archivers & set(server.processes())), signal.SIGKILL)
         if not wait(is_down, 4 * GRACE_S) and server.postmaster():
             send_signal([postmaster], signal.SIGQUIT)
