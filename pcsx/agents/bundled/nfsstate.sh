@@ -154,7 +154,10 @@ report_health() {
     else
         health=
     fi
-    [ ! -e "$started.health" ] || [ "$(cat "$started.health")" != "$health" ] || return 0
+    # A fault is sent at each monitor, because the daemon may have lost it.
+    if [ -z "$health" ] && [ -e "$started.health" ] && [ -z "$(cat "$started.health")" ]; then
+        return 0
+    fi
     [ -n "$health" ] && change=--update=$health || change=--delete
     if attrd_updater --private --name="pcsx-health-$OCF_RESOURCE_INSTANCE" "$change"; then
         printf '%s\n' "$health" > "$started.health"

@@ -90,6 +90,9 @@ def test_a_renamed_export_is_reported(ask, tmp_path: Path):
     share.rename(tmp_path / "disk/renamed")
     assert health(ask, tmp_path, export=str(share)).startswith("--update=critical: the exported")
 
+    (tmp_path / "health").unlink()  # the daemon has lost the attribute
+    assert health(ask, tmp_path, export=str(share)).startswith("--update=critical: the exported")
+
 
 @pytest.mark.parametrize(
     ("name", "script", "text"),

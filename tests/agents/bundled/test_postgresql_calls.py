@@ -15,8 +15,8 @@ import pcsx
 from pcsx.agents.bundled.postgresql.__main__ import QUIET_S, has_work, keep_quiet_period
 from pcsx.agents.bundled.postgresql.cluster import Cluster
 from pcsx.agents.bundled.postgresql.parameters import ActionFailed
-from pcsx.agents.bundled.postgresql.tools import call_tool
-from pcsx.common.health import AgentHealth, Condition
+from pcsx.agents.bundled.postgresql.tools import call_tool, publish_score
+from pcsx.common.health import AgentHealth
 from pcsx.tools.local.directory import install
 from tests.tools.local.launcher_support import daemon
 
@@ -80,17 +80,30 @@ def test_notification_loads_the_agent_only_where_it_has_work(
         assert has_work(notification) == (node in working)
 
 
-def test_health_is_sent_only_when_it_changes(tools, daemon, tmp_path, monkeypatch):
+def test_report_sends_only_what_the_cluster_lacks(tmp_path, monkeypatch):
+    attributes, updates = {}, []
+
+    def call_tool(tool: str, name: str, *words: str) -> str:
+        if "--query" not in words:
+            attributes[name] = words[-1].removeprefix("--update=")
+            updates.append((name, "--private" in words))
+        value = attributes.get(name, "")
+        return f'value="{value}"' if tool == "attrd_updater" else value
+
     monkeypatch.setenv("PCSX_RUN_DIR", str(tmp_path))
-    monkeypatch.setattr("pcsx.agents.bundled.postgresql.cluster.REPEAT_S", float("inf"))
-    daemon.reply = {"ok": {"status": 0, "stdout": "", "stderr": ""}}
+    monkeypatch.setattr(sys.modules[publish_score.__module__], "call_tool", call_tool)
     cluster = Cluster(SimpleNamespace(resource="db", node="n1"))
-    health = AgentHealth("replica")
-    for report in (health, health, health.having(Condition.FOLLOWING)):
-        cluster.report(100, report)
-    sent = [call["words"][:2] for call in daemon.asked if call["tool"] == "attrd_updater"]
     # Only an attribute that is private starts no transition.
-    assert sent == [["--private", f"--name=pcsx-{key}-db"] for key in ("report", "health")] * 2
+    score = ("--promotion=db", False)
+    health = [("--name=pcsx-report-db", True), ("--name=pcsx-health-db", True)]
+
+    for _ in range(2):
+        cluster.report(100, AgentHealth("replica"))
+    assert updates == [score, *health]
+
+    attributes.clear()
+    cluster.report(100, AgentHealth("replica"))
+    assert updates == [score, *health] * 2
 
 
 @pytest.mark.parametrize("agent", ["postgresql", "vm"])

@@ -27,6 +27,7 @@ class Primary:
         self.record(replicas=frozenset({"n2", "n3"}))
         monkeypatch.setattr(commits, "time", SimpleNamespace(monotonic=lambda: self.now_s))
         monkeypatch.setattr("pcsx.agents.bundled.postgresql.cluster.call_tool", self._call_tool)
+        monkeypatch.setattr("pcsx.agents.bundled.postgresql.tools.call_tool", self._call_tool)
         self.cluster = Cluster(SimpleNamespace(resource="db", node="n1"))
         self.watch = CommitWatch(
             SimpleNamespace(parameters=SimpleNamespace(timeout_s=30)), self.cluster
@@ -133,15 +134,3 @@ def test_slow_monitor_ends_its_watcher_with_the_rights_of_the_caller(primary, mo
         with primary.cluster.monitoring(1000):
             pass
     assert killers == [(4711, 0)] and uids[-1] == (26, 26, 0)
-
-
-def test_report_is_resent_after_the_watcher_may_have_overwritten_it(primary, monkeypatch):
-    primary.cluster.report(1000, AgentHealth("primary"))
-    with monkeypatch.context() as patch:
-        patch.setattr("pcsx.agents.bundled.postgresql.cluster.SLOW_S", 0)
-        patch.setattr("os.fork", lambda: 4711)
-        patch.setattr("os.kill", lambda *_: None)
-        with primary.cluster.monitoring(1000):
-            primary.values["pcsx-health-db"] = "critical: primary; is not responding"
-    primary.cluster.report(1000, AgentHealth("primary"))
-    assert primary.values["pcsx-health-db"] == "primary"

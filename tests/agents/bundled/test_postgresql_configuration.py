@@ -347,3 +347,20 @@ def test_timeline_that_the_archive_could_not_be_asked_about_is_reported(node):
 def test_settings_that_a_running_server_cannot_try_are_not_accepted(primary):
     primary.sql(f'ALTER ROLE "{primary.account.pw_name}" NOLOGIN')
     assert "could not try" in primary.call("validate-all", settings="work_mem=8MB").stderr
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_report_is_published_again_after_the_cluster_has_lost_it(primary, is_restarted):
+    names = ("db-settings", "pcsx-health-db", "pcsx-report-db", "score")
+    primary.must("monitor")
+    if is_restarted:  # as after a power failure
+        primary.pg_ctl("stop", "--mode=immediate")
+        shutil.rmtree(primary.place / "run")
+    for name in names:
+        (primary.place / "attributes" / name).unlink()
+
+    if is_restarted:
+        assert primary.call("monitor", CRM_meta_interval="0").returncode == 7
+        primary.must("start")
+    primary.must("monitor")
+    assert all(map(primary.attribute, names))

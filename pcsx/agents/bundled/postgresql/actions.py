@@ -121,7 +121,7 @@ class Agent:
                     is_locked = server.is_open() and server.is_marked(LOCKED)
                     if not is_locked and not self.replica.mark_if_corrupt(is_starting=True):
                         raise
-        self.cluster.report(*self._check_with_retry(self.replica.check, FAILED), anew=True)
+        self.cluster.report(*self._check_with_retry(self.replica.check, FAILED))
         return OK
 
     def stop(self) -> int:
@@ -219,7 +219,7 @@ class Agent:
         # failover prefers a replica that has the slot.
         if score == SCORE and UserSlots(self.server, self.cluster).missing():
             score = SCORE_LAGGING
-        self.cluster.report(score, health, anew=is_probe)
+        self.cluster.report(score, health)
 
     def _needs_base_backup(self) -> bool:
         if not self.server.has_data() or self.rebuild.is_unfinished():

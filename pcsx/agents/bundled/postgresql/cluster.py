@@ -19,15 +19,12 @@ from typing import Final
 from pcsx.common.health import AgentHealth, Condition, ReplicaState, critical
 
 from .divergence import Promotion, format_promotions, parse_promotions
-from .parameters import ActionFailed, Parameters, as_caller, get_parameter, read, remove, write
+from .parameters import ActionFailed, Parameters, as_caller, get_parameter, remove, write
 from .policy import read_policy
 from .rules import DatabaseRecord, Nodes, record_of
 from .server_report import attribute_values
-from .tools import call_tool
+from .tools import call_tool, publish_attribute, publish_health, publish_score
 from .wal import ORIGIN, WalPoint, parse_point
-
-REPEAT_S: Final = 30
-"""Score and health are resent after this time, even if they have not changed."""
 
 STALLED_S: Final = 10
 """A monitor that was killed counts as timed out if none has finished for this long."""
@@ -249,7 +246,7 @@ class Cluster:
         """
         with as_caller(), contextlib.suppress(OSError):  # it exists, or nothing was started yet
             os.close(os.open(self._monitoring, os.O_CREAT | os.O_EXCL, 0o600))
-        start_s = time.monotonic()
+
         watcher = os.fork() if primary_score else None
         if watcher == 0:
             try:
@@ -266,10 +263,6 @@ class Cluster:
                 if watcher:
                     os.kill(watcher, signal.SIGKILL)
                 remove(self._monitoring)
-                if watcher and time.monotonic() - start_s >= SLOW_S:
-                    # The watcher may have reported without noting it, so the next monitor resends.
-                    with contextlib.suppress(OSError):
-                        write(self._started, "")
 
     def note_hang(self, *, is_hung: bool) -> None:
         """Mark the server as hung, as if its monitor had timed out; or clear that mark."""
@@ -287,11 +280,8 @@ class Cluster:
             return abs(time.time() - os.stat(self._monitoring).st_mtime) > STALLED_S
         return False
 
-    def report(self, score: int | None, health: AgentHealth, *, anew: bool = False) -> None:
-        """Mark the resource as started, and send its promotion score and health message.
-
-        Unchanged values are not sent again before `REPEAT_S`, unless *anew* is set.
-        """
+    def report(self, score: int | None, health: AgentHealth) -> None:
+        """Mark the resource as started, and send its promotion score and health message."""
         # The score says whether the election would accept this server, so it stands for the
         # contract, unless *health* knows better.
         is_usable = score is not None or Condition.FOLLOWING in health.conditions
@@ -306,24 +296,17 @@ class Cluster:
         if self._node in policy.nosync:
             state["is_asynchronous"] = True
         health = AgentHealth(replica=state).plus(health)
-        with as_caller():
-            sent, _, sent_score = read(self._started).partition("\n")
-            if not sent or anew or abs(time.time() - os.stat(self._started).st_mtime) > REPEAT_S:
-                sent = sent_score = ""
+
+        if not self.is_started():
+            with as_caller():
                 os.makedirs(os.path.dirname(self._started), exist_ok=True)
                 write(self._started, "")
-        values = " ".join(health.attribute_values())
-        if (sent, sent_score) == (values, str(score)):
-            return
-        try:
-            if sent_score != str(score):
-                # A constraint would outweigh a missing score, and get the primary demoted in vain.
-                self._send_score("-INFINITY" if score is None else str(score))
-            self._send_health(health)
-        except ActionFailed:
-            return  # the database is running regardless, and the next monitor retries
-        with as_caller():
-            write(self._started, f"{values}\n{score}")
+
+        # The database is running regardless, and the next monitor retries.
+        with contextlib.suppress(ActionFailed):
+            # A constraint would outweigh a missing score, and get the primary demoted in vain.
+            publish_score(self._resource, "-INFINITY" if score is None else str(score))
+            publish_health(self._resource, health)
 
     def report_stop(self) -> None:
         """Mark the resource as stopped, and remove score and health if the daemon answers."""
@@ -332,26 +315,14 @@ class Cluster:
             remove(self._monitoring)
             remove(self._hung)
         self.publish_preview("")
-        try:
-            self._send_score("")
-            self._send_health(AgentHealth())
-        except ActionFailed:
-            return
+        with contextlib.suppress(ActionFailed):
+            publish_score(self._resource, "")
+            publish_health(self._resource, AgentHealth())
 
     def publish(self, name: str, value: str) -> None:
         """Set a private attribute of this node; an empty *value* deletes it."""
-        change = f"--update={value}" if value else "--delete"
-        call_tool("attrd_updater", "--private", f"--name={name}", change)
+        publish_attribute(name, value)
 
     def published(self, name: str) -> str:
         """Return the attribute *name* of all nodes, as `attrd_updater` prints it."""
         return call_tool("attrd_updater", "--query", "--all", f"--name={name}")
-
-    def _send_score(self, score: str) -> None:
-        value = f"--update={score}" if score else "--delete"
-        call_tool("crm_attribute", f"--promotion={self._resource}", "--lifetime=reboot", value)
-
-    def _send_health(self, health: AgentHealth) -> None:
-        line, fields = health.attribute_values()
-        self.publish(f"pcsx-report-{self._resource}", fields)
-        self.publish(f"pcsx-health-{self._resource}", line)

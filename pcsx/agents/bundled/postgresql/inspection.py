@@ -84,41 +84,39 @@ class Inspection:
     def health(self, *, now: bool = False) -> AgentHealth:
         """Return the last inspection's result. Inspect again if that is due, or with *now*."""
         last_checksum = ""
-        published = ""
         health = AgentHealth()
-        with contextlib.suppress(ValueError):  # also for the shorter lists of earlier releases
-            last_checksum, published, text, severity, replica = json.loads(read(self._result_file))
+        with contextlib.suppress(ValueError):  # also for the other lists of earlier releases
+            last_checksum, text, severity, replica = json.loads(read(self._result_file))
             health = AgentHealth(text, severity, replica=replica)
+
         # A server that is busy or has a full disk is still healthy, so no error fails the monitor.
         with contextlib.suppress(ActionFailed, OSError):
             if not self._server.is_open():
                 return AgentHealth()
+
             if now or last_checksum != self._input_checksum() or self._is_due():
-                self._restart.repair_paused_replica()
-                values = self._configuration.values()
-                running, pending = self._startup_parameters(values)
-                report = self._build_report(values, running, pending)
-                if report.encode() != published:
-                    self._cluster.publish(self._attribute, published := report.encode())
-                health = self._health_of(report, values | running)
-                result = [
-                    self._input_checksum(),
-                    published,
-                    health.text,
-                    health.severity,
-                    health.replica,
-                ]
+                health = self._inspect()
+                result = [self._input_checksum(), health.text, health.severity, health.replica]
                 write(self._result_file, json.dumps(result))
             else:
                 self._slots.refresh_standby_slots()
         return health
 
+    def _inspect(self) -> AgentHealth:
+        self._restart.repair_paused_replica()
+
+        values = self._configuration.values()
+        running, pending = self._startup_parameters(values)
+        report = self._build_report(values, running, pending)
+        self._cluster.publish(self._attribute, report.encode())
+        return self._health_of(report, values | running)
+
     def forget(self) -> None:
-        """Withdraw the report, because the server has stopped or the daemon may have lost it."""
-        with contextlib.suppress(ActionFailed, OSError):
-            if os.path.exists(self._result_file):
-                remove(self._result_file)
-                self._cluster.publish(self._attribute, "")
+        """Withdraw the report, because the server has stopped or may have changed unobserved."""
+        with contextlib.suppress(OSError):
+            remove(self._result_file)
+        with contextlib.suppress(ActionFailed):
+            self._cluster.publish(self._attribute, "")
 
     def _input_checksum(self) -> str:
         """Return a checksum of everything that makes the last inspection stale when it changes."""
@@ -132,6 +130,8 @@ class Inspection:
             configuration.accepted("pg_hba.conf"),
             get_parameter("restart"),
             self._slots.stamp(),
+            # The result is on disk, and outlives a crash of this node. The attribute does not.
+            self._cluster.published(self._attribute),
         )
 
     def _is_due(self) -> bool:

@@ -258,6 +258,8 @@ class ServerRelease:
         DataEvidence(server).forget()
         server.unlogged.discard()
         server.unmark("postgresql.conf", "settings.conf", "previous-values.json", FALLBACK)
+        # The server may lose slots, or get promoted, before it is adopted again.
+        server.unmark("mirrored-slots", "missing-slots", "archived-to", "archive-predecessor")
         shutil.rmtree(f"{server.state_dir}/accepted", ignore_errors=True)
         remove(f"{server.data}/{STATE_FILE}")
         sync(server.data, server.state_dir)

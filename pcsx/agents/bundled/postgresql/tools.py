@@ -18,6 +18,8 @@ from importlib.machinery import SourcelessFileLoader
 from types import ModuleType
 from typing import Final
 
+from pcsx.common.health import AgentHealth
+
 from .parameters import ActionFailed, as_caller
 
 _EXIT_NOT_SET: Final = 105
@@ -33,6 +35,31 @@ def call_tool(name: str, *arguments: str) -> str:
     if status not in (0, _EXIT_NOT_SET):
         raise ActionFailed(errors.strip() or f"{name} exited with status {status}")
     return output.strip()
+
+
+def publish_attribute(name: str, value: str) -> None:
+    """Set a private attribute of this node unless it has that *value*; an empty one deletes it.
+
+    Only the cluster knows what it has. A local note of the last value could outlive the attribute.
+    """
+    tool = ("attrd_updater", f"--name={name}")
+    current = call_tool(*tool, "--query")
+    if not current.endswith(f'value="{value}"') and (current or value):
+        call_tool(*tool, "--private", f"--update={value}" if value else "--delete")
+
+
+def publish_score(resource: str, score: str) -> None:
+    """Set this node's promotion score; an empty one deletes it."""
+    tool = ("crm_attribute", f"--promotion={resource}", "--lifetime=reboot")
+    if call_tool(*tool, "--query", "--quiet") != score:  # any write restarts the transition
+        call_tool(*tool, f"--update={score}" if score else "--delete")
+
+
+def publish_health(resource: str, health: AgentHealth) -> None:
+    """Show *health* beside this node's instance in the status; an empty one removes it."""
+    line, fields = health.attribute_values()
+    publish_attribute(f"pcsx-report-{resource}", fields)
+    publish_attribute(f"pcsx-health-{resource}", line)
 
 
 def read_virtual_ip() -> str:

@@ -11,7 +11,7 @@ from typing import Final
 from pcsx.common.health import AgentHealth
 
 from ..postgresql.parameters import ActionFailed, as_caller, read, write
-from ..postgresql.tools import call_tool
+from ..postgresql.tools import call_tool, publish_attribute, publish_health, publish_score
 from .election import DataCopy, PrimaryRecord
 from .history import parse_copy
 
@@ -70,30 +70,18 @@ class SharedState:
         return {node: parse_copy(json.loads(value)) for node, value in pairs}
 
     def publish_copy(self, copy: DataCopy) -> None:
-        self._send("copy", json.dumps(copy._asdict(), separators=(",", ":")))
+        text = json.dumps(copy._asdict(), separators=(",", ":"))
+        publish_attribute(f"pcsx-copy-{self._resource}", text)
 
     def report(self, score: int | None, health: AgentHealth) -> None:
         """Send the promotion score, or None if the server must not be promoted, and the health."""
         # The constraint of `pcsx resource move` would override a score that is merely absent.
-        self._send_score("-INFINITY" if score is None else str(score))
-        line, fields = health.attribute_values()
-        self._send("report", fields)
-        self._send("health", line)
+        publish_score(self._resource, "-INFINITY" if score is None else str(score))
+        publish_health(self._resource, health)
 
     def withdraw(self) -> None:
         """Delete this node's attributes. A daemon that does not answer will probe again."""
         with contextlib.suppress(ActionFailed):
-            self._send_score("")
-            for name in ("copy", "report", "health"):
-                self._send(name, "")
-
-    def _send_score(self, value: str) -> None:
-        tool = ("crm_attribute", f"--promotion={self._resource}", "--lifetime=reboot")
-        if call_tool(*tool, "--query", "--quiet") != value:  # any write restarts the transition
-            call_tool(*tool, f"--update={value}" if value else "--delete")
-
-    def _send(self, name: str, value: str) -> None:
-        change = f"--update={value}" if value else "--delete"
-        tool = ("attrd_updater", f"--name=pcsx-{name}-{self._resource}")
-        if not call_tool(*tool, "--query").endswith(f'value="{value}"'):
-            call_tool(*tool, "--private", change)
+            publish_score(self._resource, "")
+            publish_attribute(f"pcsx-copy-{self._resource}", "")
+            publish_health(self._resource, AgentHealth())

@@ -135,7 +135,7 @@ def stop(guest: LocalGuest) -> int:
         os.remove(guest.start_marker)
     _forget_guest(guest)
     # The next start may have another size than the guest that has just stopped.
-    guest.attributes.report_guest_memory(_defined_memory_mib(guest), force=False)
+    guest.attributes.report_guest_memory(_defined_memory_mib(guest))
     return OK
 
 
@@ -161,7 +161,7 @@ def monitor(guest: LocalGuest) -> int:
         is_probe or not _is_being_migrated(guest, observation)
     ):
         raise GuestError(observation.description)
-    _supervise(guest, observation, force=is_probe)
+    _supervise(guest, observation)
     if is_probe:
         _order_host_shutdown()
     return OK
@@ -231,7 +231,7 @@ def _probe(guest: LocalGuest) -> GuestObservation:
     return observation
 
 
-def _supervise(guest: LocalGuest, observation: GuestObservation, *, force: bool = False) -> None:
+def _supervise(guest: LocalGuest, observation: GuestObservation) -> None:
     """Follow the disk images of a running guest, and report its health."""
     from .disk_watcher import watch_guest
     from .disks import follow_disks
@@ -250,14 +250,14 @@ def _supervise(guest: LocalGuest, observation: GuestObservation, *, force: bool 
         text = "it is paused because its storage is full, and will resume once space is available"
         health = AgentHealth(text, "critical")
     # A paused guest fails its health checks, and the restart would lose its pending writes.
-    guest.attributes.hold_checks(is_out_of_space, force=force)
-    guest.attributes.report_health(health, force=force)
+    guest.attributes.hold_checks(is_out_of_space)
+    guest.attributes.report_health(health)
 
 
 def _report_memory(guest: LocalGuest, observation: GuestObservation) -> None:
     """Publish the sizes from which the cluster decides where guests fit."""
     size_mib = guest.virsh.guest_memory_mib() if observation.state == "running" else 0
-    guest.attributes.report_guest_memory(size_mib or _defined_memory_mib(guest), force=True)
+    guest.attributes.report_guest_memory(size_mib or _defined_memory_mib(guest))
     guest.attributes.report_host_memory(guest_memory_mib(guest.virsh.host_memory_mib()))
 
 

@@ -47,10 +47,11 @@ class NodeAttributes:
             )
         return None
 
-    def _publish(self, key: str, value: str, *words: str, force: bool) -> None:
-        """Send *value*, unless it is what was last sent under *key*."""
+    def _publish(self, key: str, value: str, *words: str) -> None:
+        """Send *value*. An empty one deletes what was last sent under *key*, if anything."""
         path = f"{self.state_prefix}.{key}"
-        if value == self._last_sent(key) and not (force and value):
+        # A value is sent even if it is unchanged, because the daemon may have lost it.
+        if not value and not self._last_sent(key):
             return
         is_sent = (
             self._run_tool("attrd_updater", *words, f"--update={value}" if value else "--delete")
@@ -71,28 +72,28 @@ class NodeAttributes:
             return file.read()
         return ""
 
-    def report_health(self, health: AgentHealth, *, force: bool = False) -> None:
+    def report_health(self, health: AgentHealth) -> None:
         """Show *health* beside the guest in the status; an empty one removes it."""
         line, fields = health.attribute_values()
         for key, value in (("report", fields), ("health", line)):
             name = f"--name=pcsx-{key}-{self._resource}"
-            self._publish(key, value, "--private", name, force=force)
+            self._publish(key, value, "--private", name)
 
-    def hold_checks(self, is_held: bool, *, force: bool = False) -> None:
+    def hold_checks(self, is_held: bool) -> None:
         """Suspend the guest's health checks, or let them start again with their grace period."""
         name = f"--name=pcsx-hold-checks-{self._resource}"
-        self._publish("hold", "true" if is_held else "", name, force=force)
+        self._publish("hold", "true" if is_held else "", name)
 
-    def report_guest_memory(self, size_mib: int, *, force: bool) -> None:
-        """Publish the guest's size. A restarted daemon has lost it, so probes must *force* it."""
+    def report_guest_memory(self, size_mib: int) -> None:
+        """Publish the guest's size. A restarted daemon has lost it, so each probe repeats it."""
         if size_mib:
             name = f"--name=pcsx-memory-{self._resource}"
-            self._publish("memory", str(size_mib), name, force=force)
+            self._publish("memory", str(size_mib), name)
 
     def report_host_memory(self, size_mib: int) -> None:
         """Publish the memory that this host offers to guests."""
         if size_mib:
-            self._publish("host-memory", str(size_mib), "--name=pcsx-memory", force=True)
+            self._publish("host-memory", str(size_mib), "--name=pcsx-memory")
 
     def online_peers(self) -> list[str] | None:
         """Return the other nodes that are online, or None if the daemon does not respond."""
