@@ -38,7 +38,7 @@ from pcsx.pe.health.checks import instances_on, steady_since
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.recovery.virtual_machines import is_guest, reboot_time_ms
-from pcsx.pe.transitions.transition import REPORTED
+from pcsx.pe.transition import REPORTED
 from pcsx.protocol import Cleanup, FailResource, GetCib, GetStatus, NextChange, Tool
 
 ALIVE_S: Final = 5.0

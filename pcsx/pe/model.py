@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from pcsx.cib import objects
-    from pcsx.pe.explain.reasons import Note
+    from pcsx.pe.reasons import Note
 
 ScoreTable = dict["Node", int]
 """Scores by node. A missing node has no entry, which is not the same as 0."""

@@ -27,8 +27,8 @@ from pcsx.pe.recovery import migration_recovery, unfinished_migrations
 from pcsx.pe.recovery.standby_stops import with_standby_stops
 from pcsx.pe.recovery.start_retries import retry_failed_starts
 from pcsx.pe.recursion import deep_recursion
+from pcsx.pe.transition import Transition
 from pcsx.pe.transitions import graph
-from pcsx.pe.transitions.transition import Transition
 from pcsx.pe.transitions.waiting import build_wait_predicate
 
 _ASSIGNERS: Final = (primitive, group, clone, bundle)

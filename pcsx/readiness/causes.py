@@ -8,9 +8,9 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from pcsx.pe.explain.hints import first_reason
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.explain.why import Explainer, StatementCode, is_start_blocked
 from pcsx.pe.model import Node, Primitive
+from pcsx.pe.reasons import Why
 from pcsx.text.listing import listed
 
 FAILURES: Final = (Why.FAILED_TOO_OFTEN, Why.FAILED_HERE, Why.FAILED_STOP, Why.NOT_INSTALLED)

@@ -13,7 +13,7 @@ from lxml import etree
 from pcsx.cib.document import Cib
 from pcsx.pe.model import Primitive, WorkingSet
 from pcsx.pe.read.parameters import params_of
-from pcsx.pe.transitions.transition import GraphAction
+from pcsx.pe.transition import GraphAction
 
 
 def _attribute_of(work: WorkingSet, action: GraphAction) -> str:

@@ -24,11 +24,11 @@ from pcsx.cib.state.status import WILL_FAIL
 from pcsx.pe.constraints.location import check_attribute
 from pcsx.pe.constraints.names import resolve_names
 from pcsx.pe.explain.hints import not_meant_to_run, reasons_of_idle
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.explain.why import Explainer, is_start_blocked
 from pcsx.pe.health.checks import has_failed_checks_too_often, is_checker
 from pcsx.pe.model import Bundle, Clone, Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
+from pcsx.pe.reasons import Why
 from pcsx.pe.schedule import decide
 from pcsx.pe.scores import INFINITY
 from pcsx.pe.simulation.injections import InjectedEvents

@@ -12,11 +12,11 @@ from datetime import datetime
 from pcsx.agents.bundled.vm.definition import memory_mib
 from pcsx.agents.bundled.vm.parameters import GuestError
 from pcsx.cib.document import Cib
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Primitive, Role, WorkingSet
 from pcsx.pe.read.guest_memory import REPORTED
 from pcsx.pe.read.parameters import params_of
 from pcsx.pe.read.working_set import working_set
+from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.virtual_machines import is_guest
 from pcsx.pe.schedule import decide
 from pcsx.pe.simulation.injections import InjectedEvents

@@ -28,8 +28,8 @@ from pcsx.pe.model import Node, Primitive, Role
 from pcsx.pe.read.operations import find_op, op_options
 from pcsx.pe.read.parameters import params_of
 from pcsx.pe.scores import NEVER
+from pcsx.pe.transition import GUEST_AGENTS
 from pcsx.pe.transitions.describe import inherited_meta
-from pcsx.pe.transitions.transition import GUEST_AGENTS
 from pcsx.readiness.candidates import Candidates
 from pcsx.readiness.forecast import requires_failover
 from pcsx.readiness.model import CheckSeverity, FileTraits, ServiceSetup, StartReport

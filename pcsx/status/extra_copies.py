@@ -20,7 +20,7 @@ from pcsx.pe.probing.reprobe_scopes import SEARCH
 from pcsx.pe.probing.reprobes import ProbeTarget, probe_actions, probe_targets
 from pcsx.pe.read.working_set import read_constraints, working_set
 from pcsx.pe.recursion import deep_recursion
-from pcsx.pe.transitions.transition import GraphAction
+from pcsx.pe.transition import GraphAction
 from pcsx.status.model import ExtraCopy, Status, StatusPrimitive, leaves
 
 SKIPPED: Final = "copies"

@@ -7,7 +7,7 @@ from typing import Final
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
-from pcsx.pe.transitions.transition import MOVES, REPORTED
+from pcsx.pe.transition import MOVES, REPORTED
 from pcsx.status.model import Status, StatusFailure, StatusPrimitive, leaves
 from pcsx.status.pgsql_health import with_safe_advice
 from pcsx.text.listing import listed

@@ -26,7 +26,7 @@ from pcsx.daemon.state.messages import NodeStatus, Orders
 from pcsx.daemon.state.records import OpRecord
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.pe import GraphAction, Transition
-from pcsx.pe.transitions.transition import ActionKind
+from pcsx.pe.transition import ActionKind
 from pcsx.ring.port import Quorum, View, ViewId, ViewMember
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.values import Now, Tick

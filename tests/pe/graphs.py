@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import xml.etree.ElementTree as ET
 
-from pcsx.pe.transitions.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 from tests.outside import SCHEDULER_CASES
 
 

@@ -12,7 +12,7 @@ from functools import cache
 from pcsx.cib.document import Cib
 from pcsx.pe.digests import digest_of
 from pcsx.pe.schedule import schedule
-from pcsx.pe.transitions.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 
 NOON = datetime(2026, 6, 1, 12, tzinfo=UTC)
 _NOW = int(NOON.timestamp())

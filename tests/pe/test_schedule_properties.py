@@ -14,7 +14,7 @@ from pcsx.pe.model import Primitive
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import schedule
 from pcsx.pe.simulation.simulate import carry_out
-from pcsx.pe.transitions.transition import GraphAction, Transition
+from pcsx.pe.transition import GraphAction, Transition
 from tests.fuzz.clusters import rich_cluster
 from tests.fuzz.scheduler import random_cluster
 from tests.pe.small import NOON

@@ -13,7 +13,8 @@ import click
 import pytest
 
 from pcsx import cli
-from pcsx.pe.transitions.transition import Transition
+from pcsx.pe.reasons import Reason, Why
+from pcsx.pe.transition import Transition
 from tests.released.offer import client_calls, codes, errors, options_of, requests
 
 FILES = sorted(Path(__file__).parent.glob("*.txt"))
@@ -72,3 +73,8 @@ def test_decisions_are_read_and_written_as_the_first_release_does():
     assert [(action.task, action.resource) for action in read.actions] == [("start", "web")]
     written = read.to_bytes()
     assert b"\x06Action\x94" in written and b"GraphAction" not in written
+
+
+def test_classes_of_a_stored_decision_stay_in_their_modules():
+    assert Transition.__module__ == "pcsx.pe.transition"
+    assert Reason.__module__ == Why.__module__ == "pcsx.pe.reasons"

@@ -11,7 +11,7 @@ from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]
 
-OLDER = sorted((Path(__file__).parents[1] / "cib/older").glob("*.xml"))
+OLDER = sorted((Path(__file__).parents[1] / "cib/pacemaker/older").glob("*.xml"))
 older = pytest.mark.parametrize("path", OLDER, ids=lambda path: path.stem)
 
 

@@ -36,11 +36,11 @@ from pcsx.cib.resources.stop_order import stop_orders
 from pcsx.cib.state.status import KEPT_OFF
 from pcsx.common.health import ReplicaState
 from pcsx.common.lean import dataclass
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.explain.why import Explainer, health_attributes
 from pcsx.pe.health.replicas import replica_state
 from pcsx.pe.model import Clone, Primitive, Role
 from pcsx.pe.read.working_set import working_set
+from pcsx.pe.reasons import Why
 from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.readiness.causes import find_cause
 from pcsx.readiness.forecast import requires_failover

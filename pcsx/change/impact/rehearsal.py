@@ -22,7 +22,7 @@ from pcsx.pe.schedule import decide
 from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.pe.simulation.simulate import carry_out
 from pcsx.pe.simulation.whatif import inject_events, with_removal
-from pcsx.pe.transitions.transition import MOVES, GraphAction
+from pcsx.pe.transition import MOVES, GraphAction
 from pcsx.readiness.connectivity import with_connectivity
 from pcsx.readiness.known_faults import without_outdated_faults
 

@@ -18,7 +18,7 @@ from pcsx.pe.constraints.dependencies import dependency_relations, transitive_de
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
-from pcsx.pe.transitions.transition import ActionKind
+from pcsx.pe.transition import ActionKind
 
 _TASKS: Final = ("start", "stop", "promote", "demote", "migrate_to")
 

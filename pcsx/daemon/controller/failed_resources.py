@@ -16,7 +16,7 @@ from pcsx.daemon.state.failure_fencings import FencingCause
 from pcsx.daemon.state.node_states import PENDING, NodeStatusTable, failed
 from pcsx.daemon.state.records import OpRecord
 from pcsx.pe import Transition
-from pcsx.pe.explain.reasons import Why
+from pcsx.pe.reasons import Why
 from pcsx.values import Now
 
 

@@ -16,8 +16,8 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import CleanupRequested
 from pcsx.daemon.state.node_states import PENDING
 from pcsx.daemon.state.records import OpRecord
+from pcsx.pe.transition import ActionKind, Transition
 from pcsx.pe.transitions.run import URGENT
-from pcsx.pe.transitions.transition import ActionKind, Transition
 
 
 def moving(cluster_state: ClusterState) -> Iterator[tuple[str, str]]:

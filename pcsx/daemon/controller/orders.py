@@ -9,7 +9,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged, CleanupRequested
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.pe import GraphAction
-from pcsx.pe.transitions.transition import CLEARED_TASK, IS_RETRY
+from pcsx.pe.transition import CLEARED_TASK, IS_RETRY
 from pcsx.ring.config import RingConfig, RingNode
 
 _FATAL_RESULTS: Final = range(2, 7)

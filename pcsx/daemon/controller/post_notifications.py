@@ -12,7 +12,7 @@ from pcsx.daemon.controller.orders import member_of, order_of
 from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import NotifiedOperation, OwedNotification
-from pcsx.pe.transitions.transition import ActionKind, GraphAction
+from pcsx.pe.transition import ActionKind, GraphAction
 
 
 class PostNotifications:

@@ -33,6 +33,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import CleanupRequested, Orders
 from pcsx.daemon.state.records import ActionOrder, OpRecord, OrderId
 from pcsx.pe import GraphAction, Transition
+from pcsx.pe.transition import Busy
 from pcsx.pe.transitions.run import (
     Abort,
     ActionConfirmed,
@@ -47,7 +48,6 @@ from pcsx.pe.transitions.run import (
     TransitionRun,
     migration_nodes,
 )
-from pcsx.pe.transitions.transition import Busy
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now, Tick
 

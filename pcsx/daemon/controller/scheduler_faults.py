@@ -15,7 +15,7 @@ from pcsx.daemon.state.messages import AttributesChanged
 from pcsx.pe import Transition
 from pcsx.pe.actions.removals import REMOVAL_STUCK
 from pcsx.pe.output.status_reading import SCHEDULER_CRASHED
-from pcsx.pe.transitions.transition import IN_A_LOOP, NEVER_RUNS
+from pcsx.pe.transition import IN_A_LOOP, NEVER_RUNS
 from pcsx.ring.port import Note, Priority
 
 HANG_MS: Final = 10_000

@@ -84,7 +84,7 @@ from pcsx.daemon.executor.unprobed import probe as own_probe
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord, OrderId
 from pcsx.pe.probing.reprobe_scopes import PARTING, PURPOSE, SEARCH
-from pcsx.pe.transitions.transition import MOVES
+from pcsx.pe.transition import MOVES
 from pcsx.ring.port import Note
 from pcsx.values import Now, Tick, count_of, earlier, parse_bool
 

@@ -59,7 +59,7 @@ from pcsx.daemon.state.node_states import DONE, PENDING, NodeHistory, failed
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.daemon.state.under_way import UNDER_WAY, encoded
 from pcsx.pe.probing.reprobe_scopes import PARTING, SEARCH
-from pcsx.pe.transitions.transition import REPORTED
+from pcsx.pe.transition import REPORTED
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot
 from pcsx.text.released_texts import PROBE_NOT_RECORDED, REPORTED_FAILURE

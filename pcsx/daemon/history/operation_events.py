@@ -15,7 +15,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.event_history import HistoryEvent
 from pcsx.daemon.state.node_states import PENDING, failed, follows_migration
 from pcsx.daemon.state.records import RELOADED, OpRecord
-from pcsx.pe.transitions.transition import MOVES, REPORTED
+from pcsx.pe.transition import MOVES, REPORTED
 from pcsx.text import released_texts
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import redacted

@@ -27,7 +27,7 @@ from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import UnprovenChecks
 from pcsx.daemon.state.messages import AttributesChanged, CleanupRequested
-from pcsx.pe.transitions.transition import REPORTED
+from pcsx.pe.transition import REPORTED
 from pcsx.values import Now
 
 

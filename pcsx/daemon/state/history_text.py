@@ -9,7 +9,7 @@ from pcsx.agents import OperationStatus
 from pcsx.agents.outcome import NOT_RUNNING
 from pcsx.common.history_model import EventJson, EventKind, EventTask
 from pcsx.daemon.state.event_history import HistoryEvent
-from pcsx.pe.transitions.transition import REPORTED
+from pcsx.pe.transition import REPORTED
 from pcsx.text import released_texts
 
 _TEXTS: Final[dict[EventTask, tuple[str, ...]]] = {

@@ -12,7 +12,7 @@ from pcsx.agents import AgentDescription, OperationStatus, Outcome
 from pcsx.agents.outcome import NOT_RUNNING, OK
 from pcsx.daemon.state.records import RELOADED, ActionOrder, OpRecord
 from pcsx.pe.digests import compared_parameters, digest_of, restart_digest_of
-from pcsx.pe.transitions.transition import MOVES
+from pcsx.pe.transition import MOVES
 
 
 def record_of(

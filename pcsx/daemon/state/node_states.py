@@ -42,7 +42,7 @@ from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.messages import LostNode, NodeStatus, Pairs
 from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord
 from pcsx.daemon.state.under_way import UNDER_WAY
-from pcsx.pe.transitions.transition import MOVES
+from pcsx.pe.transition import MOVES
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.text.released_texts import ExitFact, exit_fact
 from pcsx.values import NodeName, Now, parse_count

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.common.lean import dataclass
-from pcsx.pe.transitions.transition import MOVES
+from pcsx.pe.transition import MOVES
 
 RELOADED: Final = "reloaded"
 """The reason in the record of a reload, whose task is `start` or `promote`."""

@@ -21,13 +21,13 @@ from pcsx.pe.actions.unfencing import require_unfencing
 from pcsx.pe.constraints.stored import order, order_after_action, order_before_action
 from pcsx.pe.digests import compared_parameters, digest_of, restart_digest_of
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.flags import ORDERED, RESCHEDULE, THEN_CANCELS_FIRST
 from pcsx.pe.model import Node, Primitive, Resource, WorkingSet
 from pcsx.pe.read.failures import fail_count
 from pcsx.pe.read.index import in_order, since_start
 from pcsx.pe.read.operations import find_op, op_options, op_params
 from pcsx.pe.read.parameters import params_of
+from pcsx.pe.reasons import Why
 
 _COMPARED_TASKS: Final = frozenset(("monitor", "start", "promote", "migrate_from"))
 _ADDRESS_OF_HOST: Final = "#uname"

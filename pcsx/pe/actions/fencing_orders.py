@@ -11,7 +11,6 @@ from pcsx.pe.actions.fencing import can_fence, fence_action
 from pcsx.pe.actions.notify import notify_of_fencing
 from pcsx.pe.constraints.stored import order_actions
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.flags import (
     FIRST_BLOCKS_THEN,
     FIRST_IMPLIES_THEN,
@@ -30,6 +29,7 @@ from pcsx.pe.model import (
     Requires,
     WorkingSet,
 )
+from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.fence_limits import fencing_causes
 
 

@@ -22,9 +22,9 @@ from pcsx.cib.resources.stop_order import reachable
 from pcsx.pe.actions.probes import nodes_written_by_pcsx
 from pcsx.pe.constraints.former_orders import FormerOrders, ResourceStates
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.flags import OPTIONAL
 from pcsx.pe.model import Action, Primitive, ResourceDiscovery, Role, WorkingSet
+from pcsx.pe.reasons import Why
 
 REMOVAL_STUCK: Final = (
     "a resource that is no longer configured must stop first, but it or one that needs it is "

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from pcsx.pe.assign.partners import needs_of
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.health.checks import has_failed_checks_too_often
 from pcsx.pe.model import Node, Primitive, Resource, WorkingSet
 from pcsx.pe.read.failures import fail_count, has_fail_counts
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER, ban
 
 

@@ -14,7 +14,6 @@ from pcsx.pe.assign.colocated import attribute_of, role_resource
 from pcsx.pe.assign.dispatch import assign
 from pcsx.pe.assign.nodes import assign_to_node, rank_nodes
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.health.replicas import instance_state
 from pcsx.pe.model import (
     Bundle,
@@ -28,6 +27,7 @@ from pcsx.pe.model import (
     ScoreTable,
     WorkingSet,
 )
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER, add_scores, has_usable, score_text
 
 

@@ -15,8 +15,8 @@ from pcsx.pe.assign.nodes import is_usable, rank_nodes
 from pcsx.pe.assign.partners import Need, needs_of, present_nodes
 from pcsx.pe.assign.promotable import promotion_score, single_node
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Clone, Node, Primitive, Resource, Role, ScoreTable, WorkingSet
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER
 
 

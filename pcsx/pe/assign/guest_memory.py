@@ -9,8 +9,8 @@ from __future__ import annotations
 from pcsx.pe.assign.nodes import is_usable
 from pcsx.pe.assign.utilization import bound_to
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import SINGLE_KINDS, Node, Primitive, Resource, Role, WorkingSet
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER
 
 

@@ -13,7 +13,6 @@ from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.assign.check_failures import apply_check_failures
 from pcsx.pe.assign.preferences import applies
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.health.checks import has_failed_checks_too_often
 from pcsx.pe.model import (
     Bundle,
@@ -31,9 +30,10 @@ from pcsx.pe.model import (
 from pcsx.pe.read.attempts import failed_attempts
 from pcsx.pe.read.failed_migrations import fail_count_attribute
 from pcsx.pe.read.failures import fail_count
+from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.fence_limits import ban_kept_off
 from pcsx.pe.scores import INFINITY, NEVER, add_node_score, add_to, ban
-from pcsx.pe.transitions.transition import MOVES
+from pcsx.pe.transition import MOVES
 
 _FAIL_COUNT_PREFIX: Final = "fail-count-"
 

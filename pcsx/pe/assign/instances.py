@@ -13,9 +13,9 @@ from pcsx.pe.assign.dispatch import assign
 from pcsx.pe.assign.nodes import current_node, is_usable, undo_assignment
 from pcsx.pe.assign.preferences import NONNEGATIVE, merge_colocated_scores
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Collective, Node, Resource, ScoreTable, WorkingSet
 from pcsx.pe.read.index import in_order, since_start
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER, ban_everywhere, factor_of
 
 Compare = Callable[[Resource, Resource], int]

@@ -11,8 +11,8 @@ from pcsx.pe.assign.colocated import this_with, with_this
 from pcsx.pe.assign.partners import present_nodes
 from pcsx.pe.constraints.dependencies import Relation, transitive_dependencies
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import SINGLE_KINDS, Node, Primitive, Resource, ResourceKind, Role, WorkingSet
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER, ban
 
 

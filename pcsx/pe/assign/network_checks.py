@@ -18,7 +18,6 @@ from pcsx.pe.constraints.location import check_attribute
 from pcsx.pe.constraints.names import resolve_names
 from pcsx.pe.constraints.stored import order
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.flags import ORDERED
 from pcsx.pe.model import (
     Clone,
@@ -30,6 +29,7 @@ from pcsx.pe.model import (
     WorkingSet,
 )
 from pcsx.pe.read.meta import role_of
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER, add_node_score, add_scores
 from pcsx.values import score_of
 

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable
 
 from pcsx.pe.assign.table_order import in_table_order
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.flags import OPTIONAL, RUNNABLE
 from pcsx.pe.model import Node, Primitive, Requires, Resource, Role, ScoreTable, WorkingSet
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER
 from pcsx.pe.sorting import merge_sorted
 

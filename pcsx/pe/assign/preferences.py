@@ -13,7 +13,6 @@ from typing import Final
 
 from pcsx.pe.assign.colocated import attribute_of, has_influence, host_for, this_with, with_this
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import (
     Colocation,
     FollowedPaths,
@@ -25,6 +24,7 @@ from pcsx.pe.model import (
     ScoreTable,
     WorkingSet,
 )
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import (
     NEVER,
     UNUSABLE,

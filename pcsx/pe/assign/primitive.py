@@ -13,7 +13,6 @@ from pcsx.pe.assign.nodes import assign_to_node, best_node, current_node, is_usa
 from pcsx.pe.assign.preferences import add_dependent
 from pcsx.pe.assign.utilization import forbid_full_nodes, table_copies
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import (
     Clone,
     Colocation,
@@ -24,6 +23,7 @@ from pcsx.pe.model import (
     Role,
     WorkingSet,
 )
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, ban_everywhere, score_lines
 
 

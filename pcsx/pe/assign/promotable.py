@@ -14,8 +14,8 @@ from pcsx.pe.assign.instances import compare_instances
 from pcsx.pe.assign.nodes import current_node, host_is_chosen
 from pcsx.pe.assign.preferences import NESTED, NONNEGATIVE, merge_colocated_scores
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Clone, Location, Node, Resource, Role, WorkingSet
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER, add_scores, ban_everywhere, factor_of, score_text
 from pcsx.pe.sorting import merge_sorted
 from pcsx.values import score_of

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from pcsx.pe.assign.promotable import single_node
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.health.replicas import instance_state, progress_of
 from pcsx.pe.model import Clone, Node, Resource, Role, WorkingSet
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER
 
 

@@ -12,7 +12,6 @@ from pcsx.pe.assign.colocated import role_resource, this_with, with_this
 from pcsx.pe.assign.nodes import compare_capacity, is_usable
 from pcsx.pe.assign.table_order import in_table_order
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import (
     SINGLE_KINDS,
     Bundle,
@@ -26,6 +25,7 @@ from pcsx.pe.model import (
     Role,
     WorkingSet,
 )
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER
 from pcsx.values import INFINITY
 

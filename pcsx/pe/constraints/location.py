@@ -12,10 +12,10 @@ from pcsx.cib.evaluate import RuleContext, passes, substituted
 from pcsx.cib.resources.health_checks import PREFIX, RESULT_PREFIX
 from pcsx.pe.constraints.names import resolve_names, set_members
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Location, Node, Resource, ResourceDiscovery, Role, ScoreTable, WorkingSet
 from pcsx.pe.read.meta import role_of
 from pcsx.pe.read.parameters import params_of
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER, score_text
 from pcsx.text.patterns import BadPattern, compiled
 from pcsx.values import add_scores, score_of

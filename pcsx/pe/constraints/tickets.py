@@ -6,9 +6,9 @@ from pcsx.cib import objects
 from pcsx.pe.actions.fencing import request
 from pcsx.pe.constraints.names import resolve_names, set_members
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Primitive, Resource, Role, Ticket, TicketEffect, WorkingSet
 from pcsx.pe.read.meta import role_of
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import ban_everywhere
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from pcsx.pe.explain.reasons import Reason, Why
-from pcsx.pe.transitions.transition import ActionKind, Transition
+from pcsx.pe.reasons import Reason, Why
+from pcsx.pe.transition import ActionKind, Transition
 
 _FENCING: Final = (Why.FENCED, Why.CANNOT_FENCE)
 _NEEDS_NEXT_PLAN: Final = (

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pcsx.pe.explain.reasons import Reason, Why
 from pcsx.pe.model import Node, Resource, WorkingSet
+from pcsx.pe.reasons import Reason, Why
 
 
 def note(

@@ -12,13 +12,13 @@ from pcsx.cib.resources import drbd_fences
 from pcsx.common.lean import dataclass
 from pcsx.pe.actions.fencing import can_fence
 from pcsx.pe.assign.promotable import promotion_bans
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.explain.why import Explainer, health_attributes, is_start_blocked
 from pcsx.pe.model import Clone, Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.read.guest_memory import GUEST_MEMORY
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER
 from pcsx.pe.simulation.injections import InjectedEvents
-from pcsx.pe.transitions.transition import Transition
+from pcsx.pe.transition import Transition
 
 _DEPTH_MAX = 4
 _COUNTED_TASKS = ("start", "stop", "promote", "demote", "migrate_to", "stonith")

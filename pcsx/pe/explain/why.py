@@ -15,7 +15,6 @@ from typing import Final, NamedTuple
 from pcsx.common.lean import dataclass
 from pcsx.pe.actions.fencing_orders import describe_missing_fencing
 from pcsx.pe.explain.notes import reasons_of
-from pcsx.pe.explain.reasons import Reason, Why
 from pcsx.pe.flags import FIRST_BLOCKS_THEN, MIN_RUNNABLE, OPTIONAL, RUNNABLE
 from pcsx.pe.model import (
     Action,
@@ -31,9 +30,10 @@ from pcsx.pe.model import (
 )
 from pcsx.pe.output.unobserved import unknown_on, unobserved_nodes
 from pcsx.pe.read.meta import has_own_meta
+from pcsx.pe.reasons import Reason, Why
 from pcsx.pe.recovery.fence_limits import describe_kept_out, describe_spared
 from pcsx.pe.scores import NEVER, score_text
-from pcsx.pe.transitions.transition import REPORTED
+from pcsx.pe.transition import REPORTED
 
 _GLOBAL_REASONS: Final = (
     Why.DISABLED,

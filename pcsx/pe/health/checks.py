@@ -11,7 +11,7 @@ from typing import Final
 from pcsx.cib.resources.health_checks import CHECKER, CHECKER_CLONE, PREFIX, ConfiguredCheck
 from pcsx.pe.model import Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.read.failures import fail_count
-from pcsx.pe.transitions.transition import REPORTED
+from pcsx.pe.transition import REPORTED
 from pcsx.values import score_of
 
 HOLD_PREFIX: Final = "pcsx-hold-checks-"

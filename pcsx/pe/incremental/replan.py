@@ -31,7 +31,6 @@ from pcsx.cib.objects import (
 from pcsx.cib.pacemaker.upgrade import upgraded
 from pcsx.cib.state.start_failures import START_FAILURES
 from pcsx.common.lean import dataclass
-from pcsx.pe.explain.reasons import Reason, Why
 from pcsx.pe.incremental.components import (
     Member,
     ResourcePartition,
@@ -45,8 +44,9 @@ from pcsx.pe.model import Node, WorkingSet
 from pcsx.pe.probing.reprobe_scopes import DUE
 from pcsx.pe.probing.reprobes import held_scopes, held_scopes_among, unmanaged_scopes
 from pcsx.pe.read.working_set import read
+from pcsx.pe.reasons import Reason, Why
 from pcsx.pe.schedule import decide
-from pcsx.pe.transitions.transition import Busy, Transition
+from pcsx.pe.transition import Busy, Transition
 
 _FAIL_COUNT_NAME: Final = re.compile(
     rf"(?:fail-count|last-failure)-(.+?)(?::[0-9]+)?#.+_[0-9]+|{START_FAILURES}(.+)"

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pcsx.pe.digests import escaped
-from pcsx.pe.transitions.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 
 
 def graph_xml(transition: Transition, number: int = 1) -> str:

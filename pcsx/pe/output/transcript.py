@@ -20,7 +20,7 @@ from pcsx.pe.output.summary import summary_lines
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
 from pcsx.pe.simulation.injections import InjectedEvents
-from pcsx.pe.transitions.transition import Transition
+from pcsx.pe.transition import Transition
 
 if TYPE_CHECKING:
     from pcsx.pe.simulation.simulate import OutputLine

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final, NamedTuple
 
-from pcsx.pe.explain.reasons import Why
-from pcsx.pe.transitions.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.reasons import Why
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 
 LINES_MAX: Final = 100
 """The maximum number of lines for one transition. A further line counts the omitted ones."""

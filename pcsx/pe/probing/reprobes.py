@@ -23,8 +23,8 @@ from pcsx.pe.constraints.dependencies import dependency_relations
 from pcsx.pe.model import Node, Primitive, Requires, WorkingSet
 from pcsx.pe.probing import reprobe_scopes as scopes
 from pcsx.pe.read.attempts import latest_time_s
+from pcsx.pe.transition import GraphAction, Transition
 from pcsx.pe.transitions.describe import StepDescriber
-from pcsx.pe.transitions.transition import GraphAction, Transition
 
 
 class ProbeTarget(NamedTuple):

@@ -19,7 +19,7 @@ from pcsx.pe.incremental.components import (
     member_of,
     top_level_ids,
 )
-from pcsx.pe.transitions.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 
 if TYPE_CHECKING:
     from pcsx.pe.model import WorkingSet

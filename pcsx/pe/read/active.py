@@ -7,7 +7,6 @@ connection's *launcher* is the container or virtual machine that the node runs i
 from __future__ import annotations
 
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import (
     Bundle,
     MultipleActive,
@@ -19,6 +18,7 @@ from pcsx.pe.model import (
     Role,
     WorkingSet,
 )
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import add_node_score
 from pcsx.values import INFINITY
 

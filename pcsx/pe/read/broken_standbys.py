@@ -17,11 +17,11 @@ from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.cib.state.status import NEVER_STARTED, PROBE_FAILED
 from pcsx.pe.actions import fencing
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Node, OnFail, Primitive, Requires, Role, WorkingSet
 from pcsx.pe.read.consequences import fence_for_failure, mark_known
 from pcsx.pe.read.entries import DONE, HistoryReader
 from pcsx.pe.read.index import in_order
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import add_node_score, ban
 from pcsx.values import INFINITY, score_of
 

@@ -10,12 +10,12 @@ from pcsx.cib.objects import HistoryOperation
 from pcsx.pe.actions import fencing
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.flags import OPTIONAL
 from pcsx.pe.model import Node, OnFail, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.read.active import add_active, block
 from pcsx.pe.read.entries import PENDING, HistoryReader
 from pcsx.pe.read.index import since_start
+from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.fence_limits import calls_for_fencing, reason_to_spare
 from pcsx.pe.scores import ban
 

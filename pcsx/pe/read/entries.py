@@ -15,7 +15,6 @@ from pcsx.common.lean import dataclass
 from pcsx.pe.actions.fencing import can_fence
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import (
     FailedOperation,
     Node,
@@ -28,6 +27,7 @@ from pcsx.pe.read import migrations
 from pcsx.pe.read.active import block
 from pcsx.pe.read.expiry import is_expired
 from pcsx.pe.read.operations import on_fail, role_after_failure
+from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.fence_limits import reason_to_spare
 from pcsx.pe.scores import ban, ban_everywhere
 from pcsx.text.released_texts import ExitFact, exit_fact

@@ -26,7 +26,7 @@ from pcsx.pe.read.active import block
 from pcsx.pe.read.index import PENDING
 from pcsx.pe.read.operations import on_fail
 from pcsx.pe.recovery.virtual_machines import is_protected
-from pcsx.pe.transitions.transition import MOVES
+from pcsx.pe.transition import MOVES
 
 _RUNNING: Final = (0, 190)
 _STOPPED: Final = 7

@@ -14,7 +14,6 @@ from pcsx.cib.evaluate import RuleContext, integer_of, seconds_of, truth_of
 from pcsx.cib.state.status import LOST
 from pcsx.pe.actions.make import ensure_action
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Bundle, Clone, Node, Primitive, Requires, Resource, Role, WorkingSet
 from pcsx.pe.read import broken_standbys, failed_migrations
 from pcsx.pe.read.active import update_remote_online_status
@@ -31,6 +30,7 @@ from pcsx.pe.read.index import HistoryIndex, in_order
 from pcsx.pe.read.nodes import remote_node
 from pcsx.pe.read.resources import add_instance, link_connection, unpack
 from pcsx.pe.read.states import add_transient
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import ban_everywhere
 
 _NUMBERED: Final = re.compile(r"(.*):\d+")

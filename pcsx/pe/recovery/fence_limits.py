@@ -11,9 +11,9 @@ from collections.abc import Iterator
 
 from pcsx.cib.state.status import FOUND_RUNNING, HOLDS_QUORUM, KEPT_OFF, KEPT_OUT, WATCHDOG_ONLY
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Node, OnFail, Primitive, Resource, WorkingSet
 from pcsx.pe.read.operations import on_fail
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import ban
 
 

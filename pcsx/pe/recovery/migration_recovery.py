@@ -18,12 +18,12 @@ from pcsx.pe.assign.keeping import keep_on
 from pcsx.pe.assign.partners import needs_of
 from pcsx.pe.constraints.dependencies import dependency_relations
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import FailedMigration, MigrationOutcome, Node, Primitive, Role, WorkingSet
 from pcsx.pe.read.failed_migrations import last_operation, migration_ends
 from pcsx.pe.read.working_set import read
+from pcsx.pe.reasons import Why
+from pcsx.pe.transition import CLEARED_TASK, GraphAction, Transition
 from pcsx.pe.transitions.describe import StepDescriber
-from pcsx.pe.transitions.transition import CLEARED_TASK, GraphAction, Transition
 from pcsx.values import INFINITY
 
 REPROBE_DELAY_S: Final = 10

@@ -12,8 +12,8 @@ from dataclasses import replace
 from pcsx.pe.actions.base import key_of, new_action
 from pcsx.pe.model import Node, Primitive, WorkingSet
 from pcsx.pe.probing.reprobes import history_name
+from pcsx.pe.transition import MOVES, ActionKind, GraphAction, Transition
 from pcsx.pe.transitions.describe import StepDescriber
-from pcsx.pe.transitions.transition import MOVES, ActionKind, GraphAction, Transition
 
 
 def with_standby_stops(

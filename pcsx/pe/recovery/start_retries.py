@@ -25,14 +25,14 @@ from pcsx.cib.state.start_failures import (
 )
 from pcsx.pe.actions.cleanup import clear_failures
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Node, OnFail, Primitive, ResourceGroup, Role, WorkingSet
 from pcsx.pe.probing.reprobes import history_name
 from pcsx.pe.read.attempts import has_own_limits, latest_time_s
 from pcsx.pe.read.operations import on_fail
 from pcsx.pe.read.working_set import read
+from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.migration_recovery import PlaceResources
-from pcsx.pe.transitions.transition import IS_RETRY
+from pcsx.pe.transition import IS_RETRY
 from pcsx.values import count_of
 
 TRIALS_MAX: Final = 8

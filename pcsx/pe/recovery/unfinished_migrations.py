@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 from pcsx.pe.actions.base import key_of, new_action
 from pcsx.pe.explain.notes import note
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Node, Primitive, WorkingSet
+from pcsx.pe.reasons import Why
+from pcsx.pe.transition import Transition
 from pcsx.pe.transitions.describe import StepDescriber
-from pcsx.pe.transitions.transition import Transition
 
 
 class UnfinishedMigration(NamedTuple):

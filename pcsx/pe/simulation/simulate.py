@@ -17,7 +17,7 @@ from lxml import etree
 from pcsx.cib.document import Cib
 from pcsx.common.lean import dataclass
 from pcsx.pe.digests import compared_parameters, digest_of
-from pcsx.pe.transitions.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 from pcsx.values import INFINITY, count_of
 
 _NO_UUID: Final = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"

@@ -26,7 +26,7 @@ from pcsx.pe.simulation.simulate import (
     increase_num_updates,
     record_operation,
 )
-from pcsx.pe.transitions.transition import ActionKind, GraphAction
+from pcsx.pe.transition import ActionKind, GraphAction
 
 _UP_NODE_STATE: Final = (
     ("in_ccm", "true"),

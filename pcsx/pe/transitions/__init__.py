@@ -1,1 +1,1 @@
-"""The scheduler's result: how a transition is built from the actions, and how it is run."""
+"""How a transition is built from the actions, and how it is run."""

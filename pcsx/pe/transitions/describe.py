@@ -20,8 +20,8 @@ from pcsx.pe.model import (
 )
 from pcsx.pe.read.operations import find_op, op_options, op_params
 from pcsx.pe.read.parameters import params_of
-from pcsx.pe.transitions.transition import ActionKind
-from pcsx.pe.transitions.transition import GraphAction as Step
+from pcsx.pe.transition import ActionKind
+from pcsx.pe.transition import GraphAction as Step
 
 _CRM_TASKS = frozenset(("stonith", "do_shutdown", "clear_failcount", "lrm_delete"))
 _STOPPING_TASKS = frozenset(("stop", "stopped", "demote", "demoted"))

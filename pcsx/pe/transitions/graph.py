@@ -13,7 +13,6 @@ from pcsx.pe.actions.base import new_action
 from pcsx.pe.actions.summary import Summary
 from pcsx.pe.constraints.optional_orders import drop_blocking_optional_orders
 from pcsx.pe.explain.notes import reasons_of
-from pcsx.pe.explain.reasons import QuorumBlock
 from pcsx.pe.flags import (
     ANTI_COLOCATION,
     FIRST_FORCES_THEN_IN,
@@ -31,9 +30,10 @@ from pcsx.pe.flags import (
     UNLESS_FIRST_MIGRATES,
 )
 from pcsx.pe.model import Action, Bundle, Clone, OrderLink, Resource, ResourceKind, WorkingSet
+from pcsx.pe.reasons import QuorumBlock
+from pcsx.pe.transition import IN_A_LOOP, NEVER_RUNS, Transition
+from pcsx.pe.transition import GraphAction as Step
 from pcsx.pe.transitions.describe import StepDescriber
-from pcsx.pe.transitions.transition import IN_A_LOOP, NEVER_RUNS, Transition
-from pcsx.pe.transitions.transition import GraphAction as Step
 
 _TASKS_ON_ANY_NODE = frozenset(("stonith", "do_shutdown"))
 

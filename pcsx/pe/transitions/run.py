@@ -19,7 +19,7 @@ from heapq import heappop, heappush
 from typing import Final
 
 from pcsx.common.lean import dataclass
-from pcsx.pe.transitions.transition import (
+from pcsx.pe.transition import (
     FENCING,
     GUEST_AGENTS,
     MOVES,

@@ -20,8 +20,8 @@ from pcsx.pe.incremental.components import (
     top_level_ids,
 )
 from pcsx.pe.model import Action, Node, Primitive, Resource, WorkingSet
+from pcsx.pe.transition import FENCING, Busy
 from pcsx.pe.transitions.graph import enters, is_input
-from pcsx.pe.transitions.transition import FENCING, Busy
 
 _Tops = dict[Resource, Member]
 

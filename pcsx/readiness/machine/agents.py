@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from pcsx.cib.resources.agents import ADDRESS_AGENTS, REDIS_AGENT, VIRTUAL_DOMAIN, virtual_ip_in
-from pcsx.pe.transitions.transition import GUEST_AGENTS
+from pcsx.pe.transition import GUEST_AGENTS
 from pcsx.readiness.machine import (
     applications,
     drbd,

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Failed
-from pcsx.pe.explain.reasons import Reason
 from pcsx.pe.output.emit import dot_name, graph_xml
 from pcsx.pe.output.summary import summary_lines
 from pcsx.pe.read.working_set import working_set
+from pcsx.pe.reasons import Reason
 from pcsx.pe.schedule import decide
-from pcsx.pe.transitions.transition import ActionKind, Transition
+from pcsx.pe.transition import ActionKind, Transition
 from pcsx.replies import TransitionSummary
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from pcsx.pe.transitions.transition import GraphAction
+    from pcsx.pe.transition import GraphAction
 
 
 def action_json(action: GraphAction) -> dict[str, object]:

@@ -15,7 +15,7 @@ from typing import Final
 
 from pcsx.common.lean import dataclass
 from pcsx.pe.output.emit import dot, graph_xml
-from pcsx.pe.transitions.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 
 _BOX_HEIGHT: Final = 42
 _GAP_X: Final = 70

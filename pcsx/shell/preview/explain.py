@@ -38,7 +38,7 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import decide
 from pcsx.pe.simulation.takeover_nodes import NODES_MAX, TakeoverFinder
 from pcsx.pe.simulation.whatif import inject_events
-from pcsx.pe.transitions.transition import Transition
+from pcsx.pe.transition import Transition
 from pcsx.shell.core.run import Run
 from pcsx.shell.sources.memory import MemorySource
 from pcsx.status.fencing_status import fencing_explanation, fencing_hold_reason

@@ -10,7 +10,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import integer_of, moment_of
 from pcsx.common.lean import dataclass
 from pcsx.errors import Usage
-from pcsx.pe.transitions.transition import Transition
+from pcsx.pe.transition import Transition
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run

@@ -7,7 +7,7 @@ from datetime import datetime
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed
-from pcsx.pe.explain.reasons import Why
+from pcsx.pe.reasons import Why
 from pcsx.pe.schedule import schedule
 from pcsx.pe.simulation.simulate import carry_out
 from pcsx.shell.output.running import nodes_of

@@ -13,7 +13,7 @@ from pcsx.agents import OperationStatus
 from pcsx.common.problems import Problem
 from pcsx.errors import Failed, unknown
 from pcsx.pe.model import WorkingSet
-from pcsx.pe.transitions.transition import MOVES, REPORTED
+from pcsx.pe.transition import MOVES, REPORTED
 from pcsx.readiness.forecast import requires_failover
 from pcsx.status.model import Status, StatusFailure, StatusNode, node_named
 from pcsx.status.problems import problems

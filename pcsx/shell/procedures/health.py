@@ -20,7 +20,7 @@ from pcsx.common.health import STABLE_S
 from pcsx.errors import Failed, NotAuthorised, Refused
 from pcsx.pe.health.checks import instances_on
 from pcsx.pe.model import Node
-from pcsx.pe.transitions.transition import REPORTED
+from pcsx.pe.transition import REPORTED
 from pcsx.protocol import RunMonitors
 from pcsx.shell.change.temporary import POLL_INTERVAL_S, RETRY_TIMEOUT_S, retry
 from pcsx.shell.nodes.checks import try_on_node

@@ -12,7 +12,7 @@ from pcsx.cib.validation.loops import cyclic_components, shortest_loop
 from pcsx.errors import Severity
 from pcsx.pe.schedule import schedule
 from pcsx.pe.simulation.simulate import carry_out
-from pcsx.pe.transitions.transition import IN_A_LOOP
+from pcsx.pe.transition import IN_A_LOOP
 from tests.pe import small
 from tests.pe.small import NOON, primitive
 

@@ -7,7 +7,7 @@ from pcsx.daemon.events import Planned
 from pcsx.daemon.ports.controller import MembershipChanged
 from pcsx.daemon.state.messages import NodeStatus
 from pcsx.pe import GraphAction, Transition
-from pcsx.pe.transitions.transition import ActionKind
+from pcsx.pe.transition import ActionKind
 from pcsx.ring.transport.frames import Boot
 from tests.bench.takeover import LOST, Dc
 from tests.steps import calls_of

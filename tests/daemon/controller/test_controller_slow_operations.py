@@ -14,7 +14,7 @@ from pcsx.daemon.ports.controller import (
     ReplanNeeded,
 )
 from pcsx.pe import GraphAction, Transition
-from pcsx.pe.transitions.transition import ActionKind
+from pcsx.pe.transition import ActionKind
 from pcsx.values import Tick
 from tests.bench.takeover import DUMMY, Dc
 

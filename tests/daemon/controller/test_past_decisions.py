@@ -9,7 +9,7 @@ from pcsx.daemon.controller.past_decisions import INTERRUPTED, KEPT_MAX, Decisio
 from pcsx.daemon.effects import WriteDecision
 from pcsx.daemon.events import Planned
 from pcsx.pe.schedule import schedule
-from pcsx.pe.transitions.transition import Transition
+from pcsx.pe.transition import Transition
 from tests.pe.small import NOON, cluster, primitive, started
 from tests.sim.cluster import planned_of
 

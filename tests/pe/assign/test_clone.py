@@ -2,8 +2,8 @@ from __future__ import annotations
 
 from pcsx.pe.assign.dispatch import assign
 from pcsx.pe.assign.instances import compare_instances
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Role
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER
 from pcsx.pe.sorting import merge_sorted
 from pcsx.values import INFINITY

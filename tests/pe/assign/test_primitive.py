@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from pcsx.cib.properties.cluster_options import QuorumPolicy
 from pcsx.pe.assign.dispatch import assign
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import Role
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER
 from pcsx.values import INFINITY
 from tests.pe.assign.build import (

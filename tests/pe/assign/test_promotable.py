@@ -15,7 +15,6 @@ from pcsx.pe.assign.promotable import (
     promotion_score,
     rank_instances,
 )
-from pcsx.pe.explain.reasons import Why
 from pcsx.pe.model import (
     Location,
     Resource,
@@ -25,6 +24,7 @@ from pcsx.pe.model import (
     Ticket,
     TicketEffect,
 )
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER
 from tests.pe.assign.build import add_clone, add_primitive, cluster, colocate, node_of, scores_of
 

@@ -6,7 +6,7 @@ from pcsx.cib.document import Cib
 from pcsx.pe.assign.dispatch import assign
 from pcsx.pe.assign.order import assign_all
 from pcsx.pe.assign.table_order import in_table_order
-from pcsx.pe.explain.reasons import Why
+from pcsx.pe.reasons import Why
 from tests.pe import small
 from tests.pe.assign.build import add_group, add_primitive, cluster, colocate, node_of, place_of
 

@@ -10,7 +10,7 @@ from functools import cache
 from graphlib import TopologicalSorter
 from itertools import pairwise
 
-from pcsx.pe.transitions.transition import GraphAction, Transition
+from pcsx.pe.transition import GraphAction, Transition
 from tests.pe.mandatory.scenarios import ANY, PROMOTED, Scenario
 
 CHANGES = ("start", "stop", "promote", "demote")

@@ -1,7 +1,7 @@
 import xml.etree.ElementTree as ET
 
 from pcsx.pe.output.emit import dot, graph_xml
-from pcsx.pe.transitions.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 from tests.outside import needs_scheduler_cases
 from tests.pe.graphs import case_names, expected_graph, read_graph
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from pcsx.pe.explain.brief import brief
-from pcsx.pe.explain.reasons import Reason, Why
 from pcsx.pe.output.transition_lines import LINES_MAX, lines_of
-from pcsx.pe.transitions.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.reasons import Reason, Why
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 
 
 def transition(*words: str, reasons: tuple[Reason, ...] = ()) -> Transition:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pcsx.cib.nodes.remote import CONNECTION
 from pcsx.pe.probing.unknown import with_safe_orders
-from pcsx.pe.transitions.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 
 
 def action(id, task, resource, *inputs, agent=("ocf", "pcsx", "dummy"), **more):

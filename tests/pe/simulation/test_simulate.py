@@ -4,7 +4,7 @@ import pytest
 
 from pcsx.cib.document import Cib
 from pcsx.pe.simulation.simulate import carry_out
-from pcsx.pe.transitions.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
 from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 from tests.pe.graphs import case_names, expected_graph
 

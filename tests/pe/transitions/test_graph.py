@@ -15,8 +15,8 @@ from pcsx.pe.flags import (
     UNLESS_FIRST_MIGRATES,
 )
 from pcsx.pe.model import Action, WorkingSet
+from pcsx.pe.transition import Transition
 from pcsx.pe.transitions.graph import enters, inputs_of, is_input, merge_links
-from pcsx.pe.transitions.transition import Transition
 from tests.pe.assign.build import add_primitive, cluster
 from tests.pe.small import Decision, primitive
 from tests.pe.small import cluster as document

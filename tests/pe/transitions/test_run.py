@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from pcsx.pe import GraphAction, Transition
+from pcsx.pe.transition import ActionKind
 from pcsx.pe.transitions.run import (
     URGENT,
     Abort,
@@ -21,7 +22,6 @@ from pcsx.pe.transitions.run import (
     RunEnded,
     TransitionRun,
 )
-from pcsx.pe.transitions.transition import ActionKind
 from pcsx.values import Now, Tick
 
 NOW = Now(0, datetime(2026, 1, 1, tzinfo=UTC))

@@ -8,7 +8,7 @@ from pcsx.cib.resources.removals import removal_of
 from pcsx.pe.incremental.replan import Replanner
 from pcsx.pe.schedule import schedule
 from pcsx.pe.simulation.whatif import with_removal
-from pcsx.pe.transitions.transition import FENCING
+from pcsx.pe.transition import FENCING
 from tests.pe.small import (
     NOON,
     clone,

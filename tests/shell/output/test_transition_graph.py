@@ -9,7 +9,7 @@ import pytest
 
 from pcsx.cib.document import Cib
 from pcsx.pe.schedule import schedule
-from pcsx.pe.transitions.transition import ActionKind, Transition
+from pcsx.pe.transition import ActionKind, Transition
 from pcsx.shell.output.transition_graph import svg
 from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 from tests.pe.small import NOON, cluster, order, primitive, started

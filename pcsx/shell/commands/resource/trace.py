@@ -15,7 +15,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources, traces
 from pcsx.cib.resources.agents import ALL, TRACE
 from pcsx.common.history_model import EventKind, OperationOutput
-from pcsx.pe.transitions.transition import REPORTED
+from pcsx.pe.transition import REPORTED
 from pcsx.shell.base.called import is_called
 from pcsx.shell.commands.resource.history import diaries
 from pcsx.shell.core import args

@@ -1,7 +1,8 @@
 """The scheduler's result: a `Transition` of ordered actions, as values and as bytes.
 
 It separates scheduling from execution. `graph.py` builds it, `run.py` runs it, and `emit.py` writes
-it as Pacemaker's graph XML. It is sent between processes as bytes.
+it as Pacemaker's graph XML. Decisions are stored and sent to other nodes as pickles, which name
+this module and `reasons.py`, so neither can be moved or renamed.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 from pcsx.common.lean import dataclass
 
 if TYPE_CHECKING:
-    from pcsx.pe.explain.reasons import Reason
+    from pcsx.pe.reasons import Reason
 
 MOVES: Final = frozenset(("migrate_to", "migrate_from"))
 """The two tasks of a live migration, on the source and on the target node."""
