@@ -85,34 +85,22 @@ class Agents:
             if name is None:
                 raise Refused([_invalid_name_error(text)])
             return name
+
         matches = [name for name in self.names() if name.type.lower() == text.lower()]
         exact = [name for name in matches if name.type == text] or matches
         candidates = [name for name in exact if name.standard in _ABBREVIABLE_STANDARDS]
+
         if not candidates:
             hint = f"{self.near(text)} For a systemd unit, use systemd:{text}.".strip()
             if parse_agent(f"systemd:{text}") is None:  # a path, or a command with arguments
                 hint = APP_HINT
-            raise Refused(
-                [
-                    Finding.error(
-                        "agent-unknown",
-                        text,
-                        f"Unable to find agent '{text}', try specifying its full name",
-                        hint=hint,
-                    )
-                ]
-            )
+            message = f"Unable to find agent '{text}', try specifying its full name"
+            raise Refused([Finding.error("agent-unknown", text, message, hint=hint)])
         if len(candidates) > 1:
             choices = " or ".join(f"'{name}'" for name in sorted(map(str, candidates)))
-            raise Refused(
-                [
-                    Finding.error(
-                        "agent-ambiguous",
-                        text,
-                        f"Multiple agents match '{text}', please specify full name: {choices}",
-                    )
-                ]
-            )
+            message = f"Multiple agents match '{text}', please specify full name: {choices}"
+            raise Refused([Finding.error("agent-ambiguous", text, message)])
+
         self._run.note(f"Assumed agent name '{candidates[0]}' (deduced from '{text}')")
         return candidates[0]
 

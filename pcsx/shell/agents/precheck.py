@@ -36,6 +36,7 @@ def check_starts(new: Cib, resources: Collection[str]) -> Precheck:
     reports, unanswered = collect_reports(new, ids, TIMEOUT_S) if ids else ({}, {})
     faults = {place: why for place, why in find_start_faults(reports).items() if place[0] in ids}
     fatal = [(id, node) for id, node in faults if is_fatal_start(reports, id, node)]
+
     warnings = [
         Finding.warning("start-risk", remark.resource, remark.text)
         for remark in collect_remarks(reports)
@@ -46,6 +47,7 @@ def check_starts(new: Cib, resources: Collection[str]) -> Precheck:
         for id, file in absent_files(reports)
         if id in ids
     ]
+
     unchecked = {(id, node): why for node, why in unanswered.items() for id in ids}
     for id in ids:
         severities = {node: report["severities"].get(id) for node, report in reports.items()}
@@ -54,6 +56,8 @@ def check_starts(new: Cib, resources: Collection[str]) -> Precheck:
         for node, severity in severities.items():
             if severity in doubtful and id in reports[node][UNCHECKED]:
                 unchecked[id, node] = reports[node][UNCHECKED][id]
+
+    # One warning for each reason, however many resources and nodes it affects.
     for why in sorted(set(unchecked.values())):
         places = [place for place in unchecked if unchecked[place] == why]
         names = sorted({id for id, _ in places})

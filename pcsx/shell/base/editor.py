@@ -45,6 +45,7 @@ def edit(text: bytes, suffix: str, apply_file: Callable[[str], object], *, load:
             if not _differs(path, text):
                 path.unlink(missing_ok=True)
                 raise
+
             hint = f"Correct that file, then run: {load.format(path)}"
             kept = Finding.error(
                 "edit-kept", str(path), f"your edits were saved in {path}", hint=hint
@@ -54,6 +55,7 @@ def edit(text: bytes, suffix: str, apply_file: Callable[[str], object], *, load:
                 if choice("Edit it again? [y]es [n]o", "yn", default="y") == "y":
                     continue
                 raise Refused([kept]) from error
+
             if isinstance(error, Refused):
                 raise Refused([*error.findings, kept]) from error
             print(f"Your edits were saved in {path}", file=sys.stderr)

@@ -129,27 +129,34 @@ def _compare_existing(
     present = run.cib()
     ids = [_id_of(run, finding) for finding in errors]
     cloned = [finding.subject for finding in errors if finding.code == CLONED]
+
+    # Without the existing objects, the command shows what it would have created.
     without_objects = unwrapped(without(present, [id for id in ids if id not in cloned]), cloned)
     trial, trial_source = _make_trial_run(run, without_objects)
     rerun(trial)
     run.wanted.expectations.extend(trial.wanted.expectations)  # the real run failed before that
     requested = trial_source.cib()
     new_ids = added(without_objects, requested)
+
     changed = present
     for id in ids:
-        name = (
-            id if by_id(requested.tree, id) is not None else new_ids[0] if len(new_ids) == 1 else ""
-        )
+        # The trial may have generated another id for the object.
+        if by_id(requested.tree, id) is not None:
+            name = id
+        else:
+            name = new_ids[0] if len(new_ids) == 1 else ""
         current = by_id(changed.tree, id)
         desired = by_id(requested.tree, name)
         if current is None or desired is None or current.tag != desired.tag:
             return Refused(errors)
+
         before = run.option("before")
         after = run.option("after")
         changed = placed_like(changed, requested, id, before=before, after=after)
         requested = completed(changed, requested, id, name)
         if not is_like(changed, requested, id, name):
             changed = replaced(changed, requested, id, name)
+
     if changed == present:
         _report_unchanged(run, errors)
     else:

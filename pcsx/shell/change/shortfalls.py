@@ -65,10 +65,11 @@ class Shortfalls:
             *filter(None, (self._check_implied_state(id) for id in named if id not in expected)),
             *self._check_empty_nodes(),
         ]
-        if (
-            self._wanted.only_warns or not self._state_now.cib.states
-        ):  # access lists may hide the status
+
+        is_status_hidden = not self._state_now.cib.states  # by access lists
+        if self._wanted.only_warns or is_status_hidden:
             implied = [replace(finding, severity=Severity.WARNING) for finding in implied]
+
         return [
             *(finding for finding in implied if finding.subject in self._stuck_migrations),
             *(
@@ -133,14 +134,17 @@ class Shortfalls:
                 if active_nodes(self._instances(id)) or not self._is_blocked_by_operator(id)
             ]
             members = unblocked or members
+
         findings = (self._failure(id) or self._wrong_state(id, running=running) for id in members)
         if errors := list(filter(None, findings)):
             return errors
+
         instances = [instance for id in members for instance in self._instances(id)]
         if expectation.promoted:
             instances = [instance for instance in instances if instance.role is Role.PROMOTED]
         nodes = active_nodes(instances)
         verb = "promoted" if expectation.promoted else "running"
+
         if running and not nodes:
             return [_error(name, f"is not {verb} on any node")]
         if running and expectation.on and expectation.on not in nodes:
@@ -185,6 +189,7 @@ class Shortfalls:
         nodes = active_nodes(instances)
         if not running:
             return _error(id, f"is still running on: {', '.join(nodes)}") if nodes else None
+
         if not nodes and work.options.fencing_enabled and not work.fencing_available:
             why = f"fencing is required, but {describe_missing_fencing(work)}"
             hint = NO_DEVICE_HINT
@@ -193,6 +198,7 @@ class Shortfalls:
             return _error(id, f"is not running on any node: {why}", hint)
         if not nodes:
             return _error(id, "is not running on any node")
+
         if not any(
             node.online and not node.unclean for instance in instances for node in instance.active
         ):
@@ -255,10 +261,12 @@ class Shortfalls:
             ):
                 text = f"Resource '{id}' failed and is now running on: {', '.join(nodes)}"
                 yield Finding.warning("note", id, text, hint=f"pcsx why --failed {id}")
+
         for id in filter(self._lacks_promotion, self._expand_to_primitives(self._names)):
             yield Finding.warning(
                 "note", id, f"Resource '{id}' has not been promoted on any node yet"
             )
+
         for id in read.resource_ids(self._now):
             instances = self._instances(id)
             if (

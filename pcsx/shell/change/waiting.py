@@ -45,18 +45,22 @@ def _require_wanted(run: Run, spent_s: float) -> None:
         return
     if run.flag("dry-run") or not run.is_live or run.wanted.is_verified:
         return
+
     run.require_newest()
     if run.changed:
         run.mark_acted()
+
     wanted = run.pop_wanted()
     if Intent.ANNOTATES not in run.intent:
         wanted.name_arguments(run.words[len(run.path) :])
     wanted.only_warns = is_called("pcs", "crm")
+
     now, findings = _wait_until_idle(run, wanted, run.wait_s or WAIT_S, spent_s)
     errors = _errors(findings)
     run.judge(
         finding for finding in findings if finding not in errors and finding not in run.findings
     )
+
     if errors:
         lines = list(dict.fromkeys(error.text for error in errors))
         more = [f"and {len(lines) - LISTED_MAX} more"] if len(lines) > LISTED_MAX else []
@@ -97,16 +101,19 @@ def _wait_until_idle(
     after = run.cib()
     previous_result = None
     wait_only_for_affected(run, wanted)
+
     while True:
         try:
             run.settle(max(began + wait_s - time.monotonic(), POLL_S))
         except TimedOut as error:
             raise replace(error, seconds=wait_s) from None
+
         now = run.source.cib()
         shortfalls = Shortfalls(wanted, after, now, datetime.now(UTC))
         findings = shortfalls.findings()
         errors = _errors(findings)
         waited_s = time.monotonic() - began
+
         if not errors or waited_s >= wait_s:
             return now, findings
         if shortfalls.awaits_promotion() and waited_s < PROMOTION_TIMEOUT_S:

@@ -87,9 +87,11 @@ def command(run: Run, remove: bool, root: str, restart: bool, now: bool, force: 
     is_this_machine = os.path.realpath(root) == "/"
     if now and (remove or restart or not is_this_machine):
         raise click.UsageError("--now cannot be combined with --remove, --restart or --root")
+
     if restart:
         _restart(run)
         return
+
     files = installing.shipped()
     if not files:
         raise Failed(
@@ -101,33 +103,47 @@ def command(run: Run, remove: bool, root: str, restart: bool, now: bool, force: 
         raise Failed("only root can install units", f"sudo {shlex.join(program)} install-unit")
     if standalone.running_binary():
         program = [f"/{standalone.BINARY}"]
+
+    change_files = _remove if remove else _install
     try:
-        paths = (_remove if remove else _install)(run, files, Path(root).resolve(), program)
+        paths = change_files(run, files, Path(root).resolve(), program)
     except OSError as error:
         raise Failed(f"{error.filename or 'cannot write a file'}: {error.strerror}") from error
     if is_this_machine:
         _systemctl("daemon-reload")
-    run.mark_changed_if(bool(paths))
-    run.give({"removed" if remove else "installed": [str(path) for path in paths]})
-    for path in paths:
-        if path.suffix not in (".5", ".7", ".8"):
-            run.print(f"{'removed' if remove else 'installed'} {path}")
+    _report_paths(run, paths, "removed" if remove else "installed")
     if remove:
         return
+
     if is_this_machine:
         _restart_other_services(run, program)
     is_running = is_this_machine and _restart(run)
     if standalone.running_binary():
         standalone.remove_unused_runtimes(Path(root), keep=standalone.running_build())
+
     if now:
-        if _systemctl("--quiet", "enable", "--now", "pcsx.service"):
-            raise Failed("systemd did not start the daemon", "To see why, run: journalctl -u pcsx")
-        run.mark_changed_if(not is_running)
-        run.print("The daemon is running, and starts at every boot.")
-        if not is_running:
-            run.print(_NEXT_STEPS)
+        _enable_daemon(run, was_running=is_running)
     elif not is_running:
         run.print("To start the daemon now and at every boot, run: systemctl enable --now pcsx")
+
+
+def _report_paths(run: Run, paths: list[Path], verb: str) -> None:
+    """Report the changed *paths*; the text leaves out the many man pages."""
+    run.mark_changed_if(bool(paths))
+    run.give({verb: [str(path) for path in paths]})
+    for path in paths:
+        if path.suffix not in (".5", ".7", ".8"):
+            run.print(f"{verb} {path}")
+
+
+def _enable_daemon(run: Run, *, was_running: bool) -> None:
+    """Start the daemon now and at every boot."""
+    if _systemctl("--quiet", "enable", "--now", "pcsx.service"):
+        raise Failed("systemd did not start the daemon", "To see why, run: journalctl -u pcsx")
+    run.mark_changed_if(not was_running)
+    run.print("The daemon is running, and starts at every boot.")
+    if not was_running:
+        run.print(_NEXT_STEPS)
 
 
 def _install(run: Run, files: list[installing.File], root: Path, program: list[str]) -> list[Path]:

@@ -189,7 +189,18 @@ def replay(run: Run, words: list[str]) -> None:
     import difflib
 
     run.print(f"Transition {past.number}: the results differ:")
-    for line in list(difflib.unified_diff(before, after, "then", "now", "", "", 1, ""))[:40]:
+    for line in list(
+        difflib.unified_diff(
+            before,
+            after,
+            fromfile="then",
+            tofile="now",
+            fromfiledate="",
+            tofiledate="",
+            n=1,
+            lineterm="",
+        )
+    )[:40]:
         run.print(line)
     run.set_exit_status(1)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import click
 
@@ -30,6 +30,18 @@ LONE_NODE: Final = (
 )
 ALL_RESOURCES: Final = "*"
 """The value of `--failed` without a resource, which selects all resources."""
+
+
+class _Question(NamedTuple):
+    """The arguments of `pcsx why`, in which exactly one of the first four is set."""
+
+    resource: str | None
+    fenced: str | None
+    moved: str | None
+    failed: str | None
+    on: str
+    transition: int | None
+    at: str | None
 
 
 @click.command("why", context_settings={"help_option_names": ["-h", "--help"]})
@@ -91,80 +103,134 @@ def command(
     run: Run = click.get_current_context().obj
     if as_json:
         run.take({"json": True})
-    if not any(word is not None for word in (resource, fenced, moved, failed)):
+
+    subjects = [word for word in (resource, fenced, moved, failed) if word is not None]
+    if len(subjects) > 1:
+        raise Usage("specify one resource or node, or use --fenced, --moved or --failed")
+    if not subjects:
         _show_problems(run, "")
         return
-    if sum(word is not None for word in (resource, fenced, moved, failed)) != 1:
-        raise Usage("specify one resource or node, or use --fenced, --moved or --failed")
     if resource and not transition and _is_node(run, resource):
         _show_problems(run, resource)
         return
-    if not run.is_live:
-        from pcsx.shell.pacemaker.cluster import find_pacemaker
-        from pcsx.shell.pacemaker.why import PacemakerQuestion
 
-        if cluster := find_pacemaker(run):
-            question = PacemakerQuestion(run, cluster, at, transition)
-            if failed is not None:
-                question.explain_failures("" if failed == ALL_RESOURCES else failed, on)
-            elif fenced:
-                question.explain_fencing(fenced)
-            elif moved:
-                question.explain_move(moved, on)
-            else:
-                question.explain_resource(resource or "", on)
-            return
+    question = _Question(
+        resource=resource,
+        fenced=fenced,
+        moved=moved,
+        failed=failed,
+        on=on,
+        transition=transition,
+        at=at,
+    )
+    if not run.is_live and _explain_for_pacemaker(run, question):
+        return
     if failed is not None:
-        from pcsx.shell.commands.resource import trace
-
-        if failed == ALL_RESOURCES:
-            trace.show_failures(run, on)
-        else:
-            trace.show(run, [failed, *([f"node={on}"] if on else [])])
-            run.print(f"To read the service's own output, run: pcsx logs {failed}")
+        _show_failures(run, failed, on)
         return
     if fenced and run.is_live and not transition and _show_last_fencing(run, fenced):
         return
-    subject = resource or moved or ""
-    number = transition or 0
-    if fenced and not transition and run.is_live:
-        number = _latest_transition(run, fenced=fenced)
-    if moved and not transition and run.is_live:
-        from pcsx.shell.history.recorded_events import move_lines
-        from pcsx.shell.output.running import primitive_ids
+    _explain_decision(run, question)
 
-        ids = primitive_ids(run.cib(), moved)
-        number = _latest_transition(run, moved=[moved, *ids])
-        if lines := move_lines(run, ids):
-            run.print("\n".join(lines if number else [*lines, "Current state:"]))
-    cib, wall = past(run, number) if number else (run.cib(), moment_of_file(run, at))
-    is_frozen = not number and run.is_live and _is_frozen(run, cib)
+
+def _explain_for_pacemaker(run: Run, question: _Question) -> bool:
+    """Answer *question* from Pacemaker's scheduler inputs; False if the cluster is pcsx's."""
+    from pcsx.shell.pacemaker.cluster import find_pacemaker
+    from pcsx.shell.pacemaker.why import PacemakerQuestion
+
+    cluster = find_pacemaker(run)
+    if not cluster:
+        return False
+
+    search = PacemakerQuestion(run, cluster, question.at, question.transition)
+    if question.failed is not None:
+        resource = "" if question.failed == ALL_RESOURCES else question.failed
+        search.explain_failures(resource, question.on)
+    elif question.fenced:
+        search.explain_fencing(question.fenced)
+    elif question.moved:
+        search.explain_move(question.moved, question.on)
+    else:
+        search.explain_resource(question.resource or "", question.on)
+    return True
+
+
+def _show_failures(run: Run, resource: str, on: str) -> None:
+    from pcsx.shell.commands.resource import trace
+
+    if resource == ALL_RESOURCES:
+        trace.show_failures(run, on)
+        return
+    trace.show(run, [resource, f"node={on}"] if on else [resource])
+    run.print(f"To read the service's own output, run: pcsx logs {resource}")
+
+
+def _explain_decision(run: Run, question: _Question) -> None:
+    """Rerun the scheduler on the present state or on a past transition, and print its reasons."""
+    number = question.transition or _find_transition(run, question)
+    is_present = run.is_live and not number
+    if number:
+        cib, wall = past(run, number)
+    else:
+        cib = run.cib()
+        wall = moment_of_file(run, question.at)
+
+    # The scheduler must see the policy that the daemon applies, not the configured one.
+    is_frozen = is_present and _is_frozen(run, cib)
     if is_frozen:
         cib = set_properties(cib, {"no-quorum-policy": "freeze"})
-    explanation = CibExplanation(cib, wall, sanitized=not run.is_live)
-    if number and not transition:
-        run.print(f"In transition {number}, calculated at {wall:%Y-%m-%d %H:%M:%S}:")
-    if run.is_live and not number:
-        _add_live_facts(run, explanation)
-    lines = (
-        explanation.of_node(fenced)
-        if fenced
-        else explanation.of_resource(subject, on, advise=moved is None)
-    )
-    if run.is_live and resource and not number and explanation.work.failures:
-        from pcsx.shell.agents.last_output import last_output_lines
-        from pcsx.shell.output.running import primitive_ids
 
-        if output := last_output_lines(run, explanation.work, primitive_ids(cib, resource)):
-            explanation.data["last_output"] = output
-            # JSON has it in that field alone, which a read-only web UI removes.
-            lines = lines if run.as_json else [*lines, *output]
+    explanation = CibExplanation(cib, wall, sanitized=not run.is_live)
+    if number and not question.transition:
+        run.print(f"In transition {number}, calculated at {wall:%Y-%m-%d %H:%M:%S}:")
+    if is_present:
+        _add_live_facts(run, explanation)
+
+    if question.fenced:
+        lines = explanation.of_node(question.fenced)
+    else:
+        subject = question.resource or question.moved or ""
+        lines = explanation.of_resource(subject, question.on, advise=question.moved is None)
+    if is_present and question.resource and explanation.work.failures:
+        lines = [*lines, *_last_output(run, explanation, question.resource)]
+    if is_frozen:
+        lines = [*lines, LONE_NODE]
+        explanation.data["note"] = LONE_NODE
+
     for line in lines:
         run.print(line)
-    if is_frozen:
-        run.print(LONE_NODE)
-        explanation.data["note"] = LONE_NODE
     run.give(explanation.data | ({"transition": number} if number else {}))
+
+
+def _find_transition(run: Run, question: _Question) -> int:
+    """Return the transition of the fencing or move in *question*, or 0; print recorded moves."""
+    if not run.is_live:
+        return 0
+    if question.fenced:
+        return _latest_transition(run, fenced=question.fenced)
+    if not question.moved:
+        return 0
+
+    from pcsx.shell.history.recorded_events import move_lines
+    from pcsx.shell.output.running import primitive_ids
+
+    ids = primitive_ids(run.cib(), question.moved)
+    number = _latest_transition(run, moved=[question.moved, *ids])
+    if lines := move_lines(run, ids):
+        run.print("\n".join(lines if number else [*lines, "Current state:"]))
+    return number
+
+
+def _last_output(run: Run, explanation: CibExplanation, resource: str) -> list[str]:
+    """Add the last output of the failed *resource* to *explanation*; return the lines to print."""
+    from pcsx.shell.agents.last_output import last_output_lines
+    from pcsx.shell.output.running import primitive_ids
+
+    output = last_output_lines(run, explanation.work, primitive_ids(explanation.cib, resource))
+    if output:
+        explanation.data["last_output"] = output
+    # JSON has it in that field alone, which a read-only web UI removes.
+    return [] if run.as_json else output
 
 
 def _add_live_facts(run: Run, explanation: CibExplanation) -> None:
@@ -246,6 +312,7 @@ def _show_problems(run: Run, node: str) -> None:
     value, _ = read_state(run)
     if run.pacemaker is not None:
         require_status(run.cib())
+
     problems = [
         problem
         for problem in value["problems"]
@@ -254,15 +321,14 @@ def _show_problems(run: Run, node: str) -> None:
     lines = []
     for entry in problems:
         lines += [entry["text"], *(f"    {command}" for command in entry["next"].splitlines())]
+
     if node:
         state = next(entry for entry in value["nodes"] if entry["name"] == node)
-        lines.insert(
-            0,
-            f"{node}: {state['state']}, {state['running']} "
-            f"resource{'s' * (state['running'] != 1)}.",
-        )
+        noun = "resource" if state["running"] == 1 else "resources"
+        lines.insert(0, f"{node}: {state['state']}, {state['running']} {noun}.")
         if not state["online"]:
             lines += CibExplanation(run.cib(), moment_of_file(run, None)).of_node(node)
+
     for line in lines or ["There are no problems."]:
         run.print(line)
     run.give({"node": node, "problems": problems})

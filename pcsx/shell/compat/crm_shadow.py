@@ -27,6 +27,7 @@ def crm_shadow(call: ToolCall) -> ToolResult:
         raise ToolError("no option was specified")
     if command in _ACTIVE_COMMANDS:
         return _run_on_active_shadow(call, command)
+
     name = options[command]
     force = ["--force"] if "force" in options else []
     active = call.env.get(shadows.VARIABLES[1]) or name
@@ -34,6 +35,7 @@ def crm_shadow(call: ToolCall) -> ToolResult:
         raise ToolError(
             f"{name} is not the active shadow (that is {active}); use --force to {command} it"
         )
+
     if command == "switch":
         shadows.existing(name)
     elif command == "create-empty":
@@ -48,6 +50,7 @@ def crm_shadow(call: ToolCall) -> ToolResult:
         result = call.host.command(*force, "cib", verb, name, captured=call.is_xml)
         if result.status or command != "create":
             return result
+
     # A program cannot change its caller's environment.
     line = f"To use it: export CIB_shadow={name}"
     return shown([line], element("instruction", text=line))
@@ -60,11 +63,13 @@ def _run_on_active_shadow(call: ToolCall, command: str) -> ToolResult:
         raise ToolError("CIB_shadow is not set to a shadow configuration", NO_SUCH)
     if command == "which":
         return shown([name], element("shadow", {"instance": name}))
+
     path = shadows.file_in_use(name) or ""
     if command == "file":
         return shown([path], element("shadow", {"instance": name, "file": path}))
     if command == "edit":
         return call.host.command("-f", path, "cluster", "edit", captured=False)
+
     shadow = Cib.from_bytes(call.host.read(path))
     tag = "content"
     text = shadow.to_bytes().decode()
@@ -74,6 +79,7 @@ def _run_on_active_shadow(call: ToolCall, command: str) -> ToolResult:
         patchset = difference(plain_tree(live.cib()), plain_tree(shadow))
         tag = "xml-patchset"
         text = "" if patchset is None else text_of(patchset)
+
     xml = element("shadow", {"instance": name}, element(tag, text=text))
     return ToolResult(ERROR if command == "diff" and text else OK, text, xml=xml)
 

@@ -74,10 +74,13 @@ class LineAdviser:
         lines = typed_lines(text)
         line = lines[-1] if lines else TypedLine((), False, True)
         typed = list(line.words)
+
+        # The word at the cursor is empty after a space.
         current = TypedWord("", len(text), len(text))
         if typed and not line.after_blank:
             current = typed.pop()
         before = [part.word for part in typed]
+
         path = self.tree.pasted_level(path, [part.texts[0] for part in lines if part.words])
         try:
             match = self.tree.find(path, before)
@@ -85,6 +88,7 @@ class LineAdviser:
             return Advice(help=str(error))
         if match.is_level and not match.rest:
             return self._complete_command_name(path, match, before, current)
+
         cursor = self._cursor_position(match, current.word)
         return Advice(
             tuple(self._suggest(cursor, may_query=may_query)),
@@ -117,6 +121,7 @@ class LineAdviser:
             match = above
             level = above.command
         assert isinstance(level, click.Group)
+
         offers = [
             Suggestion(prefix + name, text)
             for name, text in self.tree.words(level)
@@ -128,6 +133,7 @@ class LineAdviser:
             ]
         if word.startswith("-"):
             offers = list(suggest_options(match, word))
+
         help = summary(level) if not offers or not word else offers[0].meaning
         title = " ".join(match.path) or "pcsx"
         return Advice(tuple(offers), current.start, ((f"{title} ", False), ("WORD", True)), help)
@@ -160,6 +166,7 @@ class LineAdviser:
             for value in self._suggest_values(item, name, cursor, may_query=may_query):
                 yield Suggestion(f"{name}={value.text}", value.meaning)
             return
+
         if item.is_pair and item.literal:
             yield Suggestion(
                 f"{item.literal}=", placeholder_help(item.placeholder), ends_word=False

@@ -162,6 +162,7 @@ def _describe_object(element: Element, id: str, kind: str, inside: str) -> Known
     elif kind in ("location", "colocation", "order"):
         operands = [element.get(name) for name in _CONSTRAINT_OPERANDS]
         text = f"{kind} " + " ".join(operand for operand in operands if operand)
+
     if inside and kind in RESOURCES:
         text += f", in {inside}"
     return KnownObject(id, kind, text, inside, agent)

@@ -76,29 +76,27 @@ class Marker:
         typed = list(line.words)
         if not typed or typed[0].word in (*WORDS, "?", "..", "back", "end", "exit", "bye"):
             return
+
         try:
             match = self.tree.find(path, line.texts)
         except Refused as error:
             if len(typed) > 1 or not is_last_word_incomplete:
                 yield Mark(typed[0].start, typed[0].end, MarkKind.ERROR, str(error))
             return
+
         for typed_word in typed[: match.used]:
             yield Mark(typed_word.start, typed_word.end, MarkKind.COMMAND)
         rest = typed[len(typed) - len(match.rest) :] if match.rest else []
+
         if match.is_level:
-            if (
-                rest
-                and not rest[0].word.startswith("-")
-                and not (is_last_word_incomplete and len(rest) == 1)
-            ):
-                level_name = " ".join(match.path)
-                why = (
-                    f"unknown command '{rest[0].word}' at the {level_name} level"
-                    if level_name
-                    else f"unknown command '{rest[0].word}'"
-                )
+            is_being_typed = is_last_word_incomplete and len(rest) == 1
+            if rest and not rest[0].word.startswith("-") and not is_being_typed:
+                why = f"unknown command '{rest[0].word}'"
+                if match.path:
+                    why += f" at the {' '.join(match.path)} level"
                 yield Mark(rest[0].start, rest[0].end, MarkKind.ERROR, why)
             return
+
         yield from self._argument_marks(
             match, rest, new_ids, is_last_word_incomplete=is_last_word_incomplete
         )
@@ -115,6 +113,7 @@ class Marker:
         words = tuple(typed_word.word for typed_word in positional)
         reading = grammar(match.usage).read(words)
         cursor = CursorPosition(match, reading, words, "")
+
         for number, (typed_word, items) in enumerate(
             zip(positional, reading.items_by_word, strict=True)
         ):
@@ -131,6 +130,8 @@ class Marker:
                     why = f"'{typed_word.word}' is not expected here"
                     yield Mark(typed_word.start, typed_word.end, MarkKind.ERROR, why)
                 continue
+
+            # A word that the usage line allows in several places is wrong only if it fits none.
             problems = [
                 self._check_argument(item, typed_word.word, before, cursor, new_ids)
                 for item in items
@@ -171,6 +172,7 @@ class Marker:
         name, _, value = word.partition("=")
         if item.literal or not value or name.startswith("$"):
             return None
+
         table_name = option_table_name(item, cursor)
         if table_name == "parameter":
             metadata = metadata_for(cursor, self.facts, may_query=False)
@@ -181,6 +183,7 @@ class Marker:
             if name not in known and name not in FENCING and not name.startswith("trace_"):
                 return MarkKind.ERROR, f"{cursor.agent} has no parameter '{name}'"
             return None
+
         table = OPTION_TABLES.get(table_name)
         option = table.get(name) if table else None
         if table and option is None and table_name in ("property", "operation"):

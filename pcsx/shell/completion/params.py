@@ -32,6 +32,7 @@ def main(words: Sequence[str]) -> int | None:
         or os.environ.get(_METADATA_VARIABLE)
     ):
         return None
+
     agent = words[3]
     arguments = words[4:-1]
     current = words[-1]
@@ -40,10 +41,12 @@ def main(words: Sequence[str]) -> int | None:
         return None
     if not all("=" in word for word in arguments):
         return None
+
     try:
         names = _parameter_names(_fetch_metadata(agent))
     except (OSError, ValueError, KeyError):
         return None
+
     taken = {word.partition("=")[0] for word in arguments}
     candidates = [name for name in names if name.startswith(current) and name not in taken]
     sys.stdout.write("".join(f"{name}=\n" for name in candidates))

@@ -170,17 +170,17 @@ def kinds_of(placeholder: str, path: Path) -> tuple[str, ...]:
     """Return the kinds of objects that *placeholder* accepts; none for a new id or free text."""
     noun = path[0] if path else ""
     verb = path[-1] if path else ""
+
     if noun == "configure":
-        if verb in ("show", "edit", "delete", "rename", "save", "filter") and placeholder in (
-            "WHAT",
-            "NAME",
-        ):
+        takes_names = verb in ("show", "edit", "delete", "rename", "save", "filter")
+        if takes_names and placeholder in ("WHAT", "NAME"):
             return _NAMED_KINDS
         if placeholder == "NODE" and verb == "node":
             return ()
         if placeholder == "ROLE" and verb in ("acl_target", "acl_group", "user"):
             return ("role",)
         return _KINDS_BY_PLACEHOLDER.get(placeholder, ())
+
     if placeholder == "ROLE" and noun == "acl":
         return ("role",) if verb != "create" or path[1:2] != ("role",) else ()
     if placeholder == "OPERATION-ID":
@@ -190,20 +190,27 @@ def kinds_of(placeholder: str, path: Path) -> tuple[str, ...]:
     if placeholder in ("TAG", "GROUP") and verb in _CREATING_VERBS:
         return ("group",) if placeholder == "GROUP" else ()
     if placeholder == "ID":
-        if verb in ("create", "new") and noun != "tag":
-            return ()
-        if path[:2] == ("alert", "recipient"):
-            return ("recipient",)
-        if path[:2] == ("constraint", "rule"):
-            return ("rule",) if verb in ("delete", "remove") else ()
-        if noun == "constraint" and verb in ("add",):
-            return ()
-        if noun == "constraint" and verb == "set":
-            return tuple(sorted(RESOURCES))
-        if "defaults" in path:
-            return ("set",) if verb != "create" else ()
-        return _KINDS_BY_NOUN.get(noun, ())
+        return _kinds_of_id(path)
     return _KINDS_BY_PLACEHOLDER.get(placeholder, ())
+
+
+def _kinds_of_id(path: Path) -> tuple[str, ...]:
+    """Return the kinds of objects that `ID` accepts in the command *path*."""
+    noun = path[0] if path else ""
+    verb = path[-1] if path else ""
+    if verb in ("create", "new") and noun != "tag":
+        return ()
+    if path[:2] == ("alert", "recipient"):
+        return ("recipient",)
+    if path[:2] == ("constraint", "rule"):
+        return ("rule",) if verb in ("delete", "remove") else ()
+    if noun == "constraint" and verb == "add":
+        return ()
+    if noun == "constraint" and verb == "set":
+        return tuple(sorted(RESOURCES))
+    if "defaults" in path:
+        return ("set",) if verb != "create" else ()
+    return _KINDS_BY_NOUN.get(noun, ())
 
 
 def option_table_name(item: UsageItem, cursor: CursorPosition) -> str:
@@ -220,19 +227,23 @@ def option_table_name(item: UsageItem, cursor: CursorPosition) -> str:
         case "PARAMETER":
             return "parameter"
         case "NAME":
-            if path[:1] == ("property",):
-                return "property"
-            if section in ("meta", "clone", "promotable") or path[-1:] == ("meta",):
-                return "meta"
-            if path[-2:-1] == ("op",) or "op" in path:
-                return "operation"
-            if "defaults" in path:
-                return "meta"
-            if path[-1:] in (("create",), ("update",)) and path[:1] in (
-                ("resource",),
-                ("stonith",),
-            ):
-                return "parameter" if len(path) == 2 and not section else ""
+            return _table_of_names(path, section)
+    return ""
+
+
+def _table_of_names(path: Path, section: str) -> str:
+    """Return the option table for a plain `NAME=VALUE` in *section* of the command *path*."""
+    if path[:1] == ("property",):
+        return "property"
+    if section in ("meta", "clone", "promotable") or path[-1:] == ("meta",):
+        return "meta"
+    if "op" in path:
+        return "operation"
+    if "defaults" in path:
+        return "meta"
+    match path:
+        case ("resource" | "stonith", "create" | "update") if not section:
+            return "parameter"
     return ""
 
 

@@ -59,6 +59,7 @@ def entries(root: click.Group) -> list[CompletionEntry]:
                 CompletionEntry(path, words, options, kinds, is_closed=inner is None)
             )
             continue
+
         usage = str(getattr(command, "usage_text", ""))
         all_entries.append(
             CompletionEntry(

@@ -73,6 +73,7 @@ class _Scanner:
         words: list[TypedWord] = []
         is_continued = False
         after_blank = True
+
         while self.position < len(self.text):
             char = self.text[self.position]
             if char == "\n":
@@ -97,6 +98,7 @@ class _Scanner:
         start = self.position
         chars = []
         quote = ""
+
         while self.position < len(self.text):
             char = self.text[self.position]
             following = self.text[self.position + 1 : self.position + 2]

@@ -186,6 +186,7 @@ class Run(CommandContext):
         base = review.change.base
         new = review.change.new
         self.is_unchecked |= bool(review.unchecked)
+
         # A command that makes a temporary change verifies the services itself.
         if not self.verification and (self.rollback_s or (self.is_unchecked and undo_s is None)):
             self.verification = self._begin_verification(self)
@@ -193,6 +194,7 @@ class Run(CommandContext):
         self.is_unchecked = False
         verified_s = verification.prepare_commit(base, new) if verification else None
         confirm_s = undo_s or self.confirm_s or verified_s
+
         try:
             version = self.source.commit(
                 base, new, self.command, force=review.forced_codes, confirm_s=confirm_s, exact=exact
@@ -200,6 +202,7 @@ class Run(CommandContext):
         except (Conflict, Refused):
             self.check_if_overtaken(base)
             raise
+
         self._cib = new.with_version(version)
         self.has_acted = True
         self.was_overtaken = False

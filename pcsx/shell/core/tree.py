@@ -118,6 +118,7 @@ class Tree:
             names = [name for name in remaining[0].split("/") if name]
             parts = len(names)
             remaining = names + remaining[1:]
+
         command: click.Command = self.level(path)
         count = len(remaining)
         while remaining and isinstance(command, click.Group):
@@ -128,6 +129,7 @@ class Tree:
             command = step[1]
             remaining = remaining[1:]
         used = max(count - len(remaining) - parts + 1, 0)
+
         if isinstance(command, CommandGroup) and command.default and remaining:
             default = command.get_command(self._context, command.default)
             if default is not None and command.takes_default(remaining):

@@ -240,6 +240,7 @@ class _Builder:
         self.position += 1
         start = self.automaton._add_state()
         self.automaton._jumps[before].append(start)
+
         if token in ("[", "("):
             end = self.parse_choice(start)
             self.position += 1
@@ -254,6 +255,7 @@ class _Builder:
                 self.automaton._steps[start].append((item, end))
                 if item.placeholder in _OPEN_ENDED:
                     self.automaton._steps[end].append((item, end))
+
         if self.peek() == "...":
             self.position += 1
             self.automaton._jumps[end].append(start)
@@ -265,6 +267,7 @@ def items_of(token: str) -> list[UsageItem]:
     prefixed = _PREFIXED_PLACEHOLDER.match(token)
     if prefixed is not None:
         return [UsageItem(token, placeholder=prefixed[2], prefix_text=prefixed[1])]
+
     pair = _PAIR.fullmatch(token)
     if pair is not None and pair["open"]:
         name = pair["name"]
@@ -277,8 +280,10 @@ def items_of(token: str) -> list[UsageItem]:
         if _PLACEHOLDER.fullmatch(name):
             return [UsageItem(token, placeholder=value, name_placeholder=name, is_pair=True)]
         return [UsageItem(token, literal=name, placeholder=value, is_pair=True)]
+
+    words = [token] if "[" in token else token.split("|")
     items = []
-    for word in token.split("|") if "[" not in token else [token]:
+    for word in words:
         placeholder = _PLACEHOLDER.match(word)
         if placeholder is not None:
             items.append(UsageItem(word, placeholder=placeholder[0]))

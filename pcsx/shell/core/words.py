@@ -214,6 +214,7 @@ def take_common(command: click.Command, args: Sequence[str]) -> tuple[Given, lis
         if isinstance(param, click.Option)
         for word in (*param.opts, *param.secondary_opts)
     }
+
     options: Given = {}
     kept: list[str] = []
     rest = list(args)
@@ -224,6 +225,7 @@ def take_common(command: click.Command, args: Sequence[str]) -> tuple[Given, lis
         if name not in own_flags and option is not None and word != "-":
             _pop_option(rest, options)
             continue
+
         kept.append(rest.pop(0))
         if name in own_flags and not own_flags[name] and word == name and rest:
             kept.append(rest.pop(0))
@@ -248,6 +250,7 @@ def _pop_option(
             value = rest.pop(0)
         options[option.name] = value if option.value == "yes" or equals else True
         return
+
     short = _SHORT.get(word[1])
     if short is None:
         raise wrong_words(f"option {word[:2]} not recognized")
@@ -256,6 +259,7 @@ def _pop_option(
         if len(word) > 2:
             rest.insert(0, "-" + word[2:])
         return
+
     if len(word) == 2 and not rest:
         hint = f"-f requires the name of a CIB file. {_FOLLOW_HINT}" if word == "-f" else ""
         raise wrong_words(f"option {word} requires argument", hint=hint)
@@ -265,13 +269,13 @@ def _pop_option(
 def _find_long_option(name: str, word: str, options: Mapping[str, CommandOption]) -> CommandOption:
     if len(name) > 1 and name in options:
         return options[name]
-    matches = (
-        [known for known in TABLE if len(known) > 1 and known.startswith(name)] if name else []
-    )
+
+    matches = [known for known in TABLE if name and len(known) > 1 and known.startswith(name)]
     if len(matches) == 1:
         return TABLE[matches[0]]
     if matches:
         raise wrong_words(f"option --{name} is not unique: {', '.join(sorted(matches))}")
+
     if name in _CHECK_EXAMPLES:
         hint = f"To add a health check: pcsx resource check add ID {_CHECK_EXAMPLES[name]}"
         raise wrong_words(f"option --{name} not recognized", hint=hint)
@@ -540,10 +544,10 @@ class CommandGroup(WordsCommand, click.Group):
         """Run the command or level that the next word names."""
         run: Run = ctx.obj
         words = list(ctx.args)
-        wants_help = run.flag("help") or words[:1] == ["help"]
-        if (not words and wants_help) or words[:1] == ["help"]:
+        if words[:1] == ["help"] or (run.flag("help") and not words):
             run.print(self.get_help(ctx))
             return None
+
         command = self.get_command(ctx, words[0]) if words else None
         if command is not None:
             name = words[0]
@@ -555,6 +559,7 @@ class CommandGroup(WordsCommand, click.Group):
         else:
             raise self.unknown(ctx, words)
         assert command is not None, name
+
         run.enter(ctx.command_path.split()[1:], self.intent)
         sub = command.make_context(name, rest, parent=ctx)
         with sub:

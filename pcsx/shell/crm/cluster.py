@@ -36,6 +36,7 @@ def read_node(cursor: Cursor, _: FindAgent) -> Definition:
         element.attributes["id"] = cursor.take().partition("=")[2]
     elif cursor.peek().endswith(":") and len(cursor.peek()) > 1:
         element.attributes["id"] = cursor.take()[:-1]
+
     name = cursor.take("the name of a node")
     head, _colon, kind = name.rpartition(":")
     if head and kind in _NODE_TYPES:
@@ -45,6 +46,7 @@ def read_node(cursor: Cursor, _: FindAgent) -> Definition:
         cursor.back()
         cursor.fail("expected the name of a node")
     element.attributes["uname"] = name
+
     while not cursor.is_at_end:
         word = cursor.keyword()
         if word.startswith("description="):
@@ -87,11 +89,13 @@ def read_topology(cursor: Cursor, _: FindAgent) -> Definition:
     target: dict[str, str] = {}
     level = 0
     id_attribute: dict[str, str] = {}
+
     while not cursor.is_at_end:
         word = cursor.take()
         if word.startswith("$id="):
             id_attribute = {"id": word.partition("=")[2]}
             continue
+
         kind, _colon, value = word.partition(":")
         value = value.removesuffix(":")  # accept a colon, as after a node's name
         if kind == "pattern" and value:
@@ -113,6 +117,7 @@ def read_topology(cursor: Cursor, _: FindAgent) -> Definition:
                 )
             )
             id_attribute = {}
+
     if not topology.children and len(cursor.words) > 1:
         cursor.fail("expected fence devices", at_end=True)
     return Definition(topology, "fencing-topology", cursor.line_number, mode=MergeMode.SECTION)

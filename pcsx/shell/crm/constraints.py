@@ -143,6 +143,8 @@ def _read_resources(cursor: Cursor, element: Element) -> None:
     attribute_pairs = _RESOURCE_ATTRIBUTES[element.tag]
     suffix = _SUFFIX_MEANING[element.tag]
     as_sets = cursor.accept(_AS_SETS)
+
+    # Look ahead, to count the names.
     start = cursor.position
     name_count = 0
     while not cursor.is_at_end and not cursor.is_option() and cursor.peek() not in ("(", "[", "{"):
@@ -154,6 +156,7 @@ def _read_resources(cursor: Cursor, element: Element) -> None:
         and (cursor.is_at_end or cursor.is_option())
     )
     cursor.position = start
+
     if is_plain:
         for id_attribute, suffix_attribute in attribute_pairs:
             member = read_member(cursor, suffix)
@@ -164,6 +167,7 @@ def _read_resources(cursor: Cursor, element: Element) -> None:
         element.children = read_sets(cursor, suffix)
         if not element.children:
             cursor.fail("expected a resource", at_end=cursor.is_at_end)
+
     while not cursor.is_at_end and (option := cursor.take_option()) is not None:
         if option[0] not in _OPTIONS[element.tag]:
             cursor.back()
@@ -184,6 +188,7 @@ def format_location(formatter: CrmFormatter, element: Element) -> str:
     sets = element.all("resource_set")
     if len(rules) + len(sets) != len(element.children):
         raise Inexpressible
+
     if sets:
         words.append(f"{{ {format_sets(formatter, sets, 'role')} }}")
     elif pattern := element.get("rsc-pattern"):
@@ -191,6 +196,7 @@ def format_location(formatter: CrmFormatter, element: Element) -> str:
         words.append(quote(delimited) if any(c in delimited for c in " \t\n\"'\\") else delimited)
     else:
         words.append(quote(element.get("rsc")))
+
     for name in ("role", "resource-discovery"):
         if name in element.attributes:
             words.append(pair(name, element.get(name)))
@@ -211,6 +217,7 @@ def format_linked(formatter: CrmFormatter, element: Element) -> str:
     formatter.allow_attributes(
         element, known | {name for attributes in attribute_pairs for name in attributes}
     )
+
     words = [_KEYWORDS[element.tag], element.id, *_format_score_or_kind(element)]
     if element.children:
         if any(child.tag != "resource_set" for child in element.children) or any(
@@ -226,6 +233,7 @@ def format_linked(formatter: CrmFormatter, element: Element) -> str:
                 raise Inexpressible
             tail = f":{element.get(suffix_attribute)}" if element.get(suffix_attribute) else ""
             words.append(f"{quote(element.get(name))}{tail}")
+
     words += [
         pair(name, element.get(name))
         for name in element.attributes

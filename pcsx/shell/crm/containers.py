@@ -62,6 +62,7 @@ def read_bundle(cursor: Cursor, _: FindAgent) -> Definition:
     element = Element("bundle", {"id": cursor.take_id()})
     members: list[str] = []
     sets: list[Element] = []
+
     while not cursor.is_at_end:
         word = cursor.keyword()
         if word in ENGINES:
@@ -82,6 +83,7 @@ def read_bundle(cursor: Cursor, _: FindAgent) -> Definition:
             element.attributes["description"] = cursor.take().partition("=")[2]
         else:
             cursor.fail(f"expected {', '.join(ENGINES)}, network, storage, primitive or meta")
+
     if not any(child.tag in ENGINES for child in element.children):
         cursor.fail(f"expected one of {', '.join(ENGINES)}", at_end=True)
     if len(members) > 1:

@@ -125,11 +125,13 @@ def _scan_words(scan: _Scanner, number: int) -> Iterator[str]:
         if char == "#" and word is None and scan.peek() in ("", "\n", *BLANKS):
             _skip(scan, _end_of_line(scan.text, scan.position))  # a comment after the words
             continue
+
         if char in BLANKS:
             if word is not None:
                 yield "".join(word)
             word = None
             continue
+
         word = [] if word is None else word
         if char in TYPOGRAPHIC and "".join(word)[-1:] in ("", "="):
             raise syntax_error(number, f'{char} is a typographic quote; use " instead')
@@ -139,6 +141,7 @@ def _scan_words(scan: _Scanner, number: int) -> Iterator[str]:
             word.append(scan.take())
         else:
             word.append(char)
+
     if word is not None:
         yield "".join(word)
 

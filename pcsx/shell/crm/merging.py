@@ -40,6 +40,7 @@ def merged(base: Element, mine: Element, theirs: Element, *, mine_wins: bool = T
     flat_theirs = _FlatConfiguration(theirs)
     root = merge.element(flat_base.root, flat_mine.root, flat_theirs.root, "")
     assert root is not None
+
     resources = {}
     for id in {**flat_theirs.resources, **flat_mine.resources}:
         base_resource, my_resource, their_resource = (
@@ -47,6 +48,7 @@ def merged(base: Element, mine: Element, theirs: Element, *, mine_wins: bool = T
         )
         if merged_resource := merge.element(base_resource, my_resource, their_resource, id):
             resources[id] = merged_resource
+
     winner, loser = (flat_mine, flat_theirs) if mine_wins else (flat_theirs, flat_mine)
     for container in [*root.all("resources"), *resources.values()]:
         for placeholder in container.all(_PLACEHOLDER):
@@ -103,6 +105,7 @@ class _Merge:
             return self.resolve_conflict(mine, theirs, name)
         if base is None and mine.tag in NAMED:
             return self.resolve_conflict(mine, theirs, name)
+
         base = base or Element(mine.tag, {"id": mine.id} if mine.id else {})
         attributes = {}
         for key in {**theirs.attributes, **mine.attributes}:
@@ -122,6 +125,8 @@ class _Merge:
         sides = base_children, my_children, their_children = [
             _by_key(side.children) for side in (base, mine, theirs)
         ]
+
+        # Only children that all sides have can show a reordering.
         base_order, my_order, their_order = (
             [
                 key
@@ -130,6 +135,7 @@ class _Merge:
             ]
             for side in sides
         )
+
         order = (
             (their_children, my_children)
             if my_order == base_order
@@ -144,6 +150,7 @@ class _Merge:
             order = self.resolve_conflict(
                 (my_children, their_children), (their_children, my_children), name
             )
+
         for key in _interleaved(list(order[0]), list(order[1])):
             child = my_children.get(key) or their_children[key]
             is_definition = mine.tag == "configuration" or name == mine.tag
@@ -167,11 +174,13 @@ class _Merge:
         section = root.find("resources")
         if section is None:
             return
+
         containers = {"": section, **resources}
         containers_by_resource: dict[str, list[str]] = {}
         for id, container in containers.items():
             for placeholder in container.all(_PLACEHOLDER):
                 containers_by_resource.setdefault(placeholder.id, []).append(id)
+
         chosen = {}
         for id in resources:
             candidates = containers_by_resource.get(id, [])
@@ -182,6 +191,7 @@ class _Merge:
             chosen[id] = preferred[id] if preferred[id] in containers else ""
             if chosen[id] not in candidates:
                 containers[chosen[id]].children.append(Element(_PLACEHOLDER, {"id": id}))
+
         for id, container in containers.items():
             container.children = [
                 resources[child.id] if child.tag == _PLACEHOLDER else child

@@ -59,6 +59,7 @@ def read_pair(cursor: Cursor) -> Element:
     if word.startswith("@") and len(word) > 1:
         reference, _, name = word[1:].partition(":")
         return Element("nvpair", {"id-ref": reference} | ({"name": name} if name else {}))
+
     name, equals, value = word.partition("=")
     attributes: dict[str, str] = {}
     if name.startswith("$") and len(name) > 1:
@@ -68,6 +69,7 @@ def read_pair(cursor: Cursor) -> Element:
     if not name or any(char in name for char in "\"'<> \t"):
         cursor.back()
         cursor.fail(f"expected name=value, not {word!r}")
+
     attributes["name"] = name
     if equals:
         attributes["value"] = value

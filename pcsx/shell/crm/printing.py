@@ -251,12 +251,15 @@ def _matches_definition(piece: _Piece, definition: Definition, nodes: list[str])
     members = tuple(c.id for c in original.children if c.tag in RESOURCES)
     if definition.section != piece.section or definition.members != members:
         return False
+
     original.children = [c for c in original.children if c.tag not in RESOURCES]
     if original.tag == "bundle":
         for element in (original, parsed):
             element.children.sort(key=lambda c: c.tag.endswith("attributes"))
     if original.tag == "node":
         parsed.attributes.setdefault("id", parsed.get("uname"))
+
+    # Levels that all nodes share are printed once, without a target.
     if original.tag == "fencing-topology" and not any(
         name.startswith("target") for level in parsed.children for name in level.attributes
     ):

@@ -156,6 +156,7 @@ class Pruner:
                 yield SideEffect(f"{constraint.id} referred to {original} and was deleted")
                 section.children = [c for c in section.children if c is not constraint]
                 continue
+
             if not any(r.id == name for s in constraint.children for r in s.children):
                 continue
             for resource_set in constraint.all("resource_set"):
@@ -163,6 +164,7 @@ class Pruner:
             constraint.children = [
                 c for c in constraint.children if c.tag != "resource_set" or c.children
             ]
+
             if _simplify(constraint):
                 yield SideEffect(
                     f"{constraint.id} no longer refers to {original}", (constraint.id,)
@@ -230,9 +232,9 @@ def _simplify(constraint: Element) -> bool:
     sets = constraint.all("resource_set")
     attribute_names = _PLAIN_CONSTRAINT_ATTRIBUTES.get(constraint.tag, ())
     if len(sets) == 1 and constraint.tag == "rsc_colocation":
-        attribute_names = attribute_names[
-            ::-1
-        ]  # in one set, a resource is placed with the one before it
+        # In one set, a resource is placed with the one before it.
+        attribute_names = attribute_names[::-1]
+
     count = sum(len(resource_set.children) for resource_set in sets)
     if count < len(attribute_names) or not count:
         return False
@@ -243,6 +245,7 @@ def _simplify(constraint: Element) -> bool:
         or (len(sets) == 1 and count > 1 and not _is_sequential(sets[0]))
     ):
         return True
+
     for names, (resource_set, reference) in zip(
         attribute_names, ((s, r) for s in sets for r in s.children), strict=True
     ):

@@ -36,6 +36,7 @@ def read_primitive(cursor: Cursor, find_agent: FindAgent) -> Definition:
     """Return the primitive or template that the line defines."""
     tag = "primitive" if cursor.take().lower() == "primitive" else "template"
     element = Element(tag, {"id": cursor.take_id()})
+
     agent = cursor.take("the type of the resource")
     if agent.startswith("@") and tag == "primitive" and len(agent) > 1:
         element.attributes["template"] = agent[1:]
@@ -53,6 +54,7 @@ def read_primitive(cursor: Cursor, find_agent: FindAgent) -> Definition:
         if provider:
             element.attributes["provider"] = provider
         element.attributes["type"] = name
+
     _read_clauses(cursor, element)
     return Definition(element, "resources", cursor.line_number)
 
@@ -97,6 +99,7 @@ def _read_op(cursor: Cursor) -> Element:
     if "=" in op.get("name"):
         cursor.back()
         cursor.fail("expected the name of an operation")
+
     params: Element | None = None
     while not cursor.is_at_end:
         word = cursor.keyword()
@@ -116,6 +119,8 @@ def _read_op(cursor: Cursor) -> Element:
                 params = Element("instance_attributes")
                 op.children.append(params)
             params.children.append(read_pair(cursor))
+
+    # A missing interval is 0, and `interval=""` stands for an operation without one.
     if op.attributes.setdefault("interval", "0") == "":
         del op.attributes["interval"]
     return op
@@ -186,6 +191,7 @@ def _format_operations(formatter: CrmFormatter, element: Element) -> list[str]:
     if reference := element.get("id-ref"):
         formatter.allow_attributes(element, ("id-ref",))
         return [f"operations {pair('$id-ref', reference)}"]
+
     formatter.allow_attributes(element, ("id",))
     parts = [f"operations {pair('$id', element.id)}"] if element.id else []
     if not element.children and not element.id:
@@ -193,6 +199,7 @@ def _format_operations(formatter: CrmFormatter, element: Element) -> list[str]:
     for op in element.children:
         if op.tag != "op" or "id-ref" in op.attributes:
             raise Inexpressible
+
         words = ["op", quote(op.get("name"))]
         if formatter.is_explicit(op):
             words.append(pair("$id", op.id))
@@ -201,6 +208,7 @@ def _format_operations(formatter: CrmFormatter, element: Element) -> list[str]:
             words.append('interval=""')
         words += [pair(n, v) for n, v in op.attributes.items() if n not in ("id", "name")]
         parts.append(" ".join(words))
+
         for child in op.children:
             if child.tag not in ("instance_attributes", "meta_attributes"):
                 raise Inexpressible

@@ -86,6 +86,7 @@ def _read_bracket(cursor: Cursor, suffix: str) -> Element:
         name, value = read_member(cursor, suffix)
         suffix_values.add(value)
         element.add("resource_ref", id=name)
+
     if not cursor.accept(_CLOSING[bracket]):
         cursor.fail(f"expected {_CLOSING[bracket]}", at_end=True)
     if not element.children:
@@ -94,6 +95,7 @@ def _read_bracket(cursor: Cursor, suffix: str) -> Element:
     if len(suffix_values) > 1:
         cursor.back()
         cursor.fail(f"all members of a set must have the same {suffix}")
+
     if value := next(iter(suffix_values)):
         element.attributes[suffix] = value
     return element
@@ -151,12 +153,14 @@ def format_sets(formatter: CrmFormatter, sets: list[Element], suffix: str) -> st
 def _format_set(formatter: CrmFormatter, element: Element, suffix: str) -> str:
     if "id-ref" in element.attributes or not element.children:
         raise Inexpressible
+
     options = {n: v for n, v in element.attributes.items() if n not in ("id", suffix)}
     value = element.get(suffix)
     tail = f":{value}" if value else ""
     names = [f"{child.id}{tail}" for child in element.children if child.tag == "resource_ref"]
     if len(names) != len(element.children):
         raise Inexpressible
+
     if formatter.is_explicit(element):
         words = [*names, *(pair(n, v) for n, v in options.items()), pair("$id", element.id)]
         return f"{{ {' '.join(words)} }}"

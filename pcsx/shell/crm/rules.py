@@ -95,32 +95,38 @@ def _read_expressions(cursor: Cursor, rule: Element, depth: int = 0) -> None:
 def _read_expression(cursor: Cursor, depth: int) -> Element:
     if depth > 2 * DEPTH_MAX:  # a bracket counts as two, and an id as one
         cursor.fail(f"the rule is nested more than {DEPTH_MAX} levels deep")
+
     if cursor.peek().startswith("$id="):
         expression_id = cursor.take().partition("=")[2]
         expression = _read_expression(cursor, depth + 1)
         expression.attributes["id"] = expression_id
         return expression
+
     if cursor.accept("("):
         inner = Element("rule")
         _read_expressions(cursor, inner, depth + 2)
         if not cursor.accept(")"):
             cursor.fail("expected )")
         return inner
+
     if cursor.keyword() in ("defined", "not_defined") and cursor.peek(1).lower() not in COMPARISONS:
         operation = cursor.take().lower()
         return Element(
             "expression", {"operation": operation, "attribute": cursor.take("an attribute")}
         )
+
     if (
         cursor.keyword() == "date"
         and cursor.peek(1).lower().removeprefix("date_") in _DATE_OPERATIONS
     ):
         return _read_date(cursor)
+
     if (names := _PLAIN_EXPRESSIONS.get(cursor.keyword())) is not None:
         expression = Element(cursor.take().lower())
         while cursor.peek().partition("=")[0] in names and (option := cursor.take_option()):
             expression.attributes[option[0]] = option[1]
         return expression
+
     return _read_comparison(cursor)
 
 
@@ -145,6 +151,7 @@ def _read_date(cursor: Cursor) -> Element:
     cursor.take()
     operation = cursor.take().lower().removeprefix("date_")
     expression = Element("date_expression")
+
     match operation:
         case "lt":
             expression.attributes |= {"operation": "lt", "end": cursor.take("a date")}

@@ -224,6 +224,7 @@ class Workspace:
                 break
         else:
             raise Refused([self.unknown(owner)])
+
         words = rest[n - 1 :]
         name = ".".join(words)
         for pair in (
@@ -231,6 +232,7 @@ class Workspace:
         ):
             pair.attributes["value"] = value
             return
+
         if len(words) == 2 and (op := _op_of(element, words[0])) is not None:
             op.attributes[words[1]] = value
             return
@@ -240,15 +242,9 @@ class Workspace:
         if len(words) == 1 and name in element.attributes and name != "id":
             element.attributes[name] = value
             return
-        raise Refused(
-            [
-                _error(
-                    "no-attribute",
-                    path,
-                    f"{owner} does not have a settable attribute named {name}",
-                )
-            ]
-        )
+
+        text = f"{owner} does not have a settable attribute named {name}"
+        raise Refused([_error("no-attribute", path, text)])
 
     def erase(self, *, nodes: bool = False) -> None:
         """Delete everything; the nodes are kept unless *nodes* is true."""
@@ -303,6 +299,8 @@ class _DefinitionApplier:
     def apply(self) -> None:
         self.check_duplicates()
         self.raise_findings()
+
+        # The ids inside a replaced element are free for its successor.
         replaced = [
             old
             for d in self.definitions
@@ -314,12 +312,15 @@ class _DefinitionApplier:
             released_ids |= {id_ for child in sets for id_ in ids_in(child)}
         self.id_generator = IdGenerator(set(ids_in(self.workspace.root)) - released_ids)
         self.id_generator.taken |= {name for d in self.definitions for name in ids_in(d.element)}
+
         self.release_members(replaced)
         # A monitor may come before its resource in the text, so monitors are added last.
         for definition in sorted(
             self.definitions, key=lambda entry: entry.mode is MergeMode.MONITOR
         ):
             self.apply_definition(definition)
+
+        # Groups come first, because a clone may contain one.
         for container_tags in (("group",), ("clone", "master", "bundle")):
             for definition in self.definitions:
                 if (
@@ -327,6 +328,7 @@ class _DefinitionApplier:
                     and definition.mode is MergeMode.REPLACE
                 ):
                     self.move_members_in(definition)
+
         self.resolve_references()
         self.raise_findings()
 
@@ -434,6 +436,8 @@ class _DefinitionApplier:
             self.id_generator.fill(element)
             section.children.append(element)
             return
+
+        # A pair that is set again keeps its id.
         element.attributes["id"] = existing.id
         self.id_generator.taken -= set(ids_in(existing))
         pair_ids = {pair.get("name"): pair.id for pair in existing.all("nvpair")}
@@ -442,6 +446,7 @@ class _DefinitionApplier:
                 pair.attributes["id"] = pair_ids[pair.get("name")]
         self.id_generator.taken |= set(ids_in(existing))
         self.id_generator.fill(element)
+
         existing.attributes |= element.attributes
         if rules := element.all("rule"):
             existing.children = rules + [
@@ -510,14 +515,11 @@ class _DefinitionApplier:
     def move_members_in(self, definition: Definition) -> None:
         container = definition.element
         resources = self.workspace.section("resources")
-        insert_at = (
-            sum(
-                child.tag in ("docker", "podman", "rkt", "network", "storage")
-                for child in container.children
-            )
-            if container.tag == "bundle"
-            else len(container.children)
-        )
+        insert_at = len(container.children)
+        if container.tag == "bundle":  # the schema has the primitive before the attribute sets
+            leading_tags = ("docker", "podman", "rkt", "network", "storage")
+            insert_at = sum(child.tag in leading_tags for child in container.children)
+
         members = []
         for name in definition.members:
             member = self.workspace.find(name)
@@ -535,6 +537,7 @@ class _DefinitionApplier:
                 self.refuse(definition, "member-taken", f"{name} is already in {parent_element.id}")
             else:
                 members.append(member)
+
         for member in members:
             del resources.children[_index(resources, member)]
         container.children[insert_at:insert_at] = members

@@ -73,6 +73,7 @@ class Session:
     def __init__(self, run: Run) -> None:
         """Start with the configuration of *run*, the current command invocation."""
         self.run = run
+
         self.waived: set[Finding] = set()
         """Errors that the next commit accepts with a warning, without `--force`."""
         self.tolerated_codes: tuple[str, ...] = ()
@@ -83,6 +84,7 @@ class Session:
         """Whether the lines come from a script or a file, which may be a saved configuration."""
         self.intent = Intent.NONE
         """What the uncommitted lines add to the intent of the command."""
+
         self._last_review: Review | None = None
         self._has_saved_text = False
         self.base: Cib = run.cib()
@@ -613,6 +615,7 @@ class Session:
                     findings.append(self.workspace.unknown(word))
                 case _:
                     accepted.add(word)
+
         if findings:
             raise Refused(findings)
         return lambda element: element.tag in kinds or name_of(element) in accepted

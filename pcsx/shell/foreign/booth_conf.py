@@ -61,12 +61,14 @@ class BoothConf:
         errors = []
         ticket = ""
         comments: list[str] = []
+
         for number, line in enumerate(text.splitlines(), 1):
             if line.lstrip().startswith("#"):
                 comments.append(line.strip())
                 continue
             if not line.strip():
                 continue
+
             match = _LINE.fullmatch(line)
             if match is None:
                 message = (
@@ -74,6 +76,7 @@ class BoothConf:
                 )
                 errors.append(Finding.error("booth-line", path, message))
                 continue
+
             name = match[1]
             value = _unquote(match[2])
             if name == "ticket":
@@ -83,9 +86,11 @@ class BoothConf:
                 config.tickets[ticket].append((name, value))
             else:
                 config.lines.append((name, value))
+
             owner = ticket if name == "ticket" or name not in _GLOBAL else ""
             config.comments.setdefault((owner, name, value), []).extend(comments)
             comments.clear()
+
         if errors:
             raise Refused(errors)
         config.comments["", "", ""] = comments
@@ -129,6 +134,7 @@ def peer_findings(sites: list[str], arbitrators: list[str]) -> list[Finding]:
     if len(peers) % 2 == 0:
         text = f"odd number of peers is required (entered {len(peers)} peers)"
         findings.append(Finding.error("booth-peers", "peers", text))
+
     for duplicate in sorted({address for address in peers if peers.count(address) > 1}):
         text = f"duplicate address for booth configuration: '{duplicate}'"
         findings.append(Finding.error("booth-peers", duplicate, text))

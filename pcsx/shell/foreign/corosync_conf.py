@@ -186,6 +186,7 @@ def faults(setup: Setup) -> Iterator[Finding]:
             f"'{setup.transport}' is not a valid transport value, use {listed(TRANSPORTS)}",
         )
         return
+
     yield from option_faults(
         setup.transport_options, TRANSPORT[setup.transport], f"{setup.transport} transport"
     )
@@ -203,6 +204,7 @@ def faults(setup: Setup) -> Iterator[Finding]:
                     f"Cannot configure {word} for transport '{setup.transport}', it is only "
                     "available for transport 'knet'",
                 )
+
     yield from option_faults(setup.totem, TOTEM, "totem")
     yield from option_faults(setup.quorum, QUORUM, "quorum")
     window = "last_man_standing_window"
@@ -225,6 +227,7 @@ def option_faults(
             name,
             f"invalid {what} option '{name}', allowed options are: {listed(sorted(known))}",
         )
+
     for name, value in values.items():
         if removable and value == "":
             continue
@@ -266,6 +269,7 @@ def _node_errors(setup: Setup) -> Iterator[Finding]:
     names = [name for name, _ in setup.nodes]
     for name in dict.fromkeys(name for name in names if names.count(name) > 1):
         yield Finding.error("node-twice", name, f"Node name '{name}' defined multiple times")
+
     for name, addresses in setup.nodes:
         if not name:
             yield Finding.error("node-name", name, "A node name cannot be empty")
@@ -274,6 +278,7 @@ def _node_errors(setup: Setup) -> Iterator[Finding]:
                 yield Finding.error(
                     "node-address", address, f"Node address '{address}' is not valid"
                 )
+
     all_addresses = [address for _, addresses in setup.nodes for address in addresses]
     duplicates = sorted({address for address in all_addresses if all_addresses.count(address) > 1})
     if duplicates:
@@ -282,6 +287,7 @@ def _node_errors(setup: Setup) -> Iterator[Finding]:
             duplicates[0],
             f"Node addresses must be unique, duplicate addresses: {listed(duplicates)}",
         )
+
     counts = {len(addresses) for _, addresses in setup.nodes}
     if len(counts) > 1:
         joined = "; ".join(
@@ -293,6 +299,7 @@ def _node_errors(setup: Setup) -> Iterator[Finding]:
             setup.name,
             f"All nodes must have the same number of addresses; {joined}",
         )
+
     yield from _address_family_errors(setup)
     limit = MAX_LINKS if setup.transport == KNET else 1
     for name, addresses in setup.nodes:
@@ -327,6 +334,7 @@ def _address_family_errors(setup: Setup) -> Iterator[Finding]:
                     f"Address '{address}' cannot be used in link '{number}' because the link uses "
                     f"IPv{required_version} addresses",
                 )
+
     if mixed:
         yield Finding.error(
             "node-address",
@@ -355,12 +363,14 @@ def _link_errors(setup: Setup) -> Iterator[Finding]:
                     f"If link option '{option}' is specified, link option '{other}' must be "
                     "specified as well",
                 )
+
     if len(setup.links) > max(count, 1):
         yield Finding.error(
             "corosync-links",
             setup.name,
             f"Cannot set options of {len(setup.links)} links, the nodes have {count} addresses",
         )
+
     numbers = [number for number, _ in number_links(setup.links)]
     for number in dict.fromkeys(n for n in numbers if numbers.count(n) > 1):
         yield Finding.error(
@@ -373,10 +383,9 @@ def _link_errors(setup: Setup) -> Iterator[Finding]:
                 number,
                 f"Cannot set options of link '{number}', the nodes have {count} addresses",
             )
+
     for link in setup.links:
-        if setup.transport == KNET:
-            break
-        if link.get("broadcast") == "1" and "mcastaddr" in link:
+        if setup.transport != KNET and link.get("broadcast") == "1" and "mcastaddr" in link:
             yield Finding.error(
                 "corosync-links",
                 "mcastaddr",
@@ -417,6 +426,7 @@ def render(setup: Setup, uuid: str = "") -> str:
     totem.keys += _keys(setup.compression, COMPRESSION)
     totem.keys += _keys(setup.totem, TOTEM)
     totem.keys += _keys(_effective_crypto(setup), CRYPTO)
+
     known = KNET_LINK if setup.transport == KNET else UDP_LINK
     for number, link in sorted(number_links(setup.links), key=lambda pair: int(pair[0])):
         if setup.transport != KNET and link.get("broadcast") == "0":
@@ -425,14 +435,17 @@ def render(setup: Setup, uuid: str = "") -> str:
         if setup.transport != KNET:
             keys = [(k, {"0": "no", "1": "yes"}[v] if k == "broadcast" else v) for k, v in keys]
         totem.inside.append(Section("interface", sorted(keys)))
+
     nodelist = Section("nodelist")
     for id, (name, addresses) in enumerate(setup.nodes, 1):
         keys = [(f"ring{number}_addr", address) for number, address in enumerate(addresses)]
         nodelist.inside.append(Section("node", [*keys, ("name", name), ("nodeid", str(id))]))
+
     quorum = Section("quorum", [("provider", "corosync_votequorum")])
     quorum.keys += _keys(setup.quorum, QUORUM)
     if len(setup.nodes) == 2 and setup.quorum.get("auto_tie_breaker", "0") != "1":
         quorum.keys.append(("two_node", "1"))
+
     logging = Section(
         "logging",
         [

@@ -283,6 +283,7 @@ def split_options(words: Sequence[str]) -> tuple[list[str], list[str]]:
     options: list[str] = []
     script: list[str] = []
     queue = list(words)
+
     while queue and queue[0].startswith("-") and queue[0] != "-":
         word = queue.pop(0)
         name, attached, value = word.partition("=")
@@ -296,6 +297,7 @@ def split_options(words: Sequence[str]) -> tuple[list[str], list[str]]:
             if not queue:
                 raise Usage(f"crm: {name} requires a value")
             value = queue.pop(0)
+
         if name in ("-c", "--cib"):
             options.append(f"--shadow={value}")
         elif name in ("-f", "--file"):
@@ -304,6 +306,7 @@ def split_options(words: Sequence[str]) -> tuple[list[str], list[str]]:
             options += filter(None, [_FLAGS[name]])
         elif name not in _WITH_VALUE:
             options.append(word)
+
     if script and queue:
         raise Usage("crm: specify either -f FILE or a command")
     return options, script or queue
@@ -384,17 +387,20 @@ def _apply_rule(
 ) -> list[str] | None:
     """Return *words* rewritten by *rule*, or None if its left side does not match."""
     left, right = rule
+
     options = [word for word in words if word.startswith("--")]
     needed = [word for word in left if word.startswith("--")]
     if any(word not in options for word in needed):
         return None
     options = [word for word in options if word not in needed]
     left = tuple(word for word in left if word not in needed)
+
     positional = [word for word in words if not word.startswith("--")]
     takes_rest = left[-1] == "*"
-    count = len(left) - takes_rest
+    count = len(left) - 1 if takes_rest else len(left)
     if len(positional) < count or (len(positional) > count and not takes_rest):
         return None
+
     values: dict[str, str] = {}
     for pattern, argument in zip(left[:count], positional, strict=False):
         if pattern in ("$r", "$n") and "=" in argument:
@@ -403,6 +409,7 @@ def _apply_rule(
             values[pattern] = argument
         elif pattern != argument:
             return None
+
     rewritten: list[str] = []
     for word in right:
         if word == "*":

@@ -100,11 +100,9 @@ def _translate(arguments: list[str], options: list[_Option]) -> tuple[list[str],
         case ["stonith", "confirm", *_] | ["quorum", "unblock", *_]:
             force = _Option("force", ("--force",))
             options = [force if option.name == "yes" else option for option in options]
-        case ["resource" | "stonith" | "booth", "delete" | "remove", *_] | [
-            "cluster",
-            "node" | "report",
-            *_,
-        ]:
+        case ["resource" | "stonith" | "booth", "delete" | "remove", *_]:
+            options = _without(options, *_NO_EFFECT)
+        case ["cluster", "node" | "report", *_]:
             options = _without(options, *_NO_EFFECT)
     return arguments, options
 

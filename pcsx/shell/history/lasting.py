@@ -24,6 +24,7 @@ def without_temporary_changes(run: Run, cib: Cib) -> Cib:
     """Return *cib*, a current or past version, without the temporary changes pending in it."""
     if not run.is_live:
         return cib
+
     present = run.cib()
     try:
         reply = run.source.call(Changes())
@@ -31,11 +32,13 @@ def without_temporary_changes(run: Run, cib: Cib) -> Cib:
         text = "you may not read the history, so a temporary change in progress would be included"
         run.warn(text, code="not-checked")
         return cib
+
     ends = reply["temporary"]
     names = {name for name, end in ends.items() if end is None or cib.version < Version(*end)}
     changes = (Change.from_bytes(text.encode()) for text in reply["changes"] if names)
     # A change that was committed after the configuration was read cannot be rewound in it.
     history = ChangeHistory(change for change in changes if change.version <= present.version)
+
     for record in history.newest():
         if record.name in names and record.change.version <= cib.version:
             after = history.at(present, record.change.version)

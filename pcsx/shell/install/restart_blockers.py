@@ -78,26 +78,29 @@ def read_outlook(source: LiveSource, me: str) -> QuorumOutlook:
     def peer(name: str, votes: int) -> OnlinePeer:
         fault = faults.get(name, MemberFaults(**NO_FAULTS, slow=False))
         node = nodes.get(name)
-        can_vote = node is not None and node["online"] and node.get("reach") == "up"
+        is_up = node is not None and node["online"] and node.get("reach") == "up"
         return OnlinePeer(
             name,
             votes,
-            can_vote and not (fault["disk"] or fault["slow"]),
-            not fault["witness"],
-            bool(node and node.get("watchdog_bites")),
+            can_vote=is_up and not (fault["disk"] or fault["slow"]),
+            reaches_witness=not fault["witness"],
+            resets_without_quorum=bool(node and node.get("watchdog_bites")),
         )
 
     witness = quorum["witness"]
     offline = [node["name"] for node in quorum["nodes"] if node["votes"] and not node["present"]]
+    if witness and not witness["here"]:
+        offline.append("the witness")
+
     is_joining = any(node["pending"] or node["reach"] == "suspect" for node in live["nodes"])
     return QuorumOutlook(
-        tuple(peer(node["name"], node["votes"]) for node in present if node["name"] != me),
-        quorum["foreseen"]["votes"],
-        quorum["foreseen"]["needed_votes"],
-        witness["votes"] if witness and witness["here"] else 0,
-        (*offline, *["the witness"] * bool(witness and not witness["here"])),
-        is_joining or quorum["changing"] or any(node["owed"] for node in present),
-        "wait_for_all" in quorum["flags"],
+        peers=tuple(peer(node["name"], node["votes"]) for node in present if node["name"] != me),
+        votes=quorum["foreseen"]["votes"],
+        needed=quorum["foreseen"]["needed_votes"],
+        witness_votes=witness["votes"] if witness and witness["here"] else 0,
+        offline=tuple(offline),
+        is_settling=is_joining or quorum["changing"] or any(node["owed"] for node in present),
+        waits_for_all="wait_for_all" in quorum["flags"],
     )
 
 
@@ -113,28 +116,34 @@ def quorum_blocker(outlook: QuorumOutlook, me: str, *, is_frozen: bool) -> Resta
     if outlook.witness_votes and not any(peer.reaches_witness for peer in voters):
         votes -= outlook.witness_votes
         unable.append("the witness")
+
     if voters and votes >= outlook.needed:
         return None
+
     # No leader would admit the new daemon, so it would wait for the missing voters.
     if outlook.waits_for_all and outlook.offline:
         return RestartBlocker(
             f"quorum would not return without {listed(outlook.offline)} (wait_for_all)",
             f"When all voters are online, run: {RETRY}",
         )
+
+    # Maintenance mode protects the services, but a watchdog would still reset its node.
     can_freeze = not any(peer.resets_without_quorum for peer in outlook.peers)
     if not outlook.peers or (is_frozen and can_freeze):
         return None
+
     why = f"{listed([peer.name for peer in outlook.peers])} would lose quorum without {me}"
-    frozen = f"pcsx maintenance on; {RETRY}; pcsx maintenance off"
+    with_maintenance = f"pcsx maintenance on; {RETRY}; pcsx maintenance off"
     if missing := [*outlook.offline, *unable]:
         why += f" while {listed(missing)} cannot vote"
         hint = f"When {listed(missing)} can vote again, run: {RETRY}"
-        hint += f"\nTo restart now, first protect all services: {frozen}" * can_freeze
+        if can_freeze:
+            hint += f"\nTo restart now, first protect all services: {with_maintenance}"
     elif can_freeze:
-        hint = f"Protect all services during the restart: {frozen}"
+        hint = f"Protect all services during the restart: {with_maintenance}"
     else:
         hint = f"Give the other nodes enough votes (pcsx quorum status), and then run: {RETRY}"
-    return RestartBlocker(why, hint, outlook.is_settling)
+    return RestartBlocker(why, hint, is_brief=outlook.is_settling)
 
 
 def remote_blocker(work: WorkingSet, me: str) -> RestartBlocker | None:
@@ -145,8 +154,11 @@ def remote_blocker(work: WorkingSet, me: str) -> RestartBlocker | None:
     """
     if work.options.fencing_enabled:
         return None
+
+    # In maintenance mode, or without another member, nobody would take over a connection.
     members = [node.name for node in work.nodes if node.online and node.connection is None]
     is_replaceable = members != [me] and not work.options.maintenance_mode
+
     names = [
         node.name
         for node in work.nodes
@@ -156,6 +168,7 @@ def remote_blocker(work: WorkingSet, me: str) -> RestartBlocker | None:
     ]
     if not names:
         return None
+
     words = " ".join(names)
     return RestartBlocker(
         f"without fencing, the services on {listed(names)} would stop during the restart",
@@ -172,19 +185,21 @@ def maintenance_blocker(source: LiveSource, work: WorkingSet, me: str) -> Restar
     node = work.node_of(me)
     if node is None or not node.in_maintenance:
         return None
+
     services = [rsc for rsc in node.running if not (rsc.is_fence_device or rsc.is_connection)]
-    ending = f"end the maintenance (pcsx node unmaintenance {me}), and then run: {RETRY}"
+    end_maintenance = f"end the maintenance (pcsx node unmaintenance {me}), and then run: {RETRY}"
     try:
         names = [history_name(rsc) for rsc in services if _was_stopped(source, work, rsc, node)]
     except PcsxError as error:
         why = f"{me} is in maintenance, and its resources cannot be probed ({error})"
-        return RestartBlocker(why, f"Fix that or {ending}")
+        return RestartBlocker(why, f"Fix that or {end_maintenance}")
+
     if not names:
         return None
     return RestartBlocker(
         f"another node would take over {listed(names)}, found stopped or demoted on {me} during "
         "its maintenance",
-        f"Start or promote {listed(names)} on {me} again or {ending}",
+        f"Start or promote {listed(names)} on {me} again or {end_maintenance}",
     )
 
 
@@ -192,6 +207,7 @@ def _was_stopped(source: LiveSource, work: WorkingSet, rsc: Primitive, node: Nod
     """Probe *rsc*, which nothing monitors in maintenance; return whether it has lost its role."""
     timeouts = (duration_ms_of(op.timeout) for op in rsc.ops if op.name == "monitor" and op.timeout)
     timeout_ms = max(timeouts, default=0) or _PROBE_TIMEOUT_MS
+
     probe = RunAgent(
         ":".join(filter(None, rsc.agent)),
         "monitor",
@@ -201,6 +217,7 @@ def _was_stopped(source: LiveSource, work: WorkingSet, rsc: Primitive, node: Nod
         timeout_ms,
         node.name,
     )
+
     if node.connection is None:
         rc = plain(source.call(probe, timeout_s=timeout_ms / 1000 + 30)["rc"])
     else:  # the cluster runs no agent at the request of a remote node

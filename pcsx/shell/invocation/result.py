@@ -9,8 +9,6 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
 from pcsx.errors import NoCluster, PcsxError, Refused, Severity
-from pcsx.shell.base.envelope import add_result, new_envelope
-from pcsx.shell.base.error_text import error_lines
 from pcsx.shell.core.run import Run
 from pcsx.text.redact import redacted, redacted_value
 
@@ -51,6 +49,8 @@ def finish(run: Run, error: PcsxError | None) -> int:
 def print_bug(run: Run, text: str) -> None:
     """Report a bug in pcsx."""
     if run.as_json:
+        from pcsx.shell.base.envelope import new_envelope
+
         value = {"code": "internal-error", "message": text, "hint": "", "facts": {}}
         envelope = new_envelope(exit_status=BUG, changed=run.has_acted)
         print(json.dumps({**envelope, "ok": False, "error": value}))
@@ -71,6 +71,8 @@ def _report_no_cluster(run: Run, error: NoCluster) -> int:
 
 
 def _print_error(run: Run, error: PcsxError) -> None:
+    from pcsx.shell.base.error_text import error_lines
+
     sys.stdout.flush()
     for line in error_lines(error, run.private):
         print(run.reword(line), file=sys.stderr)
@@ -100,6 +102,8 @@ def _difference_and_plan(run: Run, before: Cib) -> tuple[Difference, list[PlanSt
 
 
 def _json_result(run: Run, error: PcsxError | None, status: int) -> Envelope:
+    from pcsx.shell.base.envelope import add_result, new_envelope
+
     envelope = new_envelope(
         exit_status=status,
         changed=run.has_acted if error is not None else run.changed,

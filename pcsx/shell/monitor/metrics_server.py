@@ -108,6 +108,7 @@ class _Request(BaseHTTPRequestHandler):
                 200 if is_serving else 503, "text/plain; charset=utf-8", f"{text}\n".encode()
             )
             return
+
         if path not in ("/", "/metrics"):
             self.send_error(404)
             return

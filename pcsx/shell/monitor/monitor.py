@@ -59,6 +59,7 @@ class Monitor:
         self.root = root
         self.options = options
         self.read_state = read_state
+
         self.view = ScreenView()
         self.value: Status | None = None
         self.error = ""
@@ -67,6 +68,7 @@ class Monitor:
         """The filter text while it is being typed."""
         self.question: tuple[str, list[str]] | None = None
         """A pending yes/no question, and the command to run for yes."""
+
         self._done = threading.Event()
         self._refresh_lock = threading.Lock()
         self.app: Application[None] = Application(
@@ -126,6 +128,7 @@ class Monitor:
                 ("class:critical", f"{self.error or 'The state is not known yet.'}\n"),
                 ("", "Press q to quit."),
             ]
+
         lines = rows(
             self.value, self.events, self.view, height=size.rows, width=max(size.columns - 1, 1)
         )
@@ -138,6 +141,7 @@ class Monitor:
             lines[-1] = ("title", f"/{self.typing}")
         if self.question is not None:
             lines[-1] = ("title", f"{self.question[0]} [y/n]")
+
         parts: StyleAndTextTuples = []
         for number, (style, line) in enumerate(lines):
             end = "\n" if number + 1 < len(lines) else ""

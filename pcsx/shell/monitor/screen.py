@@ -75,10 +75,14 @@ def rows(
                 style = "chosen"
             number += 1
         body.append((style, line))
+
+    # Scroll so that the chosen row is in the middle of the room that the events leave.
     event_rows = ["", *events[-_events_height(height) :]] if "events" in view.panes else []
-    room = max(height - 4 - len(event_rows) - bool(event_rows), 1)
+    title_height = 1 if event_rows else 0
+    room = max(height - 4 - len(event_rows) - title_height, 1)
     first = max(0, min(chosen_row - room // 2, len(body) - room))
     shown = body[first : first + room]
+
     filtered = f"  filter: {view.filter}" if view.filter else ""
     head = headline(value) if len(headline(value)) <= width else summary_line(value)
     lines: list[Row] = [(_headline_style(value), head + filtered), ("", "")]
@@ -88,6 +92,7 @@ def rows(
             ("title", "Events"),
             *(("", f"  {line}" if line else "") for line in event_rows[1:]),
         ]
+
     lines = lines[: height - 1]
     lines += [("", "")] * (height - 1 - len(lines))
     return [(style, line[:width]) for style, line in [*lines, ("keys", KEYS)]]
@@ -99,7 +104,9 @@ def _events_height(height: int) -> int:
 
 def _headline_style(value: Status) -> str:
     severities = {problem["severity"] for problem in value["problems"]}
-    return "critical" if "critical" in severities else "warning" if severities else "good"
+    if "critical" in severities:
+        return "critical"
+    return "warning" if severities else "good"
 
 
 def _body(value: Status, view: ScreenView) -> Iterator[tuple[str, str, bool]]:
@@ -110,7 +117,9 @@ def _body(value: Status, view: ScreenView) -> Iterator[tuple[str, str, bool]]:
         for node in _nodes(value, view):
             dc = "  DC" if node["dc"] else ""
             line = f"  {node['name']:<20} {node['state']:<14} {node['running']} running{dc}"
-            style = "" if node["online"] else "critical" if node["unclean"] else "warning"
+            style = ""
+            if not node["online"]:
+                style = "critical" if node["unclean"] else "warning"
             yield style, line, True
     if "resources" in view.panes:
         yield "title", "Failures" if view.failures_only else "Resources", False

@@ -25,6 +25,7 @@ def find_extra_copies(client: Client) -> list[Finding]:
         raise
     except PcsxError as error:
         report = {"incomplete": str(error), "extra_copies": []}
+
     findings = []
     if report["extra_copies"]:
         live_status = client.call(GetStatus())
@@ -40,6 +41,7 @@ def find_extra_copies(client: Client) -> list[Finding]:
             )
             is_critical = problem["severity"] == "critical"
             findings.append(replace(finding, severity=Severity.ERROR) if is_critical else finding)
+
     if reason := report["incomplete"]:
         text = f"the check for duplicate service instances is incomplete, because {reason}"
         findings.append(Finding.warning("not-checked", "copies", text))

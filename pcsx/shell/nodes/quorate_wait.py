@@ -21,6 +21,7 @@ def wait_until_quorate_and_idle(run: Run, limit_s: float) -> None:
     limit_s = limit_s or run.wait_s or WAIT_S
     deadline_s = time.monotonic() + limit_s
     remaining_s = limit_s
+
     while True:
         # A partition without quorum becomes idle too, with all services stopped. So quorum is
         # checked before and after the wait: only a quorate DC's idle state means success.

@@ -33,6 +33,7 @@ def on_nodes(task: str, variables: Mapping[str, Mapping[str, str]]) -> dict[str,
         )
         for node, node_variables in variables.items()
     ]
+
     outputs = {}
     errors = []
     with Client(timeout_s=_TASK_TIMEOUT_S + 10) as client:
@@ -44,6 +45,7 @@ def on_nodes(task: str, variables: Mapping[str, Mapping[str, str]]) -> dict[str,
                 errors.append(f"{request.node}: {response['reason'] or response['stderr']}")
             else:
                 outputs[request.node] = response["stdout"]
+
     if errors:
         raise Failed(
             "; ".join(sorted(errors)), "To check the readers, run: pcsx stonith sbd status"

@@ -45,12 +45,11 @@ def _location_commands(constraint: LocationConstraint) -> list[str]:
     subject = _quote(
         f"regexp%{constraint.rsc_pattern}" if constraint.rsc_pattern else constraint.rsc
     )
+
     if not constraint.rules:
-        tail = (
-            f" resource-discovery={constraint.resource_discovery}"
-            if constraint.resource_discovery
-            else ""
-        )
+        tail = ""
+        if constraint.resource_discovery:
+            tail = f" resource-discovery={constraint.resource_discovery}"
         score = constraint.score or "0"
         if constraint.role:  # pcs accepts a role only in rules
             return [
@@ -62,6 +61,8 @@ def _location_commands(constraint: LocationConstraint) -> list[str]:
             f"pcs -- constraint location add {_quote(constraint.id)} {subject} "
             f"{_quote(constraint.node)} {score}{tail}"
         ]
+
+    # The first rule creates the constraint, and the others are added to it.
     commands = []
     for number, rule in enumerate(constraint.rules):
         if number:

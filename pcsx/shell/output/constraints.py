@@ -72,10 +72,12 @@ def show_locations(run: Run, *, by_node: bool, only: Sequence[str]) -> None:
     run.give(constraints_object(locations))
     if _print_machine_format(run, locations):
         return
+
     ids = run.flag("full")
     show_expired = run.flag("all")
     wanted = [word.removeprefix("resource%").removeprefix("%") for word in only]
     wanted = [word.removeprefix("regexp%") for word in wanted]
+
     if by_node:
         lines = _by_node(locations, wanted, ids=ids, show_expired=show_expired)
     else:
@@ -141,19 +143,27 @@ def _by_resource(
     return lines
 
 
+def _split_by_sign(
+    locations: Sequence[LocationConstraint],
+) -> tuple[list[LocationConstraint], list[LocationConstraint]]:
+    """Return the *locations* without rules that prefer their node, and those that avoid it."""
+    preferred = []
+    avoided = []
+    for constraint in locations:
+        if constraint.rules:
+            continue
+        if (parse_score(constraint.score) or 0) >= 0:
+            preferred.append(constraint)
+        else:
+            avoided.append(constraint)
+    return preferred, avoided
+
+
 def _subject_lines(
     locations: Sequence[LocationConstraint], *, ids: bool, show_expired: bool
 ) -> list[str]:
-    preferred = [
-        constraint
-        for constraint in locations
-        if not constraint.rules and (parse_score(constraint.score) or 0) >= 0
-    ]
-    avoided = [
-        constraint
-        for constraint in locations
-        if not constraint.rules and (parse_score(constraint.score) or 0) < 0
-    ]
+    preferred, avoided = _split_by_sign(locations)
+
     lines = []
     for title, chosen in (("Enabled on:", preferred), ("Disabled on:", avoided)):
         if chosen:
@@ -213,17 +223,10 @@ def _by_node(
     for name in names:
         if wanted and name not in wanted:
             continue
-        matching = [
-            constraint
-            for constraint in locations
-            if constraint.node == name and not constraint.rules
-        ]
-        preferred = [
-            constraint for constraint in matching if (parse_score(constraint.score) or 0) >= 0
-        ]
-        avoided = [
-            constraint for constraint in matching if (parse_score(constraint.score) or 0) < 0
-        ]
+        preferred, avoided = _split_by_sign(
+            [constraint for constraint in locations if constraint.node == name]
+        )
+
         lines.append(f"Node: {name}")
         for title, chosen in (("Allowed to run:", preferred), ("Not allowed to run:", avoided)):
             if chosen:
@@ -232,6 +235,8 @@ def _by_node(
                     for constraint in chosen
                 ]
                 lines += indented([title, *indented(texts)])
+
+    # Rules name no node, so they are listed by resource.
     for rsc, pattern in sorted(
         {(constraint.rsc or "", constraint.rsc_pattern or "") for constraint in locations}
     ):

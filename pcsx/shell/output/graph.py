@@ -55,6 +55,7 @@ def picture_of(configuration: Element) -> Drawing:
             ]
             boxes.append((top.id, f"{top.tag}: {' '.join(members)}" if members else top.tag))
             box_of |= {element.id: top.id for element in top.walk() if element.id}
+
     edges: list[Edge] = []
     constraints = configuration.find("constraints")
     if constraints is not None:
@@ -73,6 +74,7 @@ def _edges(constraint: Element, box_of: dict[str, str]) -> Iterable[Edge]:
             pairs = [(constraint.get("rsc"), constraint.get("with-rsc"))]
         case _:
             return
+
     if sets:
         pairs = [(a, b) for members in sets for a, b in pairwise(members)]
         pairs += [
@@ -80,6 +82,7 @@ def _edges(constraint: Element, box_of: dict[str, str]) -> Iterable[Edge]:
             for members, next_members in pairwise(sets)
             if members and next_members
         ]
+
     kind = constraint.tag.removeprefix("rsc_")
     label = constraint.get("kind") or constraint.get("score")
     optional = label in ("Optional", "0")
@@ -95,7 +98,10 @@ def dot(picture: Drawing) -> str:
         label = _quoted(name + "\n" + text)
         lines.append(f"  {_quoted(name)} [label={label}];")
     for edge in picture.edges:
-        style = "dashed" if edge.kind == "colocation" else "dotted" if edge.optional else "solid"
+        if edge.kind == "colocation":
+            style = "dashed"
+        else:
+            style = "dotted" if edge.optional else "solid"
         arrow = "none" if edge.kind == "colocation" else "normal"
         rank = ", constraint=false" if edge.kind == "colocation" else ""
         lines.append(
@@ -118,25 +124,29 @@ def svg(picture: Drawing) -> str:
             positions[name] = (20 + x * (_WIDTH + _GAP_X), 20 + y * (_HEIGHT + _GAP_Y))
     width = 20 + max((len(row) for row in rows), default=1) * (_WIDTH + _GAP_X)
     height = 20 + max(1, len(rows)) * (_HEIGHT + _GAP_Y)
+
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" '
         'font-family="sans-serif" font-size="12">',
         '<defs><marker id="a" markerWidth="8" markerHeight="8" refX="7" refY="3" orient="auto">'
         '<path d="M0,0 L7,3 L0,6 z"/></marker></defs>',
     ]
+
     for edge in picture.edges:
         x1, y1 = positions[edge.start]
         x2, y2 = positions[edge.end]
         half = _WIDTH // 2
-        is_downward = y2 > y1
-        y1 += _HEIGHT if is_downward else 0
-        y2 += 0 if is_downward else _HEIGHT
+        if y2 > y1:  # the line leaves the upper box at its bottom
+            y1 += _HEIGHT
+        else:
+            y2 += _HEIGHT
         dash = ' stroke-dasharray="5,4"' if edge.kind == "colocation" or edge.optional else ""
         end = "" if edge.kind == "colocation" else ' marker-end="url(#a)"'
         parts.append(
             f'<line x1="{x1 + half}" y1="{y1}" x2="{x2 + half}" y2="{y2}" stroke="black"'
             f"{dash}{end}><title>{escape(edge.kind)} {escape(edge.label)}</title></line>"
         )
+
     for name, text in picture.boxes:
         x, y = positions[name]
         parts.append(

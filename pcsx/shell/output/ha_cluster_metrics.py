@@ -66,16 +66,19 @@ def _lines(
     yield from family(
         f"{_PACEMAKER}resources", "The status of each resource on each node.", _resources(value)
     )
+
     fencing = value["cluster"]["fencing"]["required"]
     yield from family(
         f"{_PACEMAKER}stonith_enabled", "Whether fencing is enabled.", [({}, fencing)]
     )
+
     configuration = unseal(cib)
     yield from family(
         f"{_PACEMAKER}location_constraints",
         "The score of each location constraint.",
         _locations(configuration),
     )
+
     counts, thresholds = _failures(work)
     yield from family(
         f"{_PACEMAKER}fail_count", "The fail count of each resource on each node.", counts
@@ -85,6 +88,7 @@ def _lines(
         "The migration threshold of each resource.",
         thresholds,
     )
+
     yield from family(
         f"{_PACEMAKER}node_attributes",
         "The attributes of each node.",
@@ -101,6 +105,7 @@ def _lines(
             "When the configuration last changed.",
             [({}, changed_s)],
         )
+
     yield from family(
         f"{_COROSYNC}quorate",
         "Whether this partition has quorum.",
@@ -111,6 +116,7 @@ def _lines(
         "The number of expected votes, votes in this partition, and votes needed for quorum.",
         (({"type": name}, count) for name, count in votes.items() if count),
     )
+
     errors = sum(not link["reaches"] or _is_silent(link) for link in links)
     yield from family(
         f"{_COROSYNC}ring_errors",
@@ -137,6 +143,7 @@ def _resources(value: Status) -> Iterator[Sample]:
         if resource["orphan"]:
             statuses.append("orphaned")
         role = _ROLES.get(resource["role"], resource["role"].lower())
+
         for node in resource["nodes"] or [""]:
             for status in statuses or [""]:
                 labels = {

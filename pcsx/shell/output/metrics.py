@@ -55,6 +55,7 @@ def _lines(
     yield from family("pcsx_up", up, [({}, value is not None)])
     if value is None:
         return
+
     cluster = value["cluster"]
     counts = value["counts"]
     name = {"cluster": cluster["name"]}
@@ -77,6 +78,7 @@ def _lines(
         ),
     ):
         yield from family(f"pcsx_{metric}", help, [(name, number)])
+
     yield from family(
         "pcsx_node_state",
         "Whether a node is in this state.",
@@ -92,6 +94,7 @@ def _lines(
         (({"node": node["name"]}, node["running"]) for node in value["nodes"]),
     )
     yield from _resource_metrics(list(leaves(value["resources"])))
+
     failures: dict[tuple[str, str], int] = {}
     for failure in value["failures"]:
         key = failure["resource"], failure["node"]
@@ -101,6 +104,7 @@ def _lines(
         "The number of recorded failed operations.",
         (({"resource": rsc, "node": node}, count) for (rsc, node), count in failures.items()),
     )
+
     yield from family(
         "pcsx_problems",
         "The number of problems that pcsx status reports.",
@@ -112,6 +116,7 @@ def _lines(
             for severity in ("warning", "critical")
         ),
     )
+
     yield from _readiness_metrics(value["reserve"])
     yield from _check_metrics(value["checks"])
     yield from _procedure_metrics(value)
@@ -138,6 +143,7 @@ def _readiness_metrics(readiness: Readiness) -> Iterator[str]:
         "the value 1.",
         (({"answer": answer}, readiness["answer"] == answer) for answer in ANSWERS),
     )
+
     standbys = [
         ({"service": service["service"], "node": standby["node"]}, standby)
         for service in readiness["services"]
@@ -194,6 +200,7 @@ def _procedure_metrics(value: Status) -> Iterator[str]:
             for name, drill in records.items()
         ),
     )
+
     phases = {update["node"]: update["phase"] for update in value["rolling"]}
     yield from family(
         "pcsx_rolling_update",
@@ -237,11 +244,11 @@ def _resource_metrics(primitives: Sequence[StatusPrimitive]) -> Iterator[str]:
     roles: dict[tuple[str, str], int] = {}
     places: dict[tuple[str, str, str], int] = {}
     for resource in primitives:
-        roles[resource["name"], resource["role"]] = roles.get(
-            (resource["name"], resource["role"]), 0
-        ) + len(resource["nodes"])
+        key = resource["name"], resource["role"]
+        roles[key] = roles.get(key, 0) + len(resource["nodes"])
         for node in resource["nodes"]:
             places[resource["name"], node, resource["role"]] = 1
+
     yield from family(
         "pcsx_resource_active",
         "The number of nodes on which a resource is active.",
@@ -255,6 +262,8 @@ def _resource_metrics(primitives: Sequence[StatusPrimitive]) -> Iterator[str]:
             for id, node, role in places  # a stopped resource has a 0 above
         ),
     )
+
+    # A clone has failed or is blocked if any instance is, and is managed only if all are.
     for word in ("failed", "blocked", "managed"):
         combine = all if word == "managed" else any
         by_name: dict[str, list[bool]] = {}
@@ -273,11 +282,13 @@ def _fencing_metrics(nodes: Sequence[StatusNode], fencings: Sequence[FencingCase
     for record in fencings:
         if record["verdict"] == "done":
             by_node.setdefault(record["target"], []).append(record)
+
     yield from family(
         "pcsx_fencings",
         "The number of recorded successful fencing operations for a node.",
         (({"node": node}, len(records)) for node, records in by_node.items()),
     )
+
     last = [(node, records[0]) for node, records in by_node.items() if records]
     yield from family(
         "pcsx_last_fencing_timestamp_seconds",

@@ -56,6 +56,7 @@ def answer(cib: Cib, id: str, question: str, words: Sequence[str]) -> QueryResul
         return _boolean_result(bool(instances))
     if not instances:
         raise Failed(*unknown("Resource", id, work.by_id))
+
     resource = instances[0]
     match question, list(words):
         case "is-type", [kind, *traits]:
@@ -89,11 +90,9 @@ def answer(cib: Cib, id: str, question: str, words: Sequence[str]) -> QueryResul
             result = _boolean_result(
                 bool(container_id) and container_id in (words or [container_id])
             )
-            return (
-                replace(result, text=f"{result.text}\n{container_id}")
-                if container_id and is_called("pcs")
-                else result
-            )
+            if container_id and is_called("pcs"):
+                return replace(result, text=f"{result.text}\n{container_id}")
+            return result
         case "is-state", [state, *rest]:
             return _boolean_result(_StateQuestion(state.lower(), rest).holds_for(instances))
     raise Failed(
@@ -111,8 +110,10 @@ def _type_words(resource: Resource) -> list[str]:
     clone = resource.inner if isinstance(resource, Bundle) else resource
     words = [resource.kind.name.lower()]
     if isinstance(clone, Clone):
-        words += ["unique"] * clone.globally_unique
-        words += ["promotable"] * (clone.promotable and clone is resource)
+        if clone.globally_unique:
+            words.append("unique")
+        if clone.promotable and clone is resource:
+            words.append("promotable")
     return words
 
 
@@ -138,6 +139,7 @@ class _StateQuestion:
         options = dict(zip(words[::2], words[1::2], strict=False))
         self.state = state
         self.node = options.pop("on-node", "")
+
         if len(words) % 2 or not (
             options.keys() <= {"members", "instances"}
             and {*options.values()} <= _QUANTIFIERS.keys()
@@ -147,6 +149,7 @@ class _StateQuestion:
                 "Usage: is-state STATE [on-node NODE] [members all|any|none] "
                 "[instances all|any|none]",
             )
+
         self.asks_about_members = bool(options or self.node)
         members = "all" if state in ("stopped", *_CONFIGURED_STATES) else "any"
         needs_all = state in ("stopped", "managed", "unmanaged")
@@ -175,10 +178,12 @@ class _StateQuestion:
             self.asks_about_members or self.state not in _CONTAINER_STATES
         ):
             return self.members([self._matches(member) for member in resource.children])
+
         value = resource_object(resource)
         primitive = value if value["kind"] == "primitive" else None
         nodes, task = (primitive["nodes"], primitive["pending"].lower()) if primitive else ([], "")
         is_on_node = not self.node or self.node in nodes
+
         match self.state:
             case "stopped":
                 return not (nodes and is_on_node)
@@ -205,6 +210,7 @@ class _StateQuestion:
                 is_in_state = task in _TASKS[state]
             case state:
                 raise Failed(f"'{state}' is not a valid resource state")
+
         return is_in_state and (
             is_on_node or (self.state in _CONFIGURED_STATES and not is_called("pcs"))
         )

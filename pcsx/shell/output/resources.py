@@ -251,10 +251,12 @@ def resource_commands(chosen: Sequence[ResourceDefinition]) -> list[str]:
         commands.append(_bundle_command(bundle))
         if bundle.primitive is not None:
             commands += _primitive_commands(bundle.primitive, bundle=bundle.id)
+
     flattened = list(_flatten(others))
     for resource in flattened:
         if isinstance(resource, PrimitiveDefinition):
             commands += _primitive_commands(resource)
+
     for resource in flattened:
         if isinstance(resource, GroupDefinition):
             names = " ".join(shlex.quote(member.id) for member in resource.members)
@@ -262,6 +264,7 @@ def resource_commands(chosen: Sequence[ResourceDefinition]) -> list[str]:
             meta = _pair_words(resource.meta)
             if meta:
                 commands.append(f"pcs resource meta {shlex.quote(resource.id)} \\\n  {meta}")
+
     for resource in flattened:
         if isinstance(resource, CloneDefinition):
             inside = " ".join(shlex.quote(member.id) for member in resource.contents)
@@ -283,6 +286,7 @@ def _primitive_commands(primitive: PrimitiveDefinition, *, bundle: str = "") -> 
     if primitive.class_ == "stonith":
         noun = "stonith"
         agent = primitive.type or ""
+
     head = f"pcs {noun} create --no-default-ops --force -- {shlex.quote(primitive.id)} {agent}"
     parts = [head]
     params = _pair_words(primitive.params)
@@ -297,6 +301,7 @@ def _primitive_commands(primitive: PrimitiveDefinition, *, bundle: str = "") -> 
         parts.append(f"  meta {meta}")
     if bundle:
         parts.append(f"  bundle {shlex.quote(bundle)}")
+
     commands = [" \\\n".join(parts)]
     utilization = _pair_words(primitive.utilization)
     if utilization:
@@ -456,12 +461,14 @@ def _bundle_object(bundle: BundleDefinition) -> dict[str, object]:
         }
         if container.masters is not None:  # the older name
             options["promoted_max"] = _optional_int(container.masters)
+
     network: dict[str, object] | None = None
     if bundle.network is not None:
         network = {name: getattr(bundle.network, name) for name in NETWORK_ORDER}
         network["control_port"] = _optional_int(bundle.network.control_port)
         network["host_netmask"] = _optional_int(bundle.network.host_netmask)
         network["add_host"] = _optional_bool(bundle.network.add_host)
+
     ports = bundle.network.ports if bundle.network is not None else ()
     mappings = bundle.storage.mappings if bundle.storage is not None else ()
     kind = None if container is None else container.tag

@@ -29,6 +29,7 @@ def _condition_object(condition: Condition) -> dict[str, object]:
         "expressions": [],
         "as_string": condition_text(condition),
     }
+
     match condition:
         case Rule():
             result["options"] = _without_none(

@@ -102,34 +102,48 @@ def summary_line(value: Status) -> str:
     words = [f"{counts['nodes_online']} of {_pluralize(counts['nodes'], 'node')} online"]
     if value["source"] == "file":
         name = f"{name} (from a file)"
-        words = words if value["observed"] else [_pluralize(counts["nodes"], "node")]
-    online = {node["name"] for node in value["nodes"] if node["online"]}
-    running_flags = [
-        is_running(resource, online) for resource in expected_to_run(value["resources"], online)
-    ]
-    if "manager" in value:
-        unmanaged = (leaf for leaf in _leaves(value["resources"]) if not leaf["managed"])
-        running_flags += [True for leaf in unmanaged if is_running(leaf, online)]
-    has_failed = "manager" in value and any(leaf["failed"] for leaf in _leaves(value["resources"]))
-    expected = len(running_flags)
-    down = running_flags.count(False)
-    if not value["observed"]:
-        words.append(_pluralize(counts["instances"], "resource"))
-    elif down and any("unknown_on" in leaf for leaf in _leaves(value["resources"])):
-        words.append(f"{_pluralize(down, 'resource')} not known to be running")
-    elif down:
-        words.append(f"{_pluralize(down, 'resource')} {'is' if down == 1 else 'are'} down")
-    elif expected and (has_failed or _disabled(value["resources"])):
-        words.append(f"{_pluralize(expected, 'resource')} running")
-    elif expected:
-        words.append(f"all {expected} resources running" if expected > 1 else "1 resource running")
+        if not value["observed"]:
+            words = [_pluralize(counts["nodes"], "node")]
+
+    if text := _resource_summary(value):
+        words.append(text)
     if value["observed"] and (disabled := _disabled(value["resources"])):
         words.append(f"{len(disabled)} disabled")
+
     if not cluster["quorate"] and value["observed"]:
         words.append("no quorum")
     elif text := readiness_text(value):
         words.append(text)
     return f"{name}: {', '.join(words)}"
+
+
+def _resource_summary(value: Status) -> str:
+    """Return how many resources are down, or else how many are running; "" if none should be."""
+    if not value["observed"]:
+        return _pluralize(value["counts"]["instances"], "resource")
+
+    resources = value["resources"]
+    online = {node["name"] for node in value["nodes"] if node["online"]}
+    running_flags = [
+        is_running(resource, online) for resource in expected_to_run(resources, online)
+    ]
+    has_failed = False
+    if "manager" in value:  # the cluster is Pacemaker's
+        unmanaged = (leaf for leaf in _leaves(resources) if not leaf["managed"])
+        running_flags += [True for leaf in unmanaged if is_running(leaf, online)]
+        has_failed = any(leaf["failed"] for leaf in _leaves(resources))
+
+    if down := running_flags.count(False):
+        if any("unknown_on" in leaf for leaf in _leaves(resources)):
+            return f"{_pluralize(down, 'resource')} not known to be running"
+        return f"{_pluralize(down, 'resource')} {'is' if down == 1 else 'are'} down"
+
+    running = len(running_flags)
+    if not running:
+        return ""
+    if running == 1 or has_failed or _disabled(resources):
+        return f"{_pluralize(running, 'resource')} running"
+    return f"all {running} resources running"
 
 
 def readiness_text(value: Status) -> str:
@@ -228,6 +242,7 @@ def _placement(value: Status) -> Iterator[tuple[str, list[str]]]:
     devices: list[str] = []
     stopped: list[str] = []
     unknown: list[str] = []
+
     for top in value["resources"]:
         leaves = list(_leaves([top]))
         nodes = list(dict.fromkeys(node for leaf in leaves for node in leaf["nodes"]))
@@ -235,6 +250,7 @@ def _placement(value: Status) -> Iterator[tuple[str, list[str]]]:
         members = [*_stopped_members(leaves)] if nodes and top["kind"] != "bundle" else []
         inactive = unknown if any("unknown_on" in leaf for leaf in leaves) else stopped
         inactive += members
+
         if any(leaf["agent"].startswith("stonith:") for leaf in leaves):
             devices.append(name if nodes or top["disabled"] else f"{name} (stopped)")
         elif not nodes:
@@ -248,14 +264,22 @@ def _placement(value: Status) -> Iterator[tuple[str, list[str]]]:
                     by_node.setdefault(leaf["nodes"][0], []).append(f"{name} (promoted)")
         else:
             has_failed = any(leaf["failed"] for leaf in leaves)
-            remark = " (failed)" if has_failed else " (partly stopped)" if members else ""
+            remark = ""
+            if has_failed:
+                remark = " (failed)"
+            elif members:
+                remark = " (partly stopped)"
             for host in nodes:
                 by_node.setdefault(host, []).append(name + remark)
+
     for node in value["nodes"]:
         state = node["state"].partition(" (")[0].lower() if value["observed"] else "never seen"
-        notes = [*(["DC"] if node["dc"] else []), *([state] if state != "online" else [])]
+        notes = ["DC"] if node["dc"] else []
+        if state != "online":
+            notes.append(state)
         label = f"{node['name']} ({', '.join(notes)})" if notes else node["name"]
         yield label, by_node[node["name"]] or (["-"] if node["online"] else [])
+
     tickets = [
         f"{ticket['id']} {'granted' if ticket['granted'] else 'not granted'}"
         for ticket in value["tickets"]
@@ -296,14 +320,18 @@ def status_lines(
         readiness = value["reserve"]
         if full and not readiness["services"]:
             lines += [f"  unknown: {sentence}" for sentence in readiness["unknown"]]
-        lines += [*(table_lines(readiness) if full else ()), *_readiness_hints(value)]
+        if full:
+            lines += table_lines(readiness)
+        lines += _readiness_hints(value)
     lines += [*_drill_lines(value), *_undo_lines(value), *_move_lines(value), *_wait_lines(value)]
+
     problems = value["problems"]
     if problems:
         lines.append("")
         for problem in problems:
             lines.append(f"{signs[problem['severity']]} {problem['text']}")
             lines += [f"    {line}" for line in problem["next"].splitlines()]
+
     lines += ["", "Nodes:", *_node_lines(value, full=full)]
     lines += ["", "Resources:", *(running or ["  none"])]
     if health := [*_health_lines(value)]:
@@ -384,6 +412,7 @@ def _node_lines(value: Status, *, full: bool) -> list[str]:
     nodes = value["nodes"]
     width = max((len(node["name"]) for node in nodes), default=0)
     lines = []
+
     for node in nodes:
         notes = []
         if node["dc"]:
@@ -395,6 +424,7 @@ def _node_lines(value: Status, *, full: bool) -> list[str]:
         if full and node.get("watchdog_ms"):
             reset_note = ", resets on loss of quorum" if node["watchdog_bites"] else ""
             notes.append(f"watchdog {node['watchdog_ms'] / 1000:g} s{reset_note}")
+
         tail = f" ({', '.join(notes)})" if notes else ""
         count = node["running"]
         load = f", {_pluralize(count, 'resource')}" if node["online"] else ""
@@ -406,4 +436,6 @@ def _node_lines(value: Status, *, full: bool) -> list[str]:
 def severity_of(value: Status) -> int:
     """Return the exit status for monitoring systems: 0 is OK, 1 warning, 2 critical."""
     severities = {problem["severity"] for problem in value["problems"]}
-    return 2 if "critical" in severities else 1 if "warning" in severities else 0
+    if "critical" in severities:
+        return 2
+    return 1 if "warning" in severities else 0

@@ -67,9 +67,11 @@ def svg(transition: Transition, title: str = "") -> str:
     _reduce_crossings(columns)
     height = _assign_positions(columns, widths)
     width = 2 * _MARGIN + sum(widths) + _GAP_X * max(0, len(widths) - 1)
+
     real = sum(1 for column in columns for place in column if place.action is not None)
     text = title or (f"{real} action{'' if real == 1 else 's'}" if real else "Nothing to do")
     width = max(width, 2 * _MARGIN + _CHAR_WIDTH * len(text))
+
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{width:.0f}" height="{height:.0f}" '
         f'viewBox="0 0 {width:.0f} {height:.0f}" font-family="DejaVu Sans, sans-serif" '
@@ -104,18 +106,16 @@ def _real_inputs(transition: Transition) -> dict[int, set[int]]:
         nearest: set[int] = set()
         for input_id in by_id[number].inputs:
             if input_id in direct:
-                nearest |= (
-                    {input_id}
-                    if by_id[input_id].kind is not ActionKind.PSEUDO
-                    else direct[input_id]
-                )
-        indirect = (
-            {ancestor for input_id in nearest for ancestor in ancestors[input_id]}
-            if len(order) < _LARGE_TRANSITION
-            else set()
-        )
+                is_pseudo = by_id[input_id].kind is ActionKind.PSEUDO
+                nearest |= direct[input_id] if is_pseudo else {input_id}
+
+        # An input that another input already waits for needs no line of its own.
+        indirect: set[int] = set()
+        if len(order) < _LARGE_TRANSITION:
+            indirect = {ancestor for input_id in nearest for ancestor in ancestors[input_id]}
         direct[number] = nearest - indirect
         ancestors[number] = nearest | indirect
+
     return {n: direct[n] for n in order if by_id[n].kind is not ActionKind.PSEUDO}
 
 
@@ -173,7 +173,8 @@ def _reduce_crossings(columns: list[list[_Place]]) -> None:
         _rank(column)
     for sweep in range(_SWEEPS):
         forward = sweep % 2 == 0
-        for column in columns if forward else reversed(columns):
+        ordered = columns if forward else columns[::-1]
+        for column in ordered:
             for place in column:
                 neighbours = place.before if forward else place.after
                 place.barycenter = (
@@ -200,7 +201,8 @@ def _assign_positions(columns: list[list[_Place]], widths: list[float]) -> float
         x += width + _GAP_X
     for sweep in range(_SWEEPS):
         forward = sweep % 2 == 0
-        for column in columns if forward else reversed(columns):
+        ordered = columns if forward else columns[::-1]
+        for column in ordered:
             _align_column(column, forward=forward)
     _close_gaps(sorted((p for column in columns for p in column), key=lambda p: p.y))
     low = max((p.y + p.height for column in columns for p in column), default=float(_TITLE_HEIGHT))
@@ -227,18 +229,21 @@ def _align_column(column: list[_Place], *, forward: bool) -> None:
         middles = [neighbour.y + neighbour.height / 2 for neighbour in neighbours]
         middle = sum(middles) / len(middles) if middles else place.y + place.height / 2
         targets.append(middle - place.height / 2)
+
     low = float("-inf")
     down = []
     for place, target in zip(column, targets, strict=True):
         y = max(target, low)
         down.append(y)
         low = y + place.height + _GAP_Y
+
     high = float("inf")
     up = []
     for place, target in zip(reversed(column), reversed(targets), strict=True):
         y = min(target, high - place.height - _GAP_Y)
         up.append(y)
         high = y
+
     # Resolving overlaps only downwards or only upwards would skew the column, so average the two.
     for place, pushed_down, pushed_up in zip(column, down, reversed(up), strict=True):
         place.y = (pushed_down + pushed_up) / 2

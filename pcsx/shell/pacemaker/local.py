@@ -46,7 +46,14 @@ def read_evidence() -> Evidence:
     node = _query("crm_node", "--name").strip() or os.uname().nodename
     corosync_conf = _first_text(tools.COROSYNC_CONF)
     sbd_config = _first_text(*SBD_CONFIGS)
-    return Evidence(cib, f"node {node}", corosync_conf, sbd_config, _list_inputs, node)
+    return Evidence(
+        cib,
+        origin=f"node {node}",
+        corosync_conf=corosync_conf,
+        sbd_config=sbd_config,
+        list_inputs=_list_inputs,
+        node=node,
+    )
 
 
 def _first_text(*paths: str | Path) -> str:

@@ -41,7 +41,14 @@ def parse_votes(text: str, names: Mapping[str, str]) -> CorosyncVotes | None:
     tie_breakers = _tie_breakers(options, names)
     is_pair = len(votes or names) <= 2 and not (has_device or tie_breakers)
     is_two_node = is_pair and options.get("two_node") == "1"
-    return CorosyncVotes(votes, expected, is_two_node, has_device, device_votes, tie_breakers)
+    return CorosyncVotes(
+        votes,
+        expected,
+        is_two_node,
+        has_device=has_device,
+        device_votes=device_votes,
+        tie_breakers=tie_breakers,
+    )
 
 
 def _section(parent: Section, name: str) -> Section:

@@ -114,6 +114,7 @@ class CibExplanation:
         if not primitives:
             hint = "To list the resources, run pcsx resource status."
             raise Failed(*unknown("resource", name, self.work.by_id, hint))
+
         explanations = [self.explainer.explain(primitive, on) for primitive in primitives]
         takeovers = self._find_takeovers(primitives) if advise else {}
         explanations = [
@@ -121,9 +122,11 @@ class CibExplanation:
             for explanation, primitive in zip(explanations, primitives, strict=True)
         ]
         lines = as_lines(explanations)
+
         waits = self._fencing_waits(primitives) | self._takeover_waits(primitives)
         waits |= self._ownership_waits(primitives)
         lines += [f"  {text}" for text in waits.values()]
+
         depends_on: list[Explanation] = []
         for other in dict.fromkeys(name for entry in explanations for name in entry.rests_on):
             if other not in {primitive.id for primitive in primitives}:
@@ -134,11 +137,13 @@ class CibExplanation:
                 depends_on += of_dependency
                 lines += ["", f"It depends on {other}:"]
                 lines += [f"  {line}" for line in as_lines(of_dependency)]
+
         deep_check_advice = self._deep_check_advice(primitives) if advise else []
         lines += deep_check_advice
         advice = self._advice(primitives, on) if advise and not deep_check_advice else []
         for remedy, outcome in advice:
             lines += _advice_lines(remedy, outcome)
+
         self.data |= {
             "resource": name,
             "explanations": [_as_json(entry) for entry in explanations],

@@ -86,6 +86,7 @@ class Prompt:
         self.interpreter = Interpreter(tree, options, leave=self._leave)
         self.interpreter.confirm = self._confirm
         self.interpreter.ask = lambda question: choice(question, "yn", default="n") == "y"
+
         self.facts = CompletionFacts()
         self.adviser = LineAdviser(tree, self.facts)
         self.marker = Marker(tree, self.facts)
@@ -93,9 +94,11 @@ class Prompt:
         self._pending = 0
         self._marks_cache: tuple[tuple[Path, str, int], list[Mark]] = (((), "", 0), [])
         self._last_read: Cib | None = None
+
         self._connect_facts()
         self.refresh()
         self._draft = ShellDraft.new(self._target())
+
         self.prompt: PromptSession[str] = PromptSession(
             message=self._message,
             multiline=True,
@@ -121,6 +124,7 @@ class Prompt:
         if configures:
             self.interpreter.path = CONFIGURE
         run_guarded(Run(self.options), lambda _: self._offer_drafts())
+
         eof_count = 0
         while not self.interpreter.ended and eof_count < _EOF_MAX:
             try:
@@ -134,6 +138,7 @@ class Prompt:
                 text = "quit"
             if text.strip():
                 run_guarded(Run(self.options), lambda _, text=text: self._execute(text))  # type: ignore[misc]
+
         if self.interpreter.pending():
             print(
                 "The changes have not been committed. The shell will offer to restore them the "
@@ -267,9 +272,12 @@ def toolbar(advice: Advice, marks: Iterable[Mark], columns: int) -> StyleAndText
     """Return two lines: the usage with the current argument marked, and a description of it."""
     parts = list(advice.synopsis)
     current = next((n for n, (_, is_current) in enumerate(parts) if is_current), len(parts))
+
+    # Drop arguments after the command's name until the current one is visible.
     while len(parts) > 1 and sum(len(text) for text, _ in parts[: current + 2]) > columns - 4:
         parts.pop(1)
         current -= 1
+
     line: StyleAndTextTuples = []
     columns_left = columns - 1
     for text, is_current in parts:
@@ -277,6 +285,7 @@ def toolbar(advice: Advice, marks: Iterable[Mark], columns: int) -> StyleAndText
             break
         line.append(("class:bottom-toolbar.current" if is_current else "", text[:columns_left]))
         columns_left -= len(text)
+
     problems = [mark for mark in marks if mark.why]
     if problems:
         style = f"class:bottom-toolbar.{problems[-1].kind.value}"

@@ -42,6 +42,7 @@ class ShellDraft:
         if self._stored == (base.digest, new.digest):
             return
         self._stored = (base.digest, new.digest)
+
         temporary = self.path.with_suffix(".part")
         try:
             self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

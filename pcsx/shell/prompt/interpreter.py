@@ -352,22 +352,26 @@ class Interpreter:
         pending_before = self.pending()
         word = match.path[-1]
         rest = list(match.rest)
+
         if word == "quit":
             return self.up()
         if word == "commit":
             self.commit(rest)
             return 0
+
         session = self.fresh_session()
         level = self.level
         level.run.record_as([*self.options, "configure", word, *rest])
         words = (word, *rest)
-        text = line.raw.partition("xml ")[2] if word == "xml" else ""
-        if word == "xml":
-            words = ("xml", text.strip())
+        if word == "xml":  # the lexer would remove the quotes of attributes
+            words = ("xml", line.raw.partition("xml ")[2].strip())
         logical = LogicalLine(words, 1, " ".join(words), line.comments)
+
         with session.one_line(line.raw):
             if not level.do_command(word, rest):
                 session.add([read_definition(logical, session.find_agent)])
+
+        # At another level, the line is a transaction of its own, unless one is open already.
         if is_outside and not pending_before and self.pending():
             try:
                 self.commit(["-y"])
@@ -442,11 +446,13 @@ class Interpreter:
         if words and words[0] in WORDS:
             print(WORDS[words[0]])
             return 0
+
         match = self.tree.find(self.path, words)
         if words and not match.used:
             match = self._find_at_root(match, words)
         if not match.is_level:
             return self.run_program([*self._command_words(match), "--help"])
+
         print(" ".join((match.command.help or "").split("\n\n")[0].split()))
         commands = self.tree.words(self.tree.level(match.path))
         if not match.path:

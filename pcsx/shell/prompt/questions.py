@@ -107,9 +107,9 @@ def _commit_as_planned(interpreter: Interpreter, plan: list[str]) -> None:
 def ask_leave(interpreter: Interpreter) -> bool:
     """Ask what to do with uncommitted changes; return whether the level may be left."""
     count = interpreter.pending()
-    print(
-        f"{'1 definition has' if count == 1 else f'{count} definitions have'} uncommitted changes."
-    )
+    subject = "1 definition has" if count == 1 else f"{count} definitions have"
+    print(f"{subject} uncommitted changes.")
+
     question = "[y] commit  [n] discard  [d] diff  [p] plan  [s] save as a shadow  [c] stay"
     shown_plan: list[str] = []
     while interpreter.pending():
@@ -131,6 +131,7 @@ def ask_leave(interpreter: Interpreter) -> bool:
                     return False
         except PcsxError as error:
             print_error(error)
+
     interpreter.drop()
     return True
 
@@ -155,6 +156,7 @@ def ask_resume(interpreter: Interpreter, draft: ShellDraft) -> bool:
     if (stored := draft.read()) is None:
         draft.release()
         return False
+
     try:
         session = interpreter.level.session
     except PcsxError:
@@ -164,6 +166,7 @@ def ask_resume(interpreter: Interpreter, draft: ShellDraft) -> bool:
             "shell has connected."
         )
         return False
+
     session.begin_with(*stored)
     follow(session)
     answer = "d"  # unless others have committed the same changes
@@ -171,6 +174,7 @@ def ask_resume(interpreter: Interpreter, draft: ShellDraft) -> bool:
         print("An earlier shell session ended with these uncommitted changes:")
         _print_lines(_difference(session))
         answer = choice("[c] continue editing  [d] discard  [l] decide later", "cdl")
+
     if answer == "c":
         interpreter.path = CONFIGURE
         return True

@@ -114,6 +114,7 @@ class FileSource:
                 "Cannot use '-f' together with '--confirmed': changes to a file cannot be rolled "
                 "back automatically"
             )
+
         target = Path(os.path.realpath(self.path))
         try:
             with _locked(target.parent):
@@ -126,6 +127,7 @@ class FileSource:
                 self.journal.add(before, after, command)
         except OSError as error:
             raise Failed(f"cannot write {self.path}: {error.strerror}") from error
+
         if before is base:  # otherwise the next merge needs the text as it was read
             self._text_as_read = text
         return version
@@ -194,6 +196,7 @@ def _write_atomically(target: Path, text: bytes) -> None:
     """Replace *target* with *text* atomically, keeping its owner and mode."""
     name = f"{target.parent}/.{target.name}.{os.urandom(6).hex()}"
     handle = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+
     try:
         with os.fdopen(handle, "wb") as file:
             if target.exists():
@@ -203,9 +206,10 @@ def _write_atomically(target: Path, text: bytes) -> None:
                     with contextlib.suppress(PermissionError):
                         os.fchown(file.fileno(), state.st_uid, state.st_gid)
             else:
-                mask = os.umask(0)
+                mask = os.umask(0)  # the only way to read it
                 os.umask(mask)
                 os.fchmod(file.fileno(), 0o666 & ~mask)
+
             file.write(text)
             file.flush()
             os.fsync(file.fileno())

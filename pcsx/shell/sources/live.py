@@ -237,17 +237,20 @@ class LiveSource:
         waits_for = ""
         report_s = time.monotonic() + SILENT_WAIT_S
         failures: NewFailures | None = None
+
         while (remaining_s := deadline - time.monotonic()) > 0:
             slice_s = min(remaining_s, POLL_S)
             response = self._wait_idle(slice_s, deadline)
             if response["rested"]:  # the cluster is idle
                 return
+
             waits_for = response["waits_for"]
             if waits_for:
                 self._report_migrations()
             cib = self.cib()
             if self.is_scope_idle(response, cib):
                 return
+
             scope = self.find_scope()
             failures = failures or NewFailures(cib, scope.resources if scope else frozenset())
             for name, times in failures.count(cib).items():
@@ -255,11 +258,13 @@ class LiveSource:
                 if times >= FAILURES_MAX and is_affected:
                     text = f"{name} failed {times} times while this command was waiting"
                     raise Failed(text, f"pcsx why --failed {name}")
+
             if self._progress is not None and time.monotonic() >= report_s:
                 report_s = time.monotonic() + SILENT_WAIT_S
                 self._progress({"text": f"The cluster is {waits_for or 'still busy'} ..."})
             if not response["in_charge"]:  # the responding node is no longer the DC
                 time.sleep(0.1)
+
         if not waits_for and (reason := missing_quorum(self.call)):
             hint = "To see which nodes are missing, run pcsx status."
             raise TimedOut(f"this node has no quorum ({reason})", wait_s, hint)

@@ -86,28 +86,34 @@ def add(run: Run, words: list[str]) -> None:
     check = _parse_check(run, words)
     base = run.cib()
     new = checks.add(base, id, check)
+
     existing = checks.twin_of(base, id, check)
     if existing is not None and not run.flag("idempotent") and new == base:
         text = f"{existing.resource} already has the check {check.label}"
         raise Refused([Finding.error("check-exists", existing.resource, text)])
     if existing is not None and existing.check != check:
         _require_update(run, existing, check)
+
     is_new = run.change(lambda cib: checks.add(cib, id, check))
     added = checks.twin_of(run.cib(), id, check)
     assert added is not None
-    if is_new and added.resource != id:
+    if not is_new:
+        return
+
+    if added.resource != id:
         run.note(f"The check was added to {added.resource}, which is a member of {id}.")
-    if is_new:
-        _warn_of_guest_reboots(run, added)
-    if is_new and run.is_live and not run.flag("dry-run"):
+    _warn_of_guest_reboots(run, added)
+    if run.is_live and not run.flag("dry-run"):
         _warn_if_failing(run, added)
 
 
 def _parse_check(run: Run, words: list[str]) -> Check:
     """Parse the check in *words*, restoring the `--` that the option parser removed."""
-    after = len(run.argv) - run.argv.index("--") - 1 if "--" in run.argv else 0
-    at = len(words) - after
-    return from_words([*words[1:at], "--", *words[at:]] if after and at > 0 else words[1:])
+    command_length = len(run.argv) - run.argv.index("--") - 1 if "--" in run.argv else 0
+    command_start = len(words) - command_length
+    if command_length and command_start > 0:
+        return from_words([*words[1:command_start], "--", *words[command_start:]])
+    return from_words(words[1:])
 
 
 def _require_update(run: Run, existing: ConfiguredCheck, check: Check) -> None:
@@ -130,6 +136,7 @@ def _warn_of_guest_reboots(run: Run, added: ConfiguredCheck) -> None:
     check = added.check
     if check.is_of_network or check.is_warning_only:
         return
+
     is_guest = read.agent_of(run.cib(), id) in (VM_AGENT, VIRTUAL_DOMAIN)
     limit_ms = max(check.misses * check.interval_ms, reboot_time_ms(read.meta(run.cib(), id)))
     if is_guest and limit_ms < _GUEST_REBOOT_MS:
@@ -147,6 +154,7 @@ def _warn_if_failing(run: Run, added: ConfiguredCheck) -> None:
 
     id = added.resource
     check = added.check
+
     for result in try_each(run, [added]):
         if result.holds is None:
             text = f"The check cannot be run on {result.node}: {result.answer}"
@@ -162,7 +170,9 @@ def _unproven_checks(run: Run) -> list[str]:
     """Return the keys of the checks that have not passed since they were added or changed."""
     from pcsx.protocol import GetStatus
 
-    return run.source.call(GetStatus())["cluster"].get("unproven_checks", []) if run.is_live else []
+    if not run.is_live:
+        return []
+    return run.source.call(GetStatus())["cluster"].get("unproven_checks", [])
 
 
 def _describe_consequence(run: Run, added: ConfiguredCheck) -> str:
@@ -182,36 +192,48 @@ def remove(run: Run, words: list[str]) -> None:
         pcsx resource check remove web http://127.0.0.1/health
     """
     id = words[0]
-    if run.flag("all") == (len(words) > 1):
+    is_specified = len(words) > 1
+    if run.flag("all") == is_specified:
         raise args.wrong_words(
             f"specify one check from pcsx resource check list {id}, or use --all"
         )
+
     read.require_resource(run.cib(), id)
     selected = configured(run.cib(), id)
-    if words[1:]:
-        numbered = [entry for entry in selected if [entry.name.removeprefix(PREFIX)] == words[1:]]
-        is_number = len(words) == 2 and words[1].isdecimal()
-        selected = (
-            numbered
-            if is_number or numbered
-            else _matching_checks(selected, _parse_check(run, words))
-        )
+    if is_specified:
+        selected = _specified_checks(run, selected, words)
+
     if not selected:
         text = (
-            f"{id} does not have this health check" if words[1:] else f"{id} has no health checks"
+            f"{id} does not have this health check"
+            if is_specified
+            else f"{id} has no health checks"
         )
         hint = f"pcsx resource check list {id}"
         raise Refused([Finding.error("no-such-check", id, text, hint=hint)])
-    if words[1:] and len(owners := dict.fromkeys(entry.resource for entry in selected)) > 1:
+
+    # Several members of a group can have the same check.
+    owners = dict.fromkeys(entry.resource for entry in selected)
+    if is_specified and len(owners) > 1:
         raise Failed(
             f"this check is configured on {' and '.join(owners)}; specify one of them instead of "
             f"{id}"
         )
+
     run.change(lambda cib: checks.remove(cib, selected))
 
 
-def _matching_checks(candidates: list[ConfiguredCheck], check: Check) -> list[ConfiguredCheck]:
-    """Return the *candidates* that have the target of *check*, and at least its options."""
+def _specified_checks(
+    run: Run, candidates: list[ConfiguredCheck], words: list[str]
+) -> list[ConfiguredCheck]:
+    """Return the *candidates* that the words after the id specify, by number or by definition."""
+    if len(words) == 2:
+        numbered = [entry for entry in candidates if entry.name.removeprefix(PREFIX) == words[1]]
+        if numbered or words[1].isdecimal():
+            return numbered
+
+    # A definition need not repeat all options.
+    check = _parse_check(run, words)
     return [
         candidate
         for candidate in candidates
@@ -231,19 +253,24 @@ def show(run: Run, words: list[str]) -> None:
 
     if words:
         read.require_resource(run.cib(), words[0])
+
     entries = configured(run.cib(), *words)
     work = working_set(run.cib(), datetime.now(UTC))
     objects = check_objects(work, entries, _unproven_checks(run))
+
     rows = []
     for entry, value in zip(entries, objects, strict=True):
         options = {name: masked(name, text) for name, text in entry.check.options}
         rows.append({**value, "options": options})
         parts = [entry.resource, value["number"], entry.check.label]
         parts += [f"{name}={text}" for name, text in options.items()]
-        for nodes, label in ((value["fails"], "failing"), (value["unchecked"], "not running")):
-            parts += [f"(is {label} on {', '.join(nodes)})"] if nodes else []
+        if value["fails"]:
+            parts.append(f"(is failing on {', '.join(value['fails'])})")
+        if value["unchecked"]:
+            parts.append(f"(is not running on {', '.join(value['unchecked'])})")
         run.print("  ".join(parts))
     run.give(rows)
+
     if not entries:
         run.note("No health checks are configured. To add one, see: pcsx resource check add --help")
 
@@ -264,17 +291,22 @@ def run_once(run: Run, words: list[str]) -> None:
     options = args.pairs(words[1:])
     if set(options) - {"node"}:
         raise args.misused(run.usage)
+
     read.require_resource(run.cib(), id)
     if not configured(run.cib(), id):
         raise Failed(f"{id} has no health checks", "pcsx resource check add --help")
     if not run.acts(f"run the health checks of {id}"):
         return
+
     results = try_checks(run, id, options.get("node", ""))
     if not results:
         raise Failed(f"{id} is not running, so its checks cannot be run", f"pcsx why {id}")
+
     run.give([asdict(result) for result in results])
     for result in results:
-        word = {True: "passes", False: "fails: ", None: "cannot be run: "}[result.holds]
-        answer = "" if result.holds else result.answer
-        run.print(f"{result.resource} on {result.node}: {result.check} {word}{answer}")
+        if result.holds is None:
+            outcome = f"cannot be run: {result.answer}"
+        else:
+            outcome = "passes" if result.holds else f"fails: {result.answer}"
+        run.print(f"{result.resource} on {result.node}: {result.check} {outcome}")
     run.set_exit_status(0 if all(result.holds for result in results) else 1)

@@ -76,7 +76,7 @@ def create(run: Run, words: list[str]) -> None:
     params = args.pairs(args.flat(parts[""]))
     meta = args.pairs(meta_words)
     ops = parse_operations(args.flat(parts.get("op")), "op" in parts)
-    add(run, id, agent_text, params, meta, ops, place, kind="resource")
+    add(run, id, agent_text, params=params, meta=meta, ops=ops, place=place, kind="resource")
 
 
 def flat_meta(parts: Mapping[str, Sequence[Sequence[str]]]) -> list[str]:
@@ -147,7 +147,11 @@ def add(
     metadata = agents.metadata(name)
     cib = run.cib()
     refuse_guest_meta(run, id, meta)
-    run.judge(_check_new_resource(agents, name, metadata, params, ops, cib, place, id, kind=kind))
+    run.judge(
+        _check_new_resource(
+            agents, name, metadata, params=params, ops=ops, cib=cib, place=place, id=id, kind=kind
+        )
+    )
     validate_with_agent(run, name, metadata, params)
     if limit := limitation_of_agent(name.standard, name.type, params):
         run.warn(f"{id}: {limit}", code="needs-corosync", subject=id)

@@ -90,7 +90,16 @@ def create(run: Run, words: list[str]) -> None:
     meta = args.pairs(args.flat(parts.get("meta")))
     ops = parse_operations(args.flat(parts.get("op")), "op" in parts)
     place = parse_place(run, {})
-    add(run, id, f"stonith:{agent}", params, meta, ops, place, kind="stonith")
+    add(
+        run,
+        id,
+        agent_text=f"stonith:{agent}",
+        params=params,
+        meta=meta,
+        ops=ops,
+        place=place,
+        kind="stonith",
+    )
 
 
 def update(run: Run, words: list[str]) -> None:
