@@ -34,17 +34,22 @@ def apply(run: Run, words: list[str]) -> None:
     if "owner" in run.given and not owners.OWNER.fullmatch(owner):
         hint = "Use letters, digits and . : / @ + - _"
         raise args.wrong_words(f"--owner='{owner}' is not a valid name", hint=hint)
+
     text = read_file(words[0])
     session = Session(run)
     before = owners.owners_in(session.workspace)
     defined = _defined_names(run, text)
     run.wanted.names.update(defined)
     formats.load(session, text, way="update", format=formats.format_of(text, run.option("format")))
+
+    # What operators have set by hand stays, whatever the file says.
     new, kept = with_meta_kept(
         session.base, session.document(), lambda name, _: name in OPERATOR_META
     )
     if kept:
         session.workspace = Workspace(unseal(new))
+
+    # An element is obsolete once its last owner no longer defines it.
     after = owners.after_apply(before, owner, defined, prunes=run.flag("prune"))
     obsolete = [name for name in before if name not in defined and after.get(name) == set()]
     if obsolete := [name for name in obsolete if session.workspace.find(name)]:
@@ -52,6 +57,7 @@ def apply(run: Run, words: list[str]) -> None:
             refuse_to_empty(run)
         _prune(run, session.workspace, obsolete)
     owners.mark(session.workspace, after)
+
     if not run.flag("dry-run") and session.changed and not _confirm(run, session):
         raise Failed("nothing was changed", "Use --yes to apply the changes without confirmation.")
     session.commit(shown=run.findings)

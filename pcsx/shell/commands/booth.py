@@ -108,12 +108,14 @@ def setup(run: Run, words: list[str]) -> None:
     sites = args.flat(parts.get("sites"))
     arbitrators = args.flat(parts.get("arbitrators"))
     run.judge(peer_findings(sites, arbitrators))
+
     conf, key, authfile = _paths(run)
     present = [path for path in (conf, key) if path.exists()]
     run.judge(
         Finding.error("booth-exists", str(path), f"{path} already exists", force="booth-exists")
         for path in present
     )
+
     booth_conf = BoothConf(
         [
             ("authfile", authfile),

@@ -75,17 +75,20 @@ def start(run: Run, words: list[str]) -> None:
         if run.wait_s is not None:
             wait_online(run, run.wait_s)
         return
+
     if not run.flag("dry-run"):
         run.print("Starting Cluster...")
     answer = client.call(NodeStart(tuple(names), run.force), timeout_s=NODE_TIMEOUT_S)["nodes"]
     run.mark_changed_if(
         any(not result.get("already") for result in answer.values() if "error" not in result)
     )
+
     failed = {name: result for name, result in answer.items() if "error" in result}
     if failed:
         name, first = next(iter(failed.items()))
         text = "; ".join(str(result["error"]) for result in failed.values())
         raise Failed(text, first.get("hint") or f"On {name}, run: pcsx cluster start")
+
     if run.wait_s is not None:
         wait_online(run, run.wait_s, names)
 
@@ -113,7 +116,8 @@ def _check_and_stop(run: Run, words: list[str]) -> None:
     names = _all_nodes(client) if run.flag("all") else list(dict.fromkeys(words)) or [me]
     if not is_stopped:
         review_stop(run, client, names)
-    names.sort(key=lambda name: name == me)
+    names.sort(key=lambda name: name == me)  # this node's daemon passes on the other requests
+
     run.mark_no_change()
     if run.flag("dry-run"):
         require_nodes(run, names)
@@ -122,6 +126,7 @@ def _check_and_stop(run: Run, words: list[str]) -> None:
             if name in running or (is_stopped and name != me):
                 run.acts(f"stop all resources on {name}, and stop the node")
         return
+
     # If all nodes stop, there is no host to migrate to.
     is_partial = not is_stopped and bool(staying(client.call(GetStatus()), names))
     with leaving(run, names, limit_s, verifies=run.is_unchecked) if is_partial else nullcontext():
@@ -188,29 +193,33 @@ def destroy(run: Run, words: list[str]) -> None:
         run.mark_no_change()
         run.print("This node is not in a cluster.")
         return
+
     if words and words != [name]:
         text = f"this node is in the cluster {name!r}, not {words[0]!r}"
         raise Refused([Finding.error("other-cluster", words[0], text)])
+
     if not run.flag("all"):
         _check_departure(run, client)
     _warn_of_databases(run)
+
     nodes = "every online node" if run.flag("all") else "this node"
     if not run.acts(
         f"stop all resources on {nodes}, and permanently delete the cluster {name} there"
     ):
         return
-    if not (
-        words or run.flag("yes") or run.force or typed(name, "to leave the cluster permanently")
-    ):
+    is_confirmed = words or run.flag("yes") or run.force
+    if not is_confirmed and not typed(name, "to leave the cluster permanently"):
         raise Failed(
             "nothing was destroyed",
             f"To confirm, specify the cluster's name: pcsx cluster destroy {name}",
         )
+
     if run.flag("all"):
         _destroy_others(run, client, name)
     if _local_node(client)[1]:
         _warn_of_failed_stops(run, client)
     _destroy_node(run, client, Destroy(name))
+
     run.mark_changed()
     run.print(f"This node has permanently left the cluster {name}.")
 

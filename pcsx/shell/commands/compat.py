@@ -63,6 +63,7 @@ def install(run: Run, words: list[str]) -> None:
         )
     if not words and os.geteuid() == 0 and (reason := trust.find_exposure([Path(program[0])])):
         run.warn(f"{reason}, so another user could replace the commands that root runs")
+
     run.mark_no_change()
     for directory in _directories(words):
         with _report_write_errors(directory):

@@ -24,26 +24,34 @@ def list_changes(run: Run, words: list[str]) -> None:
     if word and (word == "last" or word[0].isdigit()):
         _show_change(run, history, history.find(word))
         return
+
     since = run.option("since")
     if run.is_read_only:
         _show_timeline(run, history, since, word)
         return
+
     # Scripts that read the history expect only configuration changes.
     is_for_script = run.as_json or not sys.stdout.isatty()
     if run.flag("changes") or (is_for_script and not (since or word or run.flag("all"))):
-        if run.is_live and not run.as_json and not run.flag("changes"):
-            run.note(
-                "Piped output lists only configuration changes. Add --all to include failures and "
-                "moves."
-            )
-        records = history.newest(_limit(run))
-        if run.as_json:
-            names = option_names(run)
-            run.give([to_json(record, names) for record in records])
-        for record in records:
-            run.print(format_record(record))
-        return
-    _show_timeline(run, history, since, word)
+        _show_changes(run, history)
+    else:
+        _show_timeline(run, history, since, word)
+
+
+def _show_changes(run: Run, history: ChangeHistory) -> None:
+    """Print the changes of the configuration, newest first."""
+    if run.is_live and not run.as_json and not run.flag("changes"):
+        run.note(
+            "Piped output lists only configuration changes. Add --all to include failures and "
+            "moves."
+        )
+
+    records = history.newest(_limit(run))
+    if run.as_json:
+        names = option_names(run)
+        run.give([to_json(record, names) for record in records])
+    for record in records:
+        run.print(format_record(record))
 
 
 def _show_change(run: Run, history: ChangeHistory, record: Record) -> None:

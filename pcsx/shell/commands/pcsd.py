@@ -56,14 +56,10 @@ def status(run: Run, words: list[str]) -> None:
     online = {str(node["name"]): bool(node["online"]) for node in nodes}
     if not (words or online):
         raise Failed("no nodes are known")
-    shown = {
-        name: "Online"
-        if online.get(name)
-        else "Offline"
-        if name in online
-        else "Not in this cluster"
-        for name in words or online
-    }
+
+    states = {name: "Online" if is_online else "Offline" for name, is_online in online.items()}
+    shown = {name: states.get(name, "Not in this cluster") for name in words or online}
+
     run.give(shown)
     for name, state in shown.items():
         run.print(f"  {name}: {state}")

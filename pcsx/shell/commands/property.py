@@ -190,6 +190,7 @@ def _check_properties(
     current_keys = {entry.key for entry in settings}
     set_by_agents = {entry.name for entry in settings if entry.block.get("id") != BOOTSTRAP}
     settable = sorted({o.name for o in options.CLUSTER.values() if not o.internal})
+
     for name, value in values.items():
         option = options.CLUSTER.get(name)
         if value == "":

@@ -57,21 +57,23 @@ def configuration(call: ToolCall) -> ToolResult:
 
 def operations(call: ToolCall) -> ToolResult:
     """Return a line for each operation. Its last word is "complete" or "pending"."""
+    rows = sorted(_operations(call), key=lambda row: (row[1].base_id, row[0].index))
+
     lines = []
     xml = []
-    for node, rsc, entry in sorted(
-        _operations(call), key=lambda row: (row[1].base_id, row[0].index)
-    ):
+    for node, rsc, entry in rows:
         key = entry.get("operation_key") or f"{rsc.base_id}_{entry.task}_{entry.interval_ms}"
         status = STATES.get(int(entry.get("op-status") or 0), "unknown")
         when = time_text(max(0, entry.changed_s))
         taken = entry.get("exec-time") or "0"
         role = "FAILED" if rsc.failed else shown_role(rsc).label
+
         lines.append(
             f"{rsc.base_id}\t({agent_name(rsc)}):\t {role}: {key} (node={node.name}, "
             f"call={entry.call_id}, rc={entry.exit_code}, last-rc-change='{when}', "
             f"exec={taken}ms): {status}"
         )
+
         values = {
             "op": key,
             "node": node.name,
@@ -94,6 +96,7 @@ def _operations(call: ToolCall) -> Iterator[tuple[Node, Primitive, HistoryOperat
     wanted = None
     if "resource" in call.options:
         wanted = {candidate.base_id for candidate in resource_of(call).primitives()}
+
     for state in work.cib.states:
         node = work.node_of(state.uname or "")
         if node is None or selected_node not in (None, node):
@@ -105,49 +108,70 @@ def _operations(call: ToolCall) -> Iterator[tuple[Node, Primitive, HistoryOperat
             base = history.id.partition(":")[0]
             candidates = [*work.by_base_id.get(base, ()), work.by_id.get(history.id)]
             primitives = [candidate for candidate in candidates if isinstance(candidate, Primitive)]
-            if primitives and (wanted is None or base in wanted):
-                rsc = next(
-                    (candidate for candidate in primitives if node in candidate.active),
-                    primitives[0],
-                )
-                entries = sorted(history.operations, key=lambda entry: entry.call_id)
-                yield from ((node, rsc, entry) for entry in entries)
+            if not primitives or (wanted is not None and base not in wanted):
+                continue
+
+            # The history of a clone belongs to the instance that is running on this node.
+            active = [primitive for primitive in primitives if node in primitive.active]
+            rsc = (active or primitives)[0]
+            for entry in sorted(history.operations, key=lambda entry: entry.call_id):
+                yield node, rsc, entry
 
 
 def reasons(call: ToolCall) -> ToolResult:
     """Return whether resources are running, and which of their settings prevent that (--why)."""
     node = node_of(call)
-    on_host = "" if node is None else f" on host {node.name}"
     if "resource" in call.options:
-        selected: Sequence[Resource] = [resource_of(call)]
-    else:
-        selected = call.work.resources if node is None else node.running
+        return _reasons_of_one(call, resource_of(call), node)
+
+    selected: Sequence[Resource] = call.work.resources if node is None else node.running
     lines = []
     xml = []
     for rsc in selected:
-        instances = [rsc, *call.work.by_base_id.get(call.options.get("resource", ""), ())]
-        active_nodes = {
-            active_node
-            for instance in instances
-            for primitive in instance.primitives()
-            for active_node in primitive.active
-        }
-        is_running = bool(active_nodes) if node is None else node in active_nodes
-        checks = list(_checks(call.work, rsc, node))
-        lines += [f"Resource {rsc.id} is {'' if is_running else 'not '}running{on_host}"]
-        lines += [text for _, _, text in checks]
-        check = element("check", {"id": rsc.topmost.id} | {key: value for key, value, _ in checks})
-        if "resource" in call.options:
-            state = (
-                {"running": is_running}
-                if node is None
-                else {"running_on": node.name if is_running else None}
-            )
-            return shown(lines, element("reason", state, check))
-        xml += element(
-            "resource", {"id": rsc.id, "running": is_running, "host": node and node.name}, check
-        )
+        is_running = _is_running([rsc], node)
+        explanation, check = _explain(call.work, rsc, node, is_running=is_running)
+        lines += explanation
+        state = {"id": rsc.id, "running": is_running, "host": node and node.name}
+        xml += element("resource", state, check)
     return shown(lines, element("reason", None, element("resources", None, xml)))
+
+
+def _reasons_of_one(call: ToolCall, rsc: Resource, node: Node | None) -> ToolResult:
+    # The id of a cloned primitive stands for all of its instances.
+    instances = [rsc, *call.work.by_base_id.get(call.options["resource"], ())]
+    is_running = _is_running(instances, node)
+    lines, check = _explain(call.work, rsc, node, is_running=is_running)
+
+    state: dict[str, object]
+    if node is None:
+        state = {"running": is_running}
+    else:
+        state = {"running_on": node.name if is_running else None}
+    return shown(lines, element("reason", state, check))
+
+
+def _is_running(instances: Sequence[Resource], node: Node | None) -> bool:
+    """Return whether any of *instances* is active on *node*; None stands for any node."""
+    active_nodes = {
+        active_node
+        for instance in instances
+        for primitive in instance.primitives()
+        for active_node in primitive.active
+    }
+    return bool(active_nodes) if node is None else node in active_nodes
+
+
+def _explain(
+    work: WorkingSet, rsc: Resource, node: Node | None, *, is_running: bool
+) -> tuple[list[str], Sequence[str]]:
+    """Return the state of *rsc* and what may keep it from running, as text and as XML."""
+    state = "running" if is_running else "not running"
+    on_host = "" if node is None else f" on host {node.name}"
+    checks = list(_checks(work, rsc, node))
+
+    lines = [f"Resource {rsc.id} is {state}{on_host}", *(text for _, _, text in checks)]
+    attributes = {name: value for name, value, _ in checks}
+    return lines, element("check", {"id": rsc.topmost.id} | attributes)
 
 
 def _checks(
@@ -160,12 +184,14 @@ def _checks(
         yield "remain_stopped", True, f"Configuration specifies '{id}' should remain stopped"
     elif role == Role.UNPROMOTED and rsc.top.promotable:
         yield "promotable", False, f"Configuration specifies '{id}' should not be promoted"
+
     if not rsc.managed:
         text = f"Configuration prevents cluster from stopping or starting unmanaged '{id}'"
         yield "unmanaged", True, text
     if rsc.lock_node is not None:
         text = f"'{id}' is locked to node {rsc.lock_node.name} due to shutdown"
         yield "locked-to", rsc.lock_node.name, text
+
     nodes = work.nodes if node is None else [node]
     if nodes and not rsc.allow_unhealthy_nodes and all(health_of(work, n) == "RED" for n in nodes):
         yield "unhealthy", True, f"'{id}' cannot run on unhealthy nodes"

@@ -40,6 +40,7 @@ def register(level: CommandGroup) -> None:
         "[totem NAME=VALUE...]",
         options={"corosync_conf": "Use this corosync.conf."},
     )(update)
+
     uuid = CommandGroup("uuid", "Generate a cluster UUID in a corosync.conf.")
     uuid.verb("generate", usage="", options={"corosync_conf": "Use this corosync.conf."})(generate)
     group.add_command(uuid)
@@ -90,6 +91,7 @@ def describe(root: conf.Section) -> dict[str, Any]:
         if section.name == "interface":
             number = dict(section.keys).get("linknumber", "0")
             links[number] = {**_option_values(section, known_link), "linknumber": number}
+
     return {
         "cluster_name": keys.get("cluster_name", ""),
         "cluster_uuid": keys.get("cluster_uuid"),
@@ -212,15 +214,18 @@ def _as_text_lines(value: Mapping[str, Any]) -> list[str]:
         lines.append(f"  {node['name'] or address}:")
         lines += [f"    Link {addr['link']} address: {addr['addr']}" for addr in node["addrs"]]
         lines.append(f"    nodeid: {node['nodeid']}")
+
     if value["links_options"]:
         lines.append("Links:")
         for number, options in sorted(value["links_options"].items()):
             lines.append(f"  Link {number}:")
             lines += [f"    {name}: {text}" for name, text in sorted(options.items())]
+
     for key, title in TITLES:
         if value[key]:
             lines.append(f"{title}:")
             lines += [f"  {name}: {text}" for name, text in sorted(value[key].items())]
+
     if device := value["quorum_device"]:
         lines.append(f"Quorum Device: {device['model']}")
         for key, title in DEVICE_TITLES:
@@ -263,6 +268,7 @@ def update(run: Run, words: list[str]) -> None:
     parts = args.sections(words, GROUPS, once=GROUPS)
     if args.flat(parts[""]) or not words:
         raise args.misused(run.usage)
+
     path, root = _read(run)
     totem = _ensure_section(root, "totem")
     transport = dict(totem.keys).get("transport", conf.KNET)
@@ -272,11 +278,13 @@ def update(run: Run, words: list[str]) -> None:
         "crypto": conf.CRYPTO if transport == conf.KNET else {},
         "totem": conf.TOTEM,
     }
+
     changes: dict[str, str] = {}
     for group in GROUPS:
         values = args.pairs(args.flat(parts.get(group)))
         run.judge(conf.option_faults(values, known[group], group, removable=True))
         changes.update({known[group][name].key: value for name, value in values.items()})
+
     kept = [(key, changes.get(key, value)) for key, value in totem.keys]
     current_keys = {key for key, _ in totem.keys}
     kept += [(key, value) for key, value in changes.items() if key not in current_keys]
@@ -317,10 +325,12 @@ def add_device(run: Run, words: list[str]) -> None:
     model, *model_words = args.flat(parts.get("model")) or [""]
     if model != "net":
         raise Failed(f"'{model}' is not a valid model value, use 'net'")
+
     path, root = _read(run)
     quorum = _ensure_section(root, "quorum")
     if any(section.name == "device" for section in quorum.inside):
         raise Failed("quorum device is already defined")
+
     generic = args.pairs(args.flat(parts[""]))
     options = args.pairs(model_words)
     for name in ("algorithm", "host"):
@@ -328,11 +338,13 @@ def add_device(run: Run, words: list[str]) -> None:
             raise Failed(f"required quorum device model option '{name}' is missing")
     run.judge(conf.option_faults(generic, conf.DEVICE, "quorum device"))
     run.judge(conf.option_faults(options, conf.DEVICE_NET, "quorum device model"))
+
     votes = {"votes": "1"} if options["algorithm"] == "ffsplit" else {}
     device = conf.Section("device", [*sorted(generic.items()), ("model", model), *votes.items()])
     device.inside.append(conf.Section(model, sorted(options.items())))
     if heuristics := args.pairs(args.flat(parts.get("heuristics"))):
         device.inside.append(conf.Section("heuristics", sorted(heuristics.items())))
+
     quorum.keys = [pair for pair in quorum.keys if pair[0] != "two_node"]
     quorum.inside.append(device)
     _write(run, path, root)

@@ -38,6 +38,7 @@ def register(level: CommandGroup) -> None:
         intent=Intent.CONFIG,
         options={"config": "Operate only on the configuration section of the CIB."},
     )(cib_push)
+
     level.verb("cib-upgrade")(cib_upgrade)
     level.verb(
         "edit",
@@ -116,6 +117,7 @@ def cib_push(run: Run, words: list[str]) -> None:
     original = options.get("diff-against", "")
     if scope and original:
         raise wrong_words("cannot use both scope and diff-against")
+
     text = _read_xml(names[0])
     if original:
         change = patch.diff(upgrade.read_document(_read_xml(original)), upgrade.read_document(text))
@@ -136,6 +138,7 @@ def cib_push(run: Run, words: list[str]) -> None:
                 "Use diff-against=ORIGINAL or --config.",
             )
         _validate_and_commit(run, lambda base: sections.with_configuration(base, new))
+
     run.done("CIB updated")
 
 

@@ -55,6 +55,7 @@ def register(level: CommandGroup, node: CommandGroup) -> None:
             "reload": "Nothing to do: configuration changes take effect immediately.",
         },
     )
+
     level.verb("restart", usage="[NODE]...", intent=Intent.WAITS_ITSELF)(restart)
     node.verb("clear", usage="NODE", intent=Intent.DELETES)(clear)
     level.verb("auth", usage="", options={"u": IGNORED, "p": IGNORED})(auth)
@@ -65,6 +66,7 @@ def register(level: CommandGroup, node: CommandGroup) -> None:
         intent=Intent.READS,
         options={"from": "Include events since TIME.", "to": "Include events until TIME."},
     )(report)
+
     for name in ("auth", "pcsd-status", "report"):
         level.commands[name].hidden = True
 

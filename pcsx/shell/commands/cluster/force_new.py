@@ -57,6 +57,7 @@ def force_new(run: Run, words: list[str]) -> None:
     name = status["cluster"]["name"]
     others = [node["name"] for node in status["nodes"] if node["name"] != me]
     advice = f"{force_new_advice(others)}."
+
     if not run.flag("accept-loss"):
         raise Failed(
             "changes that exist only on the lost nodes will be discarded, and any services that "
@@ -64,6 +65,7 @@ def force_new(run: Run, words: list[str]) -> None:
             advice,
         )
     run.note(f"{SPLIT_BRAIN_WARNING}.")
+
     lost = list(dict.fromkeys(words))
     if sys.stdin.isatty() and not run.force:
         lost += [node for node in others if node not in lost and _confirm_off(node)]
@@ -74,6 +76,7 @@ def force_new(run: Run, words: list[str]) -> None:
         and not typed(name, "to restart the cluster without the lost nodes")
     ):
         raise Failed("nothing was changed", advice)
+
     answer = client.call(ClusterForceNew(tuple(lost)))
     run.mark_changed()
     run.give(answer)

@@ -71,17 +71,21 @@ def add_remote(run: Run, words: list[str]) -> None:
             f"invalid remote resource option {args.listed(unknown)}, allowed options are: "
             "'port', 'reconnect_interval'"
         )
+
     if name in read.node_names(run.cib()):
         raise exists_error(name)
+
+    server = leading[0] if leading else name
     ops = parse_operations(args.flat(parts.get("op")), "op" in parts)
     new = resources.PrimitiveDraft(
         name,
         ("ocf", "pacemaker", "remote"),
-        {**options, "server": leading[0] if leading else name},
+        {**options, "server": server},
         args.pairs(args.flat(parts.get("meta"))),
         complete(ops, ADVISED),
     )
-    with _enroll_machine(run, name, leading[0] if leading else name, options.get("port", "")):
+
+    with _enroll_machine(run, name, server, options.get("port", "")):
         run.change(lambda base: resources.create(base, new))
     run.wanted.expect(name, running=True)
 

@@ -29,6 +29,7 @@ def is_set_up(run: Run, wanted: Setup) -> bool:
     info = run.source.call(NodeInfo())
     if info["cluster"] != wanted.name or "setup" in info:
         return False
+
     immutable = dict(_node_differences(run, wanted, info["nodes"]))
     options = _option_differences(run, wanted)
     deadline = time.monotonic() + CONCURRENT_SETUP_S
@@ -41,6 +42,7 @@ def is_set_up(run: Run, wanted: Setup) -> bool:
         time.sleep(0.2)
         options = _option_differences(run, wanted)
     fencing = _fencing_difference(run)
+
     if (immutable or options or fencing) and not run.flag("update"):
         raise Different(f"the cluster {wanted.name}", _format_diff(immutable | options | fencing))
     if immutable:
@@ -49,6 +51,7 @@ def is_set_up(run: Run, wanted: Setup) -> bool:
         )
         hint = "Use pcsx cluster node add, pcsx cluster node remove, or pcsx cluster link update."
         raise Failed(text, hint)
+
     run.mark_changed_if(bool(options))
     pairs = tuple((name, value) for name, (_, value) in sorted(options.items()))
     if not pairs and not run.option("fencing"):

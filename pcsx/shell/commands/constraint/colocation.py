@@ -79,6 +79,7 @@ def _parse_role_and_resource(
     rest = list(words)
     if not rest:
         raise args.misused(run.usage)
+
     role_names = [role.lower() for role in operations.ROLES]
     has_two_words = len(rest) > 1 and rest[1] != stop and "=" not in rest[1]
     if has_two_words and rest[0].lower() in role_names:
@@ -91,11 +92,8 @@ def _parse_role_and_resource(
                 code="deprecated",
             )
         return current_name, rest.pop(0), rest
-    if has_two_words and stop:
-        raise wrong_words(
-            f"invalid role value '{rest[0]}', allowed values are: {args.listed(operations.ROLES)}"
-        )
-    if has_two_words and not constraints.SCORE.fullmatch(rest[1]):
+
+    if has_two_words and (stop or not constraints.SCORE.fullmatch(rest[1])):
         raise wrong_words(
             f"invalid role value '{rest[0]}', allowed values are: {args.listed(operations.ROLES)}"
         )

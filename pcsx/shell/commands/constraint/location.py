@@ -201,21 +201,25 @@ def rule_words(
         else:
             break
         rest.pop(0)
+
     if not rest:
         raise wrong_words("no rule expression was specified")
     if len(rest) == 1 and " " in rest[0]:  # the whole rule as one argument, as in pcs 0.12
         rest = shlex.split(rest[0])
+
     role = attributes.get("role")
     if role is not None:
         if role.lower() not in [known.lower() for known in RULE_ROLES]:
             raise wrong_words(f"invalid role '{role}', use {args.listed(RULE_ROLES)}")
         attributes["role"] = operations.current_role_name(role)
+
     if "score" in attributes and "score-attribute" in attributes:
         raise wrong_words("can not specify both score and score-attribute")
     if "score" in attributes:
         constraints.require_score(attributes["score"])
     elif "score-attribute" not in attributes:
         attributes["score"] = "INFINITY"
+
     ordered: dict[str, str] = {
         name: attributes[name] for name in RULE_OPTIONS if name in attributes
     }

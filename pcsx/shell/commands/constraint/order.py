@@ -22,6 +22,7 @@ def register(level: CommandGroup) -> None:
         default="of",
         default_takes_words=True,
     )
+
     group.verb(
         "config",
         "show",
@@ -42,6 +43,7 @@ def register(level: CommandGroup) -> None:
             "output-format": "The output format: text, cmd or json.",
         },
     )(add_order)
+
     level.add_command(group)
 
 
@@ -67,10 +69,12 @@ def add_order(run: Run, words: list[str]) -> None:
     if not words:
         config(run, [])
         return
+
     first_action, first, rest = _parse_action_and_resource(run, words)
     if not rest or rest[0] != "then":
         raise args.misused(run.usage)
     then_action, then, rest = _parse_action_and_resource(run, rest[1:])
+
     arguments = args.filled(rest)
     id = arguments.pop("id", "")
     options = {
@@ -79,6 +83,7 @@ def add_order(run: Run, words: list[str]) -> None:
     options["first-action"] = arguments.get("first-action", first_action or "start")
     options["then-action"] = arguments.get("then-action", then_action or "start")
     run.change(lambda base: constraints.order(base, first, then, options, id=id, force=run.force))
+
     kind = arguments.get("kind") or ("" if "score" in arguments else "Mandatory")
     what = f"kind: {kind}" if kind else f"score: {arguments['score']}"
     chosen = {**({"id": id} if id else {}), **options}

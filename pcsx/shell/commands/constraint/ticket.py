@@ -54,12 +54,14 @@ def add(run: Run, words: list[str]) -> None:
     ticket = names[0]
     id = names[-1]
     role = names[1] if len(names) == 3 else ""
+
     if role.lower() in operations.OLD_ROLES:
         run.warn(
             f"Value '{role}' of option role is deprecated and should not be used, use "
             f"'{operations.current_role_name(role)}' value instead",
             code="deprecated",
         )
+
     constraint_id = options.pop("id", "")
     run.change(
         lambda base: constraints.ticket(

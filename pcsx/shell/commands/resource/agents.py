@@ -185,6 +185,7 @@ def agent_text(name: AgentName, metadata: AgentDescription, *, full: bool) -> st
     lines = [f"{shown_name} - {metadata.shortdesc}".rstrip(" -"), ""]
     if metadata.longdesc:
         lines += [metadata.longdesc, ""]
+
     fencing = name.standard == "stonith"
     shown = [p for p in metadata.parameters if full or not p.deprecated]
     if fencing:
@@ -193,6 +194,7 @@ def agent_text(name: AgentName, metadata: AgentDescription, *, full: bool) -> st
         lines.append(f"{'Stonith' if fencing else 'Resource'} options:")
         for parameter in sorted(shown, key=lambda p: not p.required):
             lines += _parameter_lines(parameter)
+
     advised = [
         action
         for action in metadata.actions

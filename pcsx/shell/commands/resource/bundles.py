@@ -21,10 +21,12 @@ def register(level: CommandGroup) -> None:
         "Manage bundles, which are containers with resources inside them.",
         intent=Intent.CONFIG,
     )
+
     parts = (
         "[network NAME=VALUE...] [port-map NAME=VALUE...]... [storage-map NAME=VALUE...]... "
         "[meta NAME=VALUE...]"
     )
+
     bundle.verb(
         "create",
         usage=f"ID container KIND NAME=VALUE... {parts}",
@@ -41,6 +43,7 @@ def register(level: CommandGroup) -> None:
         "[port-map (add NAME=VALUE... | delete|remove ID...)]... "
         "[storage-map (add NAME=VALUE... | delete|remove ID...)]... [meta NAME=VALUE...]",
     )(update)
+
     level.add_command(bundle)
 
 

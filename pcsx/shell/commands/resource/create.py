@@ -100,6 +100,7 @@ def parse_place(run: Run, parts: Mapping[str, Sequence[Sequence[str]]]) -> resou
     group = run.option("group")
     if len(chosen) + bool(group) > 1:
         raise wrong_words("you can specify only one of clone, promotable, bundle or --group")
+
     before = run.option("before")
     after = run.option("after")
     if (before or after) and not group:
@@ -107,6 +108,7 @@ def parse_place(run: Run, parts: Mapping[str, Sequence[Sequence[str]]]) -> resou
         raise wrong_words(f"you cannot use --{word} without --group")
     if before and after:
         raise wrong_words("you cannot specify both --before and --after")
+
     if group:
         return resources.InGroup(group, before, after)
     if not chosen:
@@ -116,6 +118,7 @@ def parse_place(run: Run, parts: Mapping[str, Sequence[Sequence[str]]]) -> resou
         if not words:
             raise wrong_words("you have to specify exactly one bundle")
         return resources.InBundle(words[0])
+
     id = words.pop(0) if words and "=" not in words[0] else ""
     meta = args.pairs(words)
     if chosen[0] == "promotable":
@@ -144,17 +147,23 @@ def add(
             "Creating a fence device by 'resource create' is deprecated, use 'stonith create'",
             code="deprecated",
         )
+
     metadata = agents.metadata(name)
     cib = run.cib()
     refuse_guest_meta(run, id, meta)
-    run.judge(
-        _check_new_resource(
-            agents, name, metadata, params=params, ops=ops, cib=cib, place=place, id=id, kind=kind
-        )
-    )
+    findings = list(read.id_findings(cib, id, "resource name"))
+    if metadata is None:
+        findings.append(agents.unknown(name))
+    else:
+        findings += _check_parameters(cib, id, name, metadata, params, kind=kind)
+        findings += _check_promotable(name, metadata, place)
+    findings += _check_operations(metadata, ops, kind=kind)
+    run.judge(findings)
+
     validate_with_agent(run, name, metadata, params)
     if limit := limitation_of_agent(name.standard, name.type, params):
         run.warn(f"{id}: {limit}", code="needs-corosync", subject=id)
+
     advised = advised_operations(metadata) if metadata is not None else []
     defaults = not run.flag("no-default-ops")
     if name.standard == "stonith":
@@ -163,6 +172,7 @@ def add(
         if on_action is not None and on_action.automatic:
             # The device must unfence a node before resources can start there.
             meta = {"provides": "unfencing", **meta}
+
     new = resources.PrimitiveDraft(
         id, name_parts(name), params, meta, complete(ops, advised, defaults=defaults)
     )
@@ -189,47 +199,54 @@ def name_parts(name: AgentName) -> tuple[str, str, str]:
     return (name.standard, name.provider, name.type)
 
 
-def _check_new_resource(
-    agents: Agents,
-    name: AgentName,
-    metadata: AgentDescription | None,
-    params: Mapping[str, str],
-    ops: Sequence[Mapping[str, str]],
+def _check_parameters(
     cib: Cib,
-    place: resources.Place,
     id: str,
+    name: AgentName,
+    metadata: AgentDescription,
+    params: Mapping[str, str],
     *,
     kind: str,
 ) -> Iterator[Finding]:
-    yield from read.id_findings(cib, id, "resource name")
-    if metadata is None:
-        yield agents.unknown(name)
-    else:
-        if "." not in id and str(name) == "ocf:pacemaker:remote":
-            yield Finding.error(
-                "remote-by-create",
-                id,
-                "this command is not sufficient for creating a remote connection, use "
-                "'pcsx cluster node add-remote'",
-                force="remote-by-create",
-            )
-        for key, value in sorted(params.items()):
-            if not value:
-                yield Finding.error("parameter-empty", key, f"{key} cannot be empty")
-        yield from check_new_parameters(name, metadata, params, kind=kind)
-        siblings = read.parameters_of_agent(cib, name_parts(name))
-        yield from check_unique_parameters(name, metadata, params, siblings)
-        clone_meta = place.meta if isinstance(place, resources.AsClone) else {}
-        if clone_meta.get("promotable") == "true" and not metadata.has_action("promote"):
-            text = f"Clone option 'promotable' is not compatible with '{name}' resource agent"
-            if metadata.declares_promotability or name.standard != "ocf":
-                yield Finding.error("not-promotable", str(name), text, force="not-promotable")
-            else:
-                yield Finding.warning("not-promotable", str(name), text)
+    if "." not in id and str(name) == "ocf:pacemaker:remote":
+        yield Finding.error(
+            "remote-by-create",
+            id,
+            "this command is not sufficient for creating a remote connection, use "
+            "'pcsx cluster node add-remote'",
+            force="remote-by-create",
+        )
+
+    for key, value in sorted(params.items()):
+        if not value:
+            yield Finding.error("parameter-empty", key, f"{key} cannot be empty")
+    yield from check_new_parameters(name, metadata, params, kind=kind)
+    siblings = read.parameters_of_agent(cib, name_parts(name))
+    yield from check_unique_parameters(name, metadata, params, siblings)
+
+
+def _check_promotable(
+    name: AgentName, metadata: AgentDescription, place: resources.Place
+) -> Iterator[Finding]:
+    clone_meta = place.meta if isinstance(place, resources.AsClone) else {}
+    if clone_meta.get("promotable") != "true" or metadata.has_action("promote"):
+        return
+
+    text = f"Clone option 'promotable' is not compatible with '{name}' resource agent"
+    if metadata.declares_promotability or name.standard != "ocf":
+        yield Finding.error("not-promotable", str(name), text, force="not-promotable")
+    else:  # an older agent may be able to promote without saying so
+        yield Finding.warning("not-promotable", str(name), text)
+
+
+def _check_operations(
+    metadata: AgentDescription | None, ops: Sequence[Mapping[str, str]], *, kind: str
+) -> Iterator[Finding]:
     names = [action.name for action in metadata.actions] if metadata is not None else []
     if names and kind == "stonith":
         names += ["start", "stop"]  # the fencer starts and stops a device without its agent
     yield from operations.faults(ops, names)
+
     for operation in ops:
         old = operation.get("role", "")
         if operations.OLD_ROLES.get(old.lower()):

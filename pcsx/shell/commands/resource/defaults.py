@@ -114,6 +114,7 @@ def _create_command(kind: str) -> VerbBody:
         options = args.pairs(parts[""][0])
         meta = args.pairs(args.flat(parts.get("meta")))
         run.judge(_check_set_options(options))
+
         rule = None
         expression = args.flat(parts.get("rule"))
         if expression:
@@ -121,6 +122,7 @@ def _create_command(kind: str) -> VerbBody:
             rule = rules.parse(
                 expression, agents=True, operations=operations, nodes=operations, text=True
             )
+
         run.warn(OVERRIDDEN, code="defaults-overridden")
         run.change(
             lambda base: edit.create(

@@ -30,6 +30,7 @@ def register(level: CommandGroup) -> None:
     )(add)
     group.verb("delete", "remove", usage="GROUP [ID]...", intent=Intent.DELETES)(ungroup)
     level.add_command(group)
+
     level.verb("ungroup", usage="GROUP [ID]...", intent=Intent.CONFIG | Intent.DELETES)(ungroup)
     level.verb("clone", usage="ID [CLONE] [meta] [NAME=VALUE]...", intent=Intent.CONFIG)(clone)
     level.verb("promotable", usage="ID [CLONE] [meta] [NAME=VALUE]...", intent=Intent.CONFIG)(

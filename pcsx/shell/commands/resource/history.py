@@ -58,18 +58,22 @@ def show(run: Run, words: list[str]) -> None:
         if not id or _is_of(entry["resource"], id)
         if all(entry[key] == value for key, value in wanted.items())
     ]
+
     run.give(entries)
     if not entries:
         run.print(f"No failcounts{_describe_filter(id, options)}")
+
     for resource in sorted({entry["resource"] for entry in entries}):
         run.print(f"Failcounts{_describe_filter(resource, options)}")
         of_resource = [entry for entry in entries if entry["resource"] == resource]
         for node in sorted({entry["node"] for entry in of_resource}):
             on_node = [entry for entry in of_resource if entry["node"] == node]
-            run.print(f"  {node}:" if run.flag("full") else f"  {node}: {_total_count(on_node)}")
-            if run.flag("full"):
-                for entry in on_node:
-                    run.print(f"    {entry['operation']} {entry['interval']}ms: {entry['count']}")
+            if not run.flag("full"):
+                run.print(f"  {node}: {_total_count(on_node)}")
+                continue
+            run.print(f"  {node}:")
+            for entry in on_node:
+                run.print(f"    {entry['operation']} {entry['interval']}ms: {entry['count']}")
 
 
 def _describe_filter(id: str, options: dict[str, str]) -> str:

@@ -28,6 +28,7 @@ def register(level: CommandGroup) -> None:
         "promoted": "Apply to the promoted role only.",
         "master": "An alias for --promoted.",
     }
+
     level.verb(
         "move",
         usage="ID [NODE]",
@@ -45,6 +46,7 @@ def register(level: CommandGroup) -> None:
         intent=Intent.MOVES,
         options=options,
     )(move_with_constraint)
+
     level.verb(
         "ban",
         usage="ID [NODE] [lifetime=DURATION]",

@@ -47,6 +47,7 @@ def register(level: CommandGroup) -> None:
             "brief": "Print only the ids of affected resources.",
         },
     )(safe_disable)
+
     level.verb(
         "manage",
         usage="ID...",
@@ -57,6 +58,7 @@ def register(level: CommandGroup) -> None:
         usage="ID...",
         options={"monitor": "Also enable or disable the resource's monitor operations."},
     )(unmanage)
+
     level.verb(
         "cleanup",
         usage=CLEANUP,

@@ -71,11 +71,13 @@ def change(run: Run, words: list[str], *, kind: str) -> None:
     params = args.pairs(args.flat(parts[""]))
     meta_pairs = args.pairs(args.flat(parts.get("meta")))
     ops = args.operations(args.flat(parts.get("op")))
+
     cib = run.cib()
     if is_called("crm") and read.kind_of(cib, id) in ("clone", "master", "group"):
         # pcs would set meta attributes of a clone; `crm resource param` means parameters.
         run.change(lambda base: _with_inherited_parameters(base, id, params, meta_pairs))
         return
+
     refuse_guest_meta(run, id, meta_pairs)
     _validate_promotable(run, id, {**params, **meta_pairs})
     agent = read.agent_of(cib, id)
@@ -108,26 +110,32 @@ def _validate_parameters(
     if metadata is None:
         run.judge([agents.unknown(name)])
         return
+
     before = read.parameters(run.cib(), id)
     kind = "stonith" if name.standard == "stonith" else kind
     findings = list(check_changed_parameters(name, metadata, params, before, kind=kind))
+
+    # Uniqueness is checked only for the groups of parameters that this command touches.
     after = {key: value for key, value in {**before, **params}.items() if value}
     others = [
         (other, values)
         for other, values in read.parameters_of_agent(run.cib(), agent)
         if other != id
     ]
-    touched = {
+    touched_groups = {
         parameter.unique_group
         for parameter in metadata.parameters
         if parameter.unique_group and parameter.name in params
     }
-    concerned = {
-        parameter.name for parameter in metadata.parameters if parameter.unique_group in touched
+    unique_names = {
+        parameter.name
+        for parameter in metadata.parameters
+        if parameter.unique_group in touched_groups
     }
     findings += check_unique_parameters(
-        name, metadata, {key: after[key] for key in after if key in concerned}, others
+        name, metadata, {key: after[key] for key in after if key in unique_names}, others
     )
+
     run.judge(findings)
     validate_with_agent(run, name, metadata, after)
 
