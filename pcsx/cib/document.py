@@ -415,6 +415,7 @@ def parse_element(text: bytes) -> etree._Element:
         raise _refused(
             "cib-too-large", f"The CIB is {len(text)} bytes, which exceeds the limit of {MAX_BYTES}"
         )
+
     parser = etree.XMLParser(
         resolve_entities=False,
         no_network=True,
@@ -428,10 +429,12 @@ def parse_element(text: bytes) -> etree._Element:
         root = etree.fromstring(text, parser)
     except (etree.XMLSyntaxError, ValueError) as error:
         raise _refused("cib-not-xml", f"The document is not well-formed XML: {error}") from error
+
     if getattr(root.getroottree().docinfo, "doctype", ""):
         raise _refused(
             "cib-doctype", "The document declares a DTD or entities, which are not allowed in a CIB"
         )
+
     for text_node in cast(list[Any], _TEXT(root)):  # text is rare, so XPath is faster than a loop
         holder = text_node.getparent()
         _refuse_text(holder, str(text_node))
@@ -439,6 +442,7 @@ def parse_element(text: bytes) -> etree._Element:
             holder.tail = None
         else:
             holder.text = None
+
     for comment in cast(list[etree._Element], _COMMENT(root)):
         _keep_comment(comment)
     return root
@@ -454,6 +458,7 @@ def _serialize_pieces(
         assert root is base and not replacements
         yield _serialize(base)
         return
+
     yield _start_tag(root)
     for part in base:
         if part.tag != "configuration" or part.nsmap or not len(part):

@@ -59,6 +59,7 @@ def alert_recipients(cib: Cib, wall: datetime) -> tuple[AlertRecipient, ...]:
     """
     document = Document(cib)
     result: list[AlertRecipient] = []
+
     for alert in document.alerts:
         kinds, attributes = _event_filter(alert)
         recipients: tuple[Recipient | None, ...] = alert.recipients or (None,)
@@ -66,12 +67,16 @@ def alert_recipients(cib: Cib, wall: datetime) -> tuple[AlertRecipient, ...]:
             params: dict[str, str] = {}
             meta: dict[str, str] = {}
             context = RuleContext(wall)
+
+            # The recipient comes first, because `fill` keeps a value that is already set.
             for source in (recipient, alert):
                 if source is not None:
                     fill(params, list(source.params), context, document)
                     fill(meta, list(source.meta), context, document)
+
             if parse_bool(meta.get("enabled", "true")) is False or not alert.path:
                 continue
+
             result.append(
                 AlertRecipient(
                     alert.id or "",
@@ -84,6 +89,7 @@ def alert_recipients(cib: Cib, wall: datetime) -> tuple[AlertRecipient, ...]:
                     attributes,
                 )
             )
+
     return tuple(result)
 
 

@@ -31,6 +31,7 @@ def may_affect_services(base: Cib, new: Cib) -> bool:
         for name in (*_GLOBAL_SECTIONS, "resources", "constraints")
         if base.sections.get(name) != new.sections.get(name)
     }
+
     if changed and base.tree.find("status/node_state") is None:  # ACLs hide what is running
         return True
     if not changed or not (active := _active_ids(base)):
@@ -39,10 +40,12 @@ def may_affect_services(base: Cib, new: Cib) -> bool:
         cib.tree.xpath(_HAS_INDIRECT_EFFECTS) for cib in (base, new)
     ):
         return True
+
     before = _definitions(base)
     after = _definitions(new)
     definitions = before | after
     touched = {id for text in before.keys() ^ after.keys() for id in definitions[text]}
+
     # Follow the groups, clones and constraints that name a touched resource.
     while touched.isdisjoint(active):
         linked = {id for ids in definitions.values() if not touched.isdisjoint(ids) for id in ids}

@@ -159,10 +159,13 @@ def _merge_missing(target: etree._Element, current: etree._Element) -> None:
     for attribute, value in current.items():
         if attribute != "id" and attribute not in target.attrib:
             target.set(attribute, value)
+
     original_index: dict[etree._Element, int] = {}
     for index, child in enumerate(current):
         if current.tag == "group" and child.tag in RESOURCES:
             continue  # members keep the desired order
+
+        # Prefer the counterpart with the same interval, which is what tells operations apart.
         candidates = [
             candidate
             for candidate in target
@@ -178,6 +181,7 @@ def _merge_missing(target: etree._Element, current: etree._Element) -> None:
             ]
             if any(sibling.get("interval") == match.get("interval") for sibling in others):
                 match = None  # another operation with this name and role matches better
+
         if match is None and child.tag in RESOURCES and current.tag != "bundle":
             continue
         if match is None:
@@ -186,6 +190,7 @@ def _merge_missing(target: etree._Element, current: etree._Element) -> None:
         elif child.tag in (*_SETS, "operations", "op"):
             _merge_missing(match, child)
         original_index[match] = index
+
     target[:] = sorted(target, key=lambda child: original_index.get(child, len(current)))
 
 

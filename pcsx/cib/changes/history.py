@@ -224,6 +224,7 @@ class ChangeHistory:
         """
         last = {_command_key(record): record for record in self._records}
         by_name = {record.name: last[_command_key(record)] for record in self._records}
+
         active: list[Record] = []
         undone: list[Record] = []
         for record in self._records:
@@ -231,6 +232,7 @@ class ChangeHistory:
             target = by_name.get(name)
             if not (target or record).is_by_person:
                 continue
+
             if action == "undo" and target is not None:
                 if target in active:
                     active.remove(target)
@@ -243,6 +245,7 @@ class ChangeHistory:
                 undone.clear()
                 if last[_command_key(record)] is record:
                     active.append(record)
+
         return active, undone
 
     def undone(self, present: Cib, name: str) -> Cib:

@@ -275,6 +275,7 @@ def _diff_children(
     new_keys = keys_of(new_children)
     old_index = {key: n for n, key in enumerate(old_keys)}
     new_index = {key: n for n, key in enumerate(new_keys)}
+
     inside = tuple(
         edit
         for n, key in enumerate(new_keys)
@@ -283,6 +284,7 @@ def _diff_children(
     )
     if old_keys == new_keys:
         return (), (), inside
+
     moved = _moved_keys([key for key in new_keys if key in old_index], old_index)
     gone = tuple(
         _place_element(old_keys, n, None if key in new_index else old_children[n])
@@ -444,20 +446,25 @@ class _EditApplier:
         path = f"{path}/{_path_step(edit.key)}"
         for attribute in edit.attributes:
             self.set(element, attribute, path)
+
         if not (edit.gone or edit.come or edit.inside):
             return
+
+        # The usual edit has one child, which can be found without indexing all of them.
         if not (edit.gone or edit.come) and len(edit.inside) == 1:
             only = edit.inside[0]
             target = _find_first_child(element, only.key)
             if target is not None:
                 self.edit(target, only, path)
                 return
+
         children = list(element)
         by_key: dict[Key, etree._Element] = dict(zip(keys_of(children), children, strict=True))
         for child in edit.inside:
             if child.key not in by_key:
                 raise self.conflict(f"{path}/{_path_step(child.key)}", "no longer exists")
             self.edit(by_key[child.key], child, path)
+
         if not self.strict:
             self.check_concurrent_moves(by_key, edit, path)
         for placed in edit.gone:

@@ -134,11 +134,13 @@ class CibMirror:
     def _set_root(self, root: StateRoot) -> None:
         assert self._tree is not None
         nodes = root.nodes
+
         attributes = {name.replace("_", "-"): value for name, value in root.attributes}
         for name in self._root_names - attributes.keys():
             self._tree.attrib.pop(name, "")
         self._tree.attrib.update(list(attributes.items()))
         self._root_names = set(attributes)
+
         for id in nodes:
             if id not in self._states:
                 self._states[id] = etree.Element("node_state", id=id)
@@ -147,6 +149,7 @@ class CibMirror:
             del self._states[id], self._histories[id]
         self._states = {id: self._states[id] for id in nodes}
         self._histories = {id: self._histories[id] for id in nodes}
+
         status = self._tree.find("status")
         assert status is not None
         status[:] = [*self._states.values(), *removals_elements(root.removals)]
@@ -160,6 +163,7 @@ class CibMirror:
         state = self._states[id]
         histories = self._histories[id]
         entries = state.find("lrm/lrm_resources")
+
         fresh = node_element(part.state)
         for name, value in fresh.attrib.items():
             state.set(name, value)
@@ -171,6 +175,7 @@ class CibMirror:
             transient = fresh.find("transient_attributes")
             assert transient is not None
             state[0] = transient
+
         needs_sorting = False
         for deleted_id in part.gone:
             entries.remove(histories.pop(deleted_id))
@@ -181,9 +186,11 @@ class CibMirror:
                 entries.replace(old, element)
             needs_sorting |= old is None
             histories[history.id] = element
+
         if needs_sorting:
             histories = self._histories[id] = dict(sorted(histories.items()))
             entries[:] = list(histories.values())
+
         if self._changed is not None:
             self._changed.add(part.state.uname)
 

@@ -210,17 +210,20 @@ class Replica:
         # twice.
         if (known := self._previous_result(proposal)) is not None:
             return known
+
         tip = self.tip
         subject = Subject(proposal.user, proposal.groups, node)
         new, edit = _apply_proposal(tip, proposal, subject)
         # `surely_changes` is only a shortcut that avoids comparing the two documents.
         if not (edit is not None and surely_changes(edit)) and new == tip:
             return ChangeCommitted(tip.version, tip.digest, changed=False)
+
         require_change(tip, new, subject)
         touched = touched_children(tip, new, edit)
         findings = [f for check in self._checks for f in check(tip, new, proposal, touched)]
         if any(is_stopping(finding, proposal.force) for finding in findings):
             raise Refused(findings)
+
         after = _stamp_version(tip, new, proposal, subject.name)
         patch = between(tip, after, edit)
         change = Change(
@@ -235,6 +238,7 @@ class Replica:
             proposal.seq,
             proposal.origin,
         )
+
         self._pending.append((change, after))
         return change
 

@@ -69,6 +69,7 @@ def faults(new: BundleDraft, *, whole: bool) -> Iterator[Finding]:
         yield Finding.error("bundle-image", "image", "required container option 'image' is missing")
     if not whole and new.container.get("image", "x") == "":
         yield Finding.error("bundle-image", "image", "image cannot be empty, use image name")
+
     yield from _unknown_option_faults(new.container, CONTAINER, "container")
     yield from _unknown_option_faults(new.network, NETWORK, "network")
     for values in new.ports:
@@ -77,6 +78,7 @@ def faults(new: BundleDraft, *, whole: bool) -> Iterator[Finding]:
     for values in new.storages:
         yield from _unknown_option_faults(values, STORAGE_MAP, "storage-map")
         yield from _storage_faults(values)
+
     for name in ("replicas", "replicas-per-host"):
         yield from _number_faults(new.container, name, 1, "a positive integer", whole=whole)
     for name in ("promoted-max", "masters"):
@@ -87,6 +89,7 @@ def faults(new: BundleDraft, *, whole: bool) -> Iterator[Finding]:
             "masters",
             "Only one of container options 'masters' and 'promoted-max' can be used",
         )
+
     yield from _network_faults(new.network)
 
 
@@ -125,6 +128,7 @@ def _port_faults(values: Pairs) -> Iterator[Finding]:
         yield Finding.error(
             "bundle-port", "port", "port-map option 'port' or 'range' has to be specified"
         )
+
     if "internal-port" in values and "port" not in values:
         yield Finding.error(
             "bundle-port",
@@ -132,9 +136,11 @@ def _port_faults(values: Pairs) -> Iterator[Finding]:
             "If port-map option 'internal-port' is specified, port-map option 'port' must be "
             "specified as well",
         )
+
     for name in ("port", "internal-port"):
         if name in values and not _is_port(values[name]):
             yield _not_a_port(name, values[name])
+
     port_range = values.get("range")
     if port_range is not None:
         first, _, last = port_range.partition("-")

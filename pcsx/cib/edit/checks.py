@@ -94,10 +94,12 @@ def add(cib: Cib, id: str, check: Check) -> Cib:
         if (role := check.option("role")) and not _is_promotable(_outermost_clone(primitive)):
             text = f"role={role}: {id} is not a promotable clone"
             raise tree.refuse("check-invalid", id, text)
+
         pairs = {pair.get("name"): pair for pair in primitive.iterfind("meta_attributes/nvpair")}
         if existing is not None:
             pairs[existing.name].set("value", check.text)
             return
+
         name = next(name for n in count(1) if (name := f"{PREFIX}{n}") not in pairs)
         sets = primitive.iterfind("meta_attributes")
         plain_sets = [

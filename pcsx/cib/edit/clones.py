@@ -38,6 +38,7 @@ def clone(cib: Cib, id: str, clone_id: str, meta: Pairs) -> Cib:
             raise refuse("already-a-clone", id, f"'{id}' is already a clone resource")
         if element.tag == "bundle":
             raise refuse("no-such-resource", id, f"'{id}' is a bundle, which cannot be cloned")
+
         parent = parent_resource(element)
         container = (
             parent_resource(parent) if parent is not None and parent.tag == "group" else parent
@@ -55,14 +56,18 @@ def clone(cib: Cib, id: str, clone_id: str, meta: Pairs) -> Cib:
             raise refuse(
                 "stonith-clone", id, "fence devices cannot be cloned", force="stonith-clone"
             )
+
         if clone_id:
             require_new_id(conf, clone_id)
+
+        # A member leaves its group before it is cloned, and an empty group must not remain.
         is_only_member = parent is not None and parent.tag == "group" and len(members(parent)) == 1
         if parent is not None and is_only_member:
             replace(parent, element)
         elif parent is not None:
             remove(element)
             section(conf, "resources").append(element)
+
         new_clone = wrap(conf, element, clone_id, meta)
         references.point_to(conf, id, str(new_clone.get("id")))
 
