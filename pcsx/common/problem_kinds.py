@@ -60,7 +60,9 @@ def _kind(
     """Add a row. Every critical problem raises an alert, and a warning only with *alerts*."""
     alerts = alerts or severity == "critical"
     names = tuple(cause.name for cause in causes)
-    KINDS[name] = ProblemKind(name, code, severity, alerts, advice, meaning, names, len(KINDS))
+    KINDS[name] = ProblemKind(
+        name, code, severity, alerts, advice, meaning, causes=names, rank=len(KINDS)
+    )
     return KINDS[name]
 
 

@@ -91,7 +91,9 @@ async def _serve(options: WebOptions, report: PrintEvent) -> None:
         report("entered", f"{now:%H:%M:%S}  The login link was used from {whence}.", whence=whence)
 
     names = frozenset(("localhost", host, host.partition(".")[0]))
-    server = PageServer(cluster, keys, helper, on_login, options.read_only, names)
+    server = PageServer(
+        cluster, keys, helper, entered=on_login, read_only=options.read_only, hosts=names
+    )
     any_port = port is None and not options.is_wall
     runner, port = await start_server(server, address, port or PORT, tls, any_port=any_port)
     url_host = host if ipaddress.ip_address(address).is_unspecified else _url_host(address)

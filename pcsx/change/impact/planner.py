@@ -151,7 +151,15 @@ class ImpactPlanner:
         if not (stops or after.places("demote")) and all(
             serving.get(self._new_name(part)) == nodes for part, nodes in self._running.items()
         ):
-            return Impact([], [], starts, stops, is_risky, (), withheld)
+            return Impact(
+                outages=[],
+                relocations=[],
+                starts=starts,
+                stops=stops,
+                depends_on_nodes=is_risky,
+                stale_promotions=(),
+                withheld_promotions=withheld,
+            )
         # Ignore what would fail or stop without the operation too. Otherwise the guard would refuse
         # the repairs during an outage.
         unchanged = self._rehearse_unchanged(faults)
@@ -184,7 +192,14 @@ class ImpactPlanner:
         depends_on_nodes = is_risky or bool(relocations)
         broken = self._broken_orders(after, ended)
         return Impact(
-            outages, relocations, starts, stops, depends_on_nodes, stale, withheld, broken
+            outages,
+            relocations,
+            starts,
+            stops,
+            depends_on_nodes,
+            stale_promotions=stale,
+            withheld_promotions=withheld,
+            broken_orders=broken,
         )
 
     def _rehearse_unchanged(self, faults: NodeFaults) -> Rehearsal:
@@ -208,7 +223,15 @@ class ImpactPlanner:
         if lost and not self._operation.fenced:
             cause = f"nothing can start until {listed(lost)} has been fenced"
             for name, part, _, _ in relocations:
-                yield Outage(self._service(part), name, part, cause, False, False, True)
+                yield Outage(
+                    service=self._service(part),
+                    name=name,
+                    part=part,
+                    cause=cause,
+                    is_intended=False,
+                    is_certain=False,
+                    needs_failover=True,
+                )
 
     def _present_faults(self, faults: NodeFaults) -> dict[Place, StartFault]:
         """Return the failing starts, without those that a new definition may be to blame for."""
@@ -254,7 +277,15 @@ class ImpactPlanner:
                 cause = f"{id} needs {needed} up-to-date {'copies' if needed > 1 else 'copy'}"
                 service = self._service(part)
                 is_wanted = requires_failover(instance.topmost)
-                yield Outage(service, service, ServicePart(id), cause, False, True, is_wanted)
+                yield Outage(
+                    service,
+                    name=service,
+                    part=ServicePart(id),
+                    cause=cause,
+                    is_intended=False,
+                    is_certain=True,
+                    needs_failover=is_wanted,
+                )
 
     def _can_disturb(self, started: Primitive) -> bool:
         """Return whether a failed start of *started* could stop or move a running resource."""

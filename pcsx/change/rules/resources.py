@@ -81,16 +81,16 @@ def _primitives(cib: Cib) -> dict[str, _Primitive]:
         primitives[id] = _Primitive(
             agent,
             parameters,
-            frozenset(own_pairs | parameters.items()),
-            frozenset(op.get("name", "") for op in ops),
-            frozenset(
+            pairs=frozenset(own_pairs | parameters.items()),
+            operations=frozenset(op.get("name", "") for op in ops),
+            operation_parameters=frozenset(
                 pair.get("name", "")
                 for op in ops
                 if len(op)
                 for pair in op.iterfind("instance_attributes/nvpair[@name]")
             ),
             # The other members of a promotable group only start and stop.
-            id in promotable and next(element.iterancestors("group"), None) is None,
+            is_promoted=id in promotable and next(element.iterancestors("group"), None) is None,
         )
     return primitives
 
@@ -115,7 +115,14 @@ def _check_primitive(
     if has_new_parameters:
         yield from dict.fromkeys(_check_parameters(name, metadata, previous, primitive))
         yield from _check_unique(name, metadata, id, previous, primitives)
-    unchanged = previous or _Primitive("", {}, frozenset(), frozenset(), frozenset(), False)
+    unchanged = previous or _Primitive(
+        agent="",
+        parameters={},
+        pairs=frozenset(),
+        operations=frozenset(),
+        operation_parameters=frozenset(),
+        is_promoted=False,
+    )
     yield from check_operation_names(sorted(primitive.operations - unchanged.operations), metadata)
     valid = {*_OPERATION_OPTIONS, *allowed_parameters(name, metadata)}
     for option in sorted(primitive.operation_parameters - unchanged.operation_parameters - valid):

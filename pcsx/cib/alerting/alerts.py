@@ -79,14 +79,14 @@ def alert_recipients(cib: Cib, wall: datetime) -> tuple[AlertRecipient, ...]:
 
             result.append(
                 AlertRecipient(
-                    alert.id or "",
-                    alert.path,
-                    (recipient.value or "") if recipient is not None else "",
-                    tuple(sorted(params.items())),
-                    parse_duration_ms(meta.get("timeout", "")) or TIMEOUT_MS,
-                    meta.get("timestamp-format") or STAMP,
-                    kinds,
-                    attributes,
+                    id=alert.id or "",
+                    path=alert.path,
+                    recipient=(recipient.value or "") if recipient is not None else "",
+                    params=tuple(sorted(params.items())),
+                    timeout_ms=parse_duration_ms(meta.get("timeout", "")) or TIMEOUT_MS,
+                    stamp=meta.get("timestamp-format") or STAMP,
+                    kinds=kinds,
+                    attributes=attributes,
                 )
             )
 

@@ -227,16 +227,16 @@ class Replica:
         after = _stamp_version(tip, new, proposal, subject.name)
         patch = between(tip, after, edit)
         change = Change(
-            patch.to_bytes(),
-            tip.digest,
-            after.version,
-            after.digest,
-            subject.name,
-            proposal.command,
-            proposal.wall,
-            proposal.client_id,
-            proposal.seq,
-            proposal.origin,
+            patch=patch.to_bytes(),
+            base_digest=tip.digest,
+            version=after.version,
+            digest=after.digest,
+            user=subject.name,
+            command=proposal.command,
+            wall=proposal.wall,
+            client_id=proposal.client_id,
+            seq=proposal.seq,
+            origin=proposal.origin,
         )
 
         self._pending.append((change, after))
@@ -357,17 +357,17 @@ def propose(
     """Return the proposal that changes *base* to *new*, except in `status`."""
     old = _without_status(base)
     return Proposal(
-        base.version,
-        old.digest,
-        diff(old, _without_status(new)).to_bytes(),
-        user,
-        command,
-        wall,
-        client_id,
-        seq,
-        tuple(groups),
-        origin,
-        tuple(force),
+        base=base.version,
+        base_digest=old.digest,
+        patch=diff(old, _without_status(new)).to_bytes(),
+        user=user,
+        command=command,
+        wall=wall,
+        client_id=client_id,
+        seq=seq,
+        groups=tuple(groups),
+        origin=origin,
+        force=tuple(force),
     )
 
 

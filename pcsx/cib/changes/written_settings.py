@@ -77,7 +77,11 @@ def written_settings(before: Cib, after: Cib) -> list[WrittenSetting]:
         if old_xml != new_xml:
             container, owner, *_ = map(_key_of, element.iterancestors())
             is_new = _find_container(before.tree, owner, container) is None
-            written.append(WrittenSetting(key, container, owner, is_new, old_xml, new_xml))
+            written.append(
+                WrittenSetting(
+                    key, container, owner, is_container_new=is_new, before=old_xml, after=new_xml
+                )
+            )
     return written
 
 

@@ -60,7 +60,9 @@ def prefer(
     def change(conf: Element) -> None:
         _drop_constraints(conf, id, node="", kind="prefer")
         _drop_constraints(conf, id, node=node, kind="ban")
-        _put_constraint(conf, f"cli-prefer-{id}", id, node, role, score, until)
+        _put_constraint(
+            conf, name=f"cli-prefer-{id}", id=id, node=node, role=role, score=score, until=until
+        )
 
     return edited(cib, change)
 
@@ -109,7 +111,9 @@ def relocate(cib: Cib, prefix: str, id: str, node: str) -> Cib:
     """
     return edited(
         cib,
-        lambda conf: _put_constraint(conf, f"{prefix}{id}", id, node, "Started", "INFINITY", ""),
+        lambda conf: _put_constraint(
+            conf, name=f"{prefix}{id}", id=id, node=node, role="Started", score="INFINITY", until=""
+        ),
     )
 
 

@@ -112,7 +112,7 @@ def update(
     def change(conf: Element) -> None:
         tag = _require_tag(conf, id)
         current = [str(ref.get("id")) for ref in tag.findall("obj_ref")]
-        faults = _update_faults(conf, id, current, add, to_remove, before or after)
+        faults = _update_faults(conf, id, current, add, to_remove, neighbour=before or after)
         if faults:
             raise Refused(faults)
         kept = [name for name in current if name not in to_remove and name not in add]

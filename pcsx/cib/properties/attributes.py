@@ -87,7 +87,14 @@ def with_transient_attribute(
         attributes = state.find("transient_attributes")
         if attributes is None:
             attributes = etree.SubElement(state, "transient_attributes", id=id)
-        _set_pair(attributes, "instance_attributes", block or f"status-{id}", name, value, block)
+        _set_pair(
+            parent=attributes,
+            kind="instance_attributes",
+            block_id=block or f"status-{id}",
+            name=name,
+            value=value,
+            only_block_id=block,
+        )
 
     return cib.edited(change)
 
@@ -141,7 +148,9 @@ def with_attribute(
             return
         ids = _NODE_BLOCK_IDS if of == "node" else _BLOCK_IDS
         set_id = block or ids[kind].format(element.get("id"))
-        _set_pair(element, kind, set_id, name, value, block)
+        _set_pair(
+            parent=element, kind=kind, block_id=set_id, name=name, value=value, only_block_id=block
+        )
 
     return cib.edited(change)
 
@@ -200,7 +209,14 @@ def with_property(
             configuration.insert(
                 0 if section == "crm_config" else len(configuration), section_element
             )
-        _set_pair(section_element, _SETS[section], id, name, value, block)
+        _set_pair(
+            parent=section_element,
+            kind=_SETS[section],
+            block_id=id,
+            name=name,
+            value=value,
+            only_block_id=block,
+        )
 
     return cib.edited(change)
 

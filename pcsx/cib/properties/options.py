@@ -188,7 +188,14 @@ def _number(
 
 
 def _choice(name: str, default: str, choices: str, text: str, *aliases: str) -> Option:
-    return Option(name, Kind.CHOICE, default, text, tuple(choices.split()), aliases)
+    return Option(
+        name,
+        kind=Kind.CHOICE,
+        default=default,
+        text=text,
+        choices=tuple(choices.split()),
+        aliases=aliases,
+    )
 
 
 def _text(name: str, default: str, text: str) -> Option:
@@ -662,12 +669,12 @@ def check_options(
         elif unknown is not None:
             suggestion = _closest(name, tuple(table))
             yield Finding(
-                unknown,
-                "option-unknown",
-                subject,
-                f"unknown option {name}",
-                f"Did you mean {suggestion}?" if suggestion else "",
-                "option-unknown" if unknown is Severity.ERROR else "",
+                severity=unknown,
+                code="option-unknown",
+                subject=subject,
+                text=f"unknown option {name}",
+                hint=f"Did you mean {suggestion}?" if suggestion else "",
+                force="option-unknown" if unknown is Severity.ERROR else "",
             )
 
 

@@ -100,14 +100,14 @@ class SavedAttributes:
         try:
             fields = json_object(text.encode())
             return cls(
-                str(fields["cluster"]),
-                int(fields["run"]),
-                int(fields["at_ms"]),
-                _pairs(fields["attributes"]),
-                fields["drained"] is True,
-                int(fields["origin"]),
-                _pairs(fields["stale_scores"]),
-                decode(tuple[ContainerAttributes, ...], fields.get("containers", [])),
+                cluster=str(fields["cluster"]),
+                run=int(fields["run"]),
+                at_ms=int(fields["at_ms"]),
+                attributes=_pairs(fields["attributes"]),
+                is_drained=fields["drained"] is True,
+                origin=int(fields["origin"]),
+                stale_scores=_pairs(fields["stale_scores"]),
+                containers=decode(tuple[ContainerAttributes, ...], fields.get("containers", [])),
             )
         except (ValueError, KeyError, TypeError, OverflowError):
             return None

@@ -129,13 +129,25 @@ def _colocated_score(work: WorkingSet, instance: Resource, node: Node) -> int:
     for colocation in this_with(instance):
         factor = factor_of(colocation.score)
         table = merge_colocated_scores(
-            work, colocation.primary, instance, table, colocation, factor, 0
+            work,
+            source=colocation.primary,
+            target=instance,
+            table=table,
+            colocation=colocation,
+            factor=factor,
+            mode=0,
         )
     for colocation in with_this(instance):
         if has_influence(colocation, instance):
             factor = factor_of(colocation.score)
             table = merge_colocated_scores(
-                work, colocation.dependent, instance, table, colocation, factor, NONNEGATIVE
+                work,
+                source=colocation.dependent,
+                target=instance,
+                table=table,
+                colocation=colocation,
+                factor=factor,
+                mode=NONNEGATIVE,
             )
     return table[node]
 

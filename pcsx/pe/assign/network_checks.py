@@ -70,7 +70,14 @@ def _apply_check(
     needs = needs_of(need)
     if any(result == HOLDS and can_take(work, node, needs) for node, result in results.items()):
         scores = dict.fromkeys(avoided, score_of(rule.score))
-        location = Location(id, rsc, role, scores, ResourceDiscovery.ALWAYS, rule.id or "")
+        location = Location(
+            constraint_id=id,
+            rsc=rsc,
+            role=role,
+            scores=scores,
+            discovery=ResourceDiscovery.ALWAYS,
+            rule=rule.id or "",
+        )
         apply_location(location, rsc)
         for node in avoided:
             if results[node] or node.available:

@@ -52,12 +52,12 @@ def add_dependent(work: WorkingSet, colocation: Colocation, primary: Resource) -
     mode = NESTED | NONNEGATIVE if primary.kind == ResourceKind.CLONE else NESTED
     merged = merge_colocated_scores(
         work,
-        colocation.dependent,
-        primary,
-        primary.allowed,
-        colocation,
-        factor_of(colocation.score),
-        mode,
+        source=colocation.dependent,
+        target=primary,
+        table=primary.allowed,
+        colocation=colocation,
+        factor=factor_of(colocation.score),
+        mode=mode,
     )
     if merged == primary.allowed:
         return
@@ -83,7 +83,13 @@ def upward_scores(work: WorkingSet, rsc: Resource) -> ScoreTable:
         for colocation in this_with(source):
             factor = factor_of(colocation.score)
             table = merge_colocated_scores(
-                work, colocation.primary, source, table, colocation, factor, UPWARD | NESTED
+                work,
+                source=colocation.primary,
+                target=source,
+                table=table,
+                colocation=colocation,
+                factor=factor,
+                mode=UPWARD | NESTED,
             )
     rsc.is_consulted = source.is_consulted = False
     return table

@@ -213,12 +213,12 @@ def _merge_dependent_preferences(work: WorkingSet, clone: Clone) -> None:
         if colocation.primary_role == Role.PROMOTED and has_influence(colocation, clone):
             clone.allowed = merge_colocated_scores(
                 work,
-                colocation.dependent,
-                clone,
-                clone.allowed,
-                colocation,
-                factor_of(colocation.score),
-                NESTED | NONNEGATIVE,
+                source=colocation.dependent,
+                target=clone,
+                table=clone.allowed,
+                colocation=colocation,
+                factor=factor_of(colocation.score),
+                mode=NESTED | NONNEGATIVE,
             )
     for constraint in clone.tickets:
         ticket = constraint.ticket

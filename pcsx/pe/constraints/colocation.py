@@ -77,7 +77,14 @@ def read(work: WorkingSet, constraint: objects.ColocationConstraint) -> None:
             "resources can be a template or tag."
         )
         return
-    _colocate_sets(work, constraint, dependent, primary, score, constraint.node_attribute)
+    _colocate_sets(
+        work,
+        constraint,
+        dependents=dependent,
+        primaries=primary,
+        score=score,
+        attribute=constraint.node_attribute,
+    )
 
 
 def _read_side(
@@ -132,7 +139,14 @@ def _read_sets(work: WorkingSet, constraint: objects.ColocationConstraint, score
         )
         _colocate_within_set(work, constraint, current, score)
         if previous is not None and score:
-            _colocate_sets(work, constraint, previous, current, score, None)
+            _colocate_sets(
+                work,
+                constraint,
+                dependents=previous,
+                primaries=current,
+                score=score,
+                attribute=None,
+            )
         previous = current
 
 
@@ -160,16 +174,21 @@ def _colocate_within_set(
                 _add_explicit(
                     work,
                     constraint,
-                    (rsc, resource_set.role),
-                    (other, resource_set.role),
-                    score,
-                    None,
+                    dependent=(rsc, resource_set.role),
+                    primary=(other, resource_set.role),
+                    score=score,
+                    attribute=None,
                 )
         return
     resources = [rsc for _, rsc in (entries if resource_set.ordering == "group" else entries[::-1])]
     for previous, rsc in pairwise(resources):
         _add_explicit(
-            work, constraint, (rsc, resource_set.role), (previous, resource_set.role), score, None
+            work,
+            constraint,
+            dependent=(rsc, resource_set.role),
+            primary=(previous, resource_set.role),
+            score=score,
+            attribute=None,
         )
 
 
@@ -186,10 +205,10 @@ def _colocate_sets(
             _add_explicit(
                 work,
                 constraint,
-                (dependent, dependents.role),
-                (primary, primaries.role),
-                score,
-                attribute,
+                dependent=(dependent, dependents.role),
+                primary=(primary, primaries.role),
+                score=score,
+                attribute=attribute,
             )
 
 

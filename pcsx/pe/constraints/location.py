@@ -106,7 +106,14 @@ def _add_location(
         return
     discovery = _DISCOVERY.get(constraint.resource_discovery or "always", ResourceDiscovery.ALWAYS)
     constraint_id = constraint.id or ""
-    location = Location(constraint_id, rsc, parsed_role or Role.UNKNOWN, scores, discovery, rule_id)
+    location = Location(
+        constraint_id,
+        rsc,
+        role=parsed_role or Role.UNKNOWN,
+        scores=scores,
+        discovery=discovery,
+        rule=rule_id,
+    )
     work.locations.append(location)
     rsc.locations.append(location)
     if discovery == ResourceDiscovery.EXCLUSIVE:

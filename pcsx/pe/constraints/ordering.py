@@ -280,7 +280,7 @@ def _order_within(work: WorkingSet, options: _OrderOptions, resource_set: _Order
     for first, then in neighbours:
         order(work, first, action, then, action, kind, origin=options.id)
     for first, then in neighbours:
-        _order_inverse(work, options, first, action, then, action)
+        _order_inverse(work, options, first, first_action=action, then=then, then_action=action)
 
 
 def _order_between(

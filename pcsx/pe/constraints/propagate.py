@@ -207,7 +207,9 @@ class Propagation:
             action = newest_action(instance, then.task, node)
             if action is None or not self.summary.flags_of(action, node) & RUNNABLE:
                 continue
-            result = self._update(instance, first, action, node, flags, effect)
+            result = self._update(
+                rsc=instance, first=first, then=action, node=node, flags=flags, effect=effect
+            )
             changed |= result
             if result & _THEN_CHANGED:
                 self._settle_dependents(action)
@@ -235,7 +237,14 @@ class Propagation:
             if new_link(first_action, then_action, effect):
                 changed |= _FIRST_CHANGED | _THEN_CHANGED
             flags = self.summary.flags_of(first_action, node)
-            changed |= self._update(instance, first_action, then_action, node, flags, effect)
+            changed |= self._update(
+                rsc=instance,
+                first=first_action,
+                then=then_action,
+                node=node,
+                flags=flags,
+                effect=effect,
+            )
         return changed
 
     def _update_action(self, first: Action, then: Action, flags: int, effect: int) -> int:

@@ -212,13 +212,13 @@ class Explainer:
         has_score = any(cause.code is StatementCode.SCORE for cause in causes)
         nodes = tuple(self._explain_node(rsc, node) for node in self._candidates(rsc, on))
         return Explanation(
-            rsc.id,
-            self._headline(rsc),
-            causes,
-            nodes,
-            tuple(self._blocking_resources(rsc)),
-            tuple(self._reasons_for(rsc)),
-            score_text(rsc.assigned_score) if has_score else "",
+            resource=rsc.id,
+            head=self._headline(rsc),
+            statements=causes,
+            nodes=nodes,
+            rests_on=tuple(self._blocking_resources(rsc)),
+            reasons=tuple(self._reasons_for(rsc)),
+            score=score_text(rsc.assigned_score) if has_score else "",
         )
 
     def _reasons_for(self, rsc: Resource) -> Iterator[Reason]:

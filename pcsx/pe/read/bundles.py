@@ -102,10 +102,10 @@ def unpack_bundle(work: WorkingSet, bundle: Bundle, unpack: Unpack) -> bool:
         config,
         engine,
         network,
-        addresses_from(network.ip_range_start, replicas),
-        has_service,
-        network.control_port or _CONTROL_PORT,
-        unpack,
+        addresses=addresses_from(network.ip_range_start, replicas),
+        has_service=has_service,
+        control_port=network.control_port or _CONTROL_PORT,
+        unpack=unpack,
     )
     for number in range(replicas):
         if not _add_replica(work, spec, number):

@@ -392,7 +392,14 @@ class HistoryReader:
                 return
             recorded.add(failure)
         self.work.failures.append(
-            FailedOperation(self.rsc, self.node, entry, entry.exit_code, entry.status, hidden)
+            FailedOperation(
+                rsc=self.rsc,
+                node=self.node,
+                operation=entry,
+                exit_code=entry.exit_code,
+                status=entry.status,
+                hidden_probe=hidden,
+            )
         )
 
 
