@@ -160,6 +160,10 @@ DEVICES_DISABLED = _kind("devices-disabled", "fencing-setup", "warning",
 WATCHDOGS_UNUSED = _kind("watchdogs-unused", "fencing-setup", "warning",
     "pcsx stonith watchdog enable",
     "Only watchdogs could fence a node, but watchdog fencing is not enabled.")
+WATCHDOG_FAILED = _kind("watchdog-failed", "fence-device", "warning",
+    "pcsx stonith watchdog status",
+    "A node's watchdog rejects feeds, hangs or failed its test, so no node relies on it.",
+    alerts=True)
 WATCHDOG_UNUSABLE = _kind("watchdog-unusable", "fencing-setup", "warning",
     "pcsx stonith watchdog status",
     "Fencing relies on watchdogs, but a node's watchdog cannot fence it.")

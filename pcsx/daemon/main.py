@@ -147,6 +147,8 @@ def main(arguments: list[str]) -> int:
                 settings.watchdog_timeout,
                 watchdog_untimed=TEST_WATCHDOG_VARIABLE in os.environ,
                 hardware_root=hardware_root(settings.run_dir),
+                run_dir=settings.run_dir,
+                state_dir=settings.state_dir,
             ),
         )
 

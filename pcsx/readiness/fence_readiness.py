@@ -7,7 +7,8 @@ The DC tries each member in turn, so the best combination of member and level de
 
 A higher `Grade` is worse: TESTED < CHECKED < UNCHECKABLE < EXCUSED < SUSPECT < FAILS. A *query* is
 the fencer's background request to a device, and a *test* is `pcsx stonith test`. Neither powers the
-target off, so they give at most CHECKED. Only a real fencing (`PastFencing`) gives TESTED.
+target off, so they give at most CHECKED. Only a real fencing (`PastFencing`) or a test of the
+watchdog gives TESTED.
 """
 
 from __future__ import annotations
@@ -17,9 +18,11 @@ from datetime import UTC, datetime
 from itertools import product
 from typing import Final, NamedTuple
 
+from pcsx.common.fencing_hardware import WatchdogHealth
 from pcsx.readiness import fence_results as results
 from pcsx.readiness.assessment import CHECKED, Assessment, Grade, strongest, weakest
 from pcsx.readiness.model import DeviceResult, QueryResult, TargetEvidence
+from pcsx.readiness.watchdogs import FAULT_TEXTS, STATUS_COMMAND
 
 _CONFIG_COMMAND: Final = "pcsx stonith config"
 _NO_DEVICE: Final = Assessment(
@@ -82,6 +85,8 @@ class FencingFacts(NamedTuple):
     """Oldest first."""
     shared_switch: str = ""
     """Describes a BMC or outlet that is configured for the target and for another node."""
+    watchdog_health: WatchdogHealth = WatchdogHealth()
+    """What the target reports about its watchdog, if fencing is meant to rely on that."""
 
 
 class FenceGrader:
@@ -123,6 +128,14 @@ class FenceGrader:
         # not try another level.
         if self._facts.shared_switch:
             return Assessment(Grade.FAILS, self._facts.shared_switch, _CONFIG_COMMAND)
+
+        watchdog = self._facts.watchdog_health
+        if self._facts.has_watchdog and watchdog.tested_s:
+            return Assessment(Grade.TESTED, tested_s=watchdog.tested_s)
+        if watchdog.fault and not self._facts.levels:
+            why = f"its watchdog {FAULT_TEXTS[watchdog.fault]}"
+            return Assessment(Grade.FAILS, why, STATUS_COMMAND)
+
         assessment = CHECKED if self._facts.has_watchdog else self._best_attempt()
         if assessment.grade is Grade.FAILS:
             return assessment
@@ -228,7 +241,8 @@ class FenceGrader:
     def _is_informative(self, case: PastFencing) -> bool:
         """Return whether *case* failed, or a device powered the target off in it."""
         # A manual confirmation, or a node that was already off, does not prove that a device works.
-        is_device = case.devices in self._facts.levels or case.devices == ("watchdog",)
+        # Neither does waiting for a watchdog, because nobody saw whether it fired.
+        is_device = case.devices in self._facts.levels
         return not case.is_done or (is_device and not case.was_already_off)
 
     def _has_same_config_as(self, case: PastFencing) -> bool:

@@ -2,28 +2,93 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from typing import Final
 
-from pcsx.common.fencing_hardware import SOFTDOG_LIMITS, FencingHardware, WatchdogSearch
+from pcsx.common.fencing_hardware import (
+    SOFTDOG_LIMITS,
+    FencingHardware,
+    WatchdogFault,
+    WatchdogSearch,
+)
 from pcsx.errors import Finding
+
+STATUS_COMMAND: Final = "pcsx stonith watchdog status"
+FAULT_TEXTS: Final[Mapping[str, str]] = {
+    WatchdogFault.UNARMED: "is missing or cannot be armed",
+    WatchdogFault.FAILING: "is rejecting feeds",
+    WatchdogFault.HANGING: "is not responding in time",
+    WatchdogFault.FAILED_TEST: "failed its last test",
+}
+"""Each fault, as the rest of a sentence about the watchdog."""
+
+_HOLDER_HINTS: Final = {
+    "systemd": "Set RuntimeWatchdogSec=0 for systemd, and run `systemctl daemon-reexec`.",
+    "watchdog-mux": (
+        "Proxmox VE needs it for its own high availability. Load the driver of a second watchdog, "
+        "such as ipmi_watchdog, or use a fence device."
+    ),
+}
+
+
+def describe_device_fault(fault: str) -> str:
+    """Return what is wrong with a watchdog that exists, or "" if *fault* is not about that."""
+    return "" if fault == WatchdogFault.UNARMED else FAULT_TEXTS.get(fault, "")
+
+
+def uses_softdog(hardware: FencingHardware, search: WatchdogSearch) -> bool:
+    """Return whether a node falls back on softdog, because it has no free hardware watchdog."""
+    is_free = hardware.get("watchdog") and not hardware.get("is_busy")
+    return not is_free and search is WatchdogSearch.SOFTDOG and hardware.get("has_softdog", False)
 
 
 def check_watchdog(
     node: str, hardware: FencingHardware, search: WatchdogSearch, softdog_option: str = "--softdog"
 ) -> Iterator[Finding]:
     """Yield an error if *node* could not arm a watchdog."""
-    has_softdog = hardware.get("has_softdog")
-    if not hardware.get("watchdog") and not (has_softdog and search is WatchdogSearch.SOFTDOG):
-        text = f"{node} has no watchdog"
-        hint = "Load the watchdog's driver, or give the virtual machine an i6300esb watchdog."
-        if driver := hardware.get("untrusted_driver"):
-            text += f" except {driver}, which might not reset a virtual machine"
-        if search is WatchdogSearch.SOFTDOG:
-            text += ", and cannot load softdog"
-        elif has_softdog:
-            hint += f" Alternatively, use {softdog_option}. However, {SOFTDOG_LIMITS}."
-        yield Finding.error("watchdog-missing", node, text, hint=hint)
-    elif hardware.get("is_busy"):
-        text = f"another program is using the watchdog of {node}"
-        hint = "Stop the watchdog or sbd service, or unset RuntimeWatchdogSec in systemd."
-        yield Finding.error("watchdog-busy", node, text, hint=hint)
+    has_hardware = bool(hardware.get("watchdog"))
+    falls_back = uses_softdog(hardware, search)
+    if has_hardware and falls_back:
+        return
+
+    # Without a hardware watchdog, it is softdog that can be busy.
+    if hardware.get("is_busy") and (has_hardware or falls_back):
+        code = "watchdog-busy"
+        text, hint = _describe_busy(node, hardware)
+    elif not has_hardware and not falls_back:
+        code = "watchdog-missing"
+        text, hint = _describe_missing(node, hardware, search)
+    else:
+        return
+
+    is_softdog_free = hardware.get("has_softdog") and (has_hardware or not hardware.get("is_busy"))
+    if is_softdog_free:
+        hint += f" Alternatively, use {softdog_option}. However, {SOFTDOG_LIMITS}."
+    yield Finding.error(code, node, text, hint=hint)
+
+
+def _describe_busy(node: str, hardware: FencingHardware) -> tuple[str, str]:
+    if holder := hardware.get("holder"):
+        hint = _HOLDER_HINTS.get(holder, f"Stop and disable the service that runs {holder}.")
+        return f"{holder} is using the watchdog of {node}", hint
+
+    hint = "Stop the watchdog or sbd service, or unset RuntimeWatchdogSec in systemd."
+    return f"another program is using the watchdog of {node}", hint
+
+
+def _describe_missing(
+    node: str, hardware: FencingHardware, search: WatchdogSearch
+) -> tuple[str, str]:
+    text = f"{node} has no watchdog"
+    if driver := hardware.get("untrusted_driver"):
+        text += f" except {driver}, which might not reset a virtual machine"
+    elif driver := hardware.get("alarm_driver"):
+        text += f" except {driver}, which cannot be relied on to reset the machine"
+    if search is WatchdogSearch.SOFTDOG:
+        text += ", and cannot load softdog"
+
+    hint = (
+        "Load the watchdog's driver with modprobe (such as iTCO_wdt, ipmi_watchdog or i6300esb), "
+        "or give the virtual machine an i6300esb watchdog. Ubuntu loads none automatically."
+    )
+    return text, hint

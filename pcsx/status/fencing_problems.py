@@ -6,12 +6,15 @@ from collections.abc import Iterator
 
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
+from pcsx.readiness.watchdogs import describe_device_fault
 from pcsx.status.expected_resources import stopped_resources
 from pcsx.status.model import Status, StatusNode, leaves
 
 
 def fencing_setup_problems(status: Status) -> Iterator[Problem]:
     """Report that fencing is off, or lacks a working device or watchdog."""
+    yield from _failed_watchdog_problems(status)
+
     fencing = status["cluster"]["fencing"]
     if "doubt" in fencing or (fencing.get("all_duplicable") and not fencing["required"]):
         return
@@ -75,7 +78,7 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
         return
 
     for node in status["nodes"]:
-        if awaits_quorum and node not in armed:
+        if _watchdog_failure(node) or (awaits_quorum and node not in armed):
             continue
         if node["online"] and node["type"] == "member" and not node.get("watchdog_bites"):
             yield new_problem(
@@ -83,6 +86,23 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
                 _describe_unusable_watchdog(node, watchdog_timeout_ms),
                 nodes=[node["name"]],
             )
+
+
+def _failed_watchdog_problems(status: Status) -> Iterator[Problem]:
+    fencing = status["cluster"]["fencing"]
+    is_only_method = fencing["required"] and not fencing["devices"]
+
+    for node in status["nodes"]:
+        if failure := _watchdog_failure(node):
+            name = node["name"]
+            text = f"The watchdog of {name} {failure}, so the other nodes do not rely on it."
+            if is_only_method:
+                text += f" If {name} fails, no service will fail over."
+            yield new_problem(kinds.WATCHDOG_FAILED, text, nodes=[name])
+
+
+def _watchdog_failure(node: StatusNode) -> str:
+    return describe_device_fault(node.get("watchdog_fault", ""))
 
 
 def _has_watchdog_device(status: Status) -> bool:

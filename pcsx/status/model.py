@@ -224,6 +224,8 @@ class NodeDetails(TypedDict, total=False):
     watchdog_ms: int
     watchdog_bites: bool
     """Whether its watchdog resets it when it loses quorum."""
+    watchdog_fault: NotRequired[str]
+    """Why its watchdog is not relied on: `unarmed`, `failing`, `hanging` or `failed-test`."""
 
 
 class NodeSummary(NodeDetails):

@@ -4,6 +4,8 @@ A watchdog is used only if it is reliable: it must reset the machine after its t
 process that opened it has exited, and be disarmed only by the magic close character `V`. A driver
 with `nowayout` cannot be disarmed at all. In that case a *keeper*, a shell process that outlives
 the daemon, pets the device until a daemon arms it again.
+
+Any call to a device can block. `ipmi_watchdog` waits for the BMC, despite `O_NONBLOCK`.
 """
 
 from __future__ import annotations
@@ -31,11 +33,16 @@ def ioctl_read_bit(machine: str) -> int:
 _GET_SUPPORT: Final = ioctl_read_bit(os.uname().machine) | 0x285700
 _SET_TIMEOUT: Final = 0xC0045706
 _GET_TIMEOUT: Final = ioctl_read_bit(os.uname().machine) | 0x045707
+_SET_PRETIMEOUT: Final = 0xC0045708
+_GET_PRETIMEOUT: Final = ioctl_read_bit(os.uname().machine) | 0x045709
 _SET_OPTIONS: Final = ioctl_read_bit(os.uname().machine) | 0x045704
 _DISABLE_CARD: Final = 1
 _INFO: Final = struct.Struct("II32s")
 _MAGIC_CLOSE: Final = 0x0100
-_IPMI: Final = "IPMI"
+_ALARM_ONLY: Final = 0x0400
+_UNSUPPORTED: Final = (errno.EINVAL, errno.ENOTTY, errno.EOPNOTSUPP)
+"""How a working driver rejects a request or a value that it does not support."""
+IPMI: Final = "IPMI"
 """The identity of Linux's `ipmi_watchdog`. It reports no options, but only `V` disarms it."""
 IPMI_ACTION: Final = "/sys/module/ipmi_watchdog/parameters/action"
 # linux/reboot.h
@@ -53,6 +60,10 @@ _KEEPER_EXIT_S: Final = 0.5
 """How long to wait for the keeper to exit, in seconds."""
 
 
+class _UnreliableError(Exception):
+    """The device works, but would not reset the machine when it should."""
+
+
 class Watchdog:
     """The device at *path* (empty for none) with a timeout of *timeout_s*. Only `arm` opens it.
 
@@ -64,6 +75,9 @@ class Watchdog:
         self._timeout_s = timeout_s
         self._untimed = untimed
         self._fd = -1
+        self._has_failed = False
+        self.identity = ""
+        """The name that the driver reports."""
         self.refused = ""
         """The reason why `arm` failed."""
 
@@ -81,60 +95,121 @@ class Watchdog:
         self.refused = ""
         if not self._path:
             return 0
+
         try:
             if self._fd < 0:
                 self._fd = _open_device(self._path, busy_s)
-            timeout_s = self._timeout_s if self._untimed else self._set_timeout()
+            if not self._untimed:
+                self._check_driver()
+                self._timeout_s = self._set_timeout()
+            os.write(self._fd, b"\0")  # IPMI's timer starts only now
+        except _UnreliableError as error:
+            self.refused = f"{self.identity} at {self._path} {error}"
         except OSError as error:
             busy = " (another program has it open)" if error.errno == errno.EBUSY else ""
             self.refused = f"cannot use the watchdog {self._path}: {error.strerror}{busy}"
-            self.disarm()
-            return 0
-        if not timeout_s:
-            self.disarm()
-            return 0
-        self.pet()
-        return timeout_s * 1000
+        else:
+            return self._timeout_s * 1000
+
+        self.disarm()
+        return 0
+
+    def _check_driver(self) -> None:
+        options, self.identity = _get_support(self._fd)
+        if flaw := find_flaw(self.identity, options):
+            raise _UnreliableError(flaw)
+
+        # The other nodes would start this node's services while it is still running them.
+        if self.identity == IPMI and _ipmi_action() == "none":
+            raise _UnreliableError(
+                "does not reset the machine, because ipmi_watchdog was loaded with action=none"
+            )
 
     def _set_timeout(self) -> int:
-        """Set the timeout; return the actual one in seconds, or 0 if the device is not reliable.
+        """Set the timeout, and return the one that the driver really has, in seconds."""
+        # A pretimeout can panic the kernel that long before the timeout. For hpwdt it is 9 s.
+        if self._pretimeout_s():
+            self._set(_SET_PRETIMEOUT, 0)
+        self._set(_SET_TIMEOUT, self._timeout_s)
 
-        A driver may round the timeout or support only one.
-        """
-        options, identity = _get_support(self._fd)
-        if identity != _IPMI and not options & _MAGIC_CLOSE:
-            self.refused = (
-                f"{identity} at {self._path} stops its timer when the process that opened it exits"
-            )
+        if pretimeout_s := self._pretimeout_s():
+            raise _UnreliableError(f"has a pretimeout of {pretimeout_s} s that cannot be cleared")
+
+        # A driver may round the timeout, or support only one.
+        timeout_s = self._get(_GET_TIMEOUT)
+        if timeout_s <= 0:
+            raise _UnreliableError("does not report its timeout")
+        return timeout_s
+
+    def _pretimeout_s(self) -> int:
+        try:
+            return self._get(_GET_PRETIMEOUT)
+        except OSError as error:
+            if error.errno not in _UNSUPPORTED:
+                raise
             return 0
-        # The other nodes would start this node's services while it is still running them.
-        if identity == _IPMI and _ipmi_action() == "none":
-            self.refused = (
-                f"{identity} at {self._path} does not reset the machine, "
-                "because ipmi_watchdog was loaded with action=none"
-            )
-            return 0
-        with contextlib.suppress(OSError):
-            fcntl.ioctl(self._fd, _SET_TIMEOUT, struct.pack("i", self._timeout_s))
-        actual = fcntl.ioctl(self._fd, _GET_TIMEOUT, struct.pack("i", 0))
-        return int(struct.unpack("i", actual)[0])
 
-    def pet(self) -> None:
-        """Reset the device's timer."""
-        if self._fd >= 0:
-            with contextlib.suppress(OSError):
-                os.write(self._fd, b"\0")
+    def _get(self, request: int) -> int:
+        reply = fcntl.ioctl(self._fd, request, struct.pack("i", 0))
+        return int(struct.unpack("i", reply)[0])
 
-    def disarm(self) -> None:
-        """Disarm and close the device."""
-        if self._fd >= 0:
-            with contextlib.suppress(OSError):
-                if is_nowayout(self._fd):
-                    _start_keeper(_PET_OPEN_DEVICE, self._path, self._fd)
-                else:
-                    os.write(self._fd, b"V")
+    def _set(self, request: int, value: int) -> None:
+        """Set a value if the driver supports it. The caller reads it back."""
+        try:
+            fcntl.ioctl(self._fd, request, struct.pack("i", value))
+        except OSError as error:
+            # IPMI's driver reports back whatever it was given, even if the BMC has rejected it.
+            if self.identity == IPMI or error.errno not in _UNSUPPORTED:
+                raise
+
+    def pet(self) -> str:
+        """Restart the device's timer; return the reason if that fails."""
+        if self._fd < 0:
+            return "it is not armed"
+
+        try:
+            # A BMC that has restarted may be back with other settings.
+            if self._has_failed and self.identity == IPMI:
+                self._set(_SET_TIMEOUT, self._timeout_s)
+            os.write(self._fd, b"\0")
+        except OSError as error:
+            self._has_failed = True
+            return _describe(error)
+
+        self._has_failed = False
+        return ""
+
+    def disarm(self) -> str:
+        """Disarm and close the device; return the reason if its timer may still be running."""
+        if self._fd < 0:
+            return ""
+
+        failure = ""
+        try:
+            if is_nowayout(self._fd):
+                _start_keeper(_PET_OPEN_DEVICE, self._path, self._fd)
+            else:
+                os.write(self._fd, b"V")
+        except OSError as error:
+            failure = _describe(error)
+
+        with contextlib.suppress(OSError):  # the descriptor is released in any case
             os.close(self._fd)
-            self._fd = -1
+        self._fd = -1
+        return failure
+
+
+def find_flaw(identity: str, options: int) -> str:
+    """Return why a driver with these option flags cannot be relied on, or ""."""
+    if options & _ALARM_ONLY:
+        return "only raises an alarm, and does not reset the machine"
+    if identity != IPMI and not options & _MAGIC_CLOSE:
+        return "stops its timer when the process that opened it exits"
+    return ""
+
+
+def _describe(error: OSError) -> str:
+    return error.strerror or type(error).__name__
 
 
 def _get_support(fd: int) -> tuple[int, str]:
@@ -153,7 +228,7 @@ def _ipmi_action() -> str:
 
 def _is_ipmi(fd: int) -> bool:
     try:
-        return _get_support(fd)[1] == _IPMI
+        return _get_support(fd)[1] == IPMI
     except OSError:
         return False
 

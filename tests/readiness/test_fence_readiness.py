@@ -6,6 +6,7 @@ from itertools import product
 
 import pytest
 
+from pcsx.common.fencing_hardware import WatchdogHealth
 from pcsx.readiness.assessment import Assessment, Grade
 from pcsx.readiness.fence_readiness import FenceGrader, PastFencing
 from tests.readiness.fence_readiness_support import BMC, evidence, fencing
@@ -153,9 +154,13 @@ def test_success_without_a_device_at_work_neither_tests_nor_clears_a_failure(cha
     assert grade(evidence("passed"), history=[FAILURE, case]) is Grade.FAILS
 
 
-def test_fencing_by_the_watchdog_is_a_test():
+def test_waiting_for_a_watchdog_is_no_test_but_seeing_it_fire_is():
     case = SUCCESS._replace(devices=("watchdog",))
-    assert grade(evidence(), has_watchdog=True, history=[case]) is Grade.TESTED
+    assert grade(evidence(), has_watchdog=True, history=[case]) is Grade.CHECKED
+
+    tested = WatchdogHealth(tested_s=1000)
+    assert grade(evidence(), has_watchdog=True, watchdog_health=tested) is Grade.TESTED
+    assert grade(evidence(), has_watchdog=False, watchdog_health=tested) is Grade.CHECKED
 
 
 def test_failure_counts_even_if_it_names_no_device():

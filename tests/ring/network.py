@@ -28,6 +28,7 @@ from pcsx.ring.transport.heart_port import (
     SendDatagram,
     StoreDeathNotices,
     WatchdogArmed,
+    WatchdogPetted,
 )
 from pcsx.ring.transport.seal import PACKET_CIPHERS, PacketCiphers
 from pcsx.values import NodeName, Now, Tick
@@ -277,6 +278,7 @@ class Network:
             site.disarmed.append(self.now)
         elif isinstance(effect, PetWatchdog):
             site.petted.append(self.now)
+            self._step(site, WatchdogPetted())
         elif isinstance(effect, Bind):
             site.bound = effect.addresses
 

@@ -756,6 +756,10 @@ class Cluster(Provisioning):
                     self._arm(machine, search)
                 case heart_port.PetWatchdog():
                     machine.bites_ms = self.now_ms + self.watchdog_ms
+                    self._heart(machine, heart_port.WatchdogPetted())
+                case heart_port.ResetWithoutWatchdog():
+                    self.tell(machine, "sim", "reset: the watchdog has not fired")
+                    self.at(0, lambda: self.power_off(machine.id))
                 case heart_port.DisarmWatchdog():
                     machine.bites_ms = None
                 case heart_port.Bind(addresses) if addresses:

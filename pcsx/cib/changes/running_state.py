@@ -40,6 +40,7 @@ from pcsx.cib.security.controls import NODE_STATE_ATTRIBUTES
 from pcsx.cib.state import tickets
 from pcsx.cib.state.status import placed
 from pcsx.common.lean import dataclass
+from pcsx.common.watchdog_tests import LAST_TEST
 
 CLUSTER_FACTS: Final = frozenset(
     (
@@ -321,10 +322,10 @@ def _mark_restored(cib: Cib, owners: Collection[str]) -> Cib:
 
 
 def _with_procedures_of(cib: Cib, current: Cib) -> Cib:
-    """Return *cib* with the drill and rolling update of *current*.
+    """Return *cib* with the drill, rolling update and watchdog tests of *current*.
 
     A saved turn or drill constraint has no process left to end it. Conversely, losing the current
-    turn would start services on a node in mid-update, and losing a failed drill would hide it.
+    turn would start services on a node in mid-update, and losing a failed test would hide it.
     """
     # A rolling update puts its node in standby, so that setting belongs to the turn.
     drained = {turn.node for turn in procedures.turns(cib) if not turn.was_standby}
@@ -334,7 +335,7 @@ def _with_procedures_of(cib: Cib, current: Cib) -> Cib:
     for node in dict.fromkeys((*saved_by_node, *nodes.remote_names(cib))):
         saved = saved_by_node.get(node, {})
         values = current_by_node.get(node, {})
-        prefixes = (procedures.TURN, procedures.DRILL_PREFIX)
+        prefixes = (procedures.TURN, procedures.DRILL_PREFIX, LAST_TEST)
         names = [name for name in saved | values if name.startswith(prefixes)]
         names += ["standby"] * (node in drained)
         if changes := {n: values.get(n, "") for n in names if saved.get(n) != values.get(n)}:

@@ -1,4 +1,4 @@
-"""The state of failover drills and rolling updates, as stored in the configuration.
+"""The state of failover drills, rolling updates and watchdog tests, as stored in the configuration.
 
 A drill moves services between nodes to test that failover works. In a rolling update, nodes are
 updated one at a time; the node being updated holds the *turn*, a node attribute with its progress.
@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from lxml import etree
 
-from pcsx.cib.document import Cib
+from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.edit import moves, nodes
 from pcsx.cib.edit.tree import Element, edited, free_id, section
+from pcsx.common.watchdog_tests import LAST_TEST, WatchdogTest
 
 if TYPE_CHECKING:
     from pcsx.status.model import FailedDrill, PassedDrill
@@ -114,6 +115,17 @@ def with_move_results(cib: Cib, results: Mapping[tuple[str, str], bool]) -> Cib:
         if failed != known.get(node, []):
             cib = nodes.set_attributes(cib, node, {FAILED_MOVES: " ".join(failed)})
     return cib
+
+
+@by_sections("nodes")
+def watchdog_tests(cib: Cib) -> dict[str, WatchdogTest | None]:
+    """Return the last test of each node's watchdog."""
+    return {node: WatchdogTest.decode(value) for node, value in _attribute_by_node(cib, LAST_TEST)}
+
+
+def with_watchdog_test(cib: Cib, node: str, test: WatchdogTest) -> Cib:
+    """Return *cib* with *test* as the last one of the watchdog of *node*."""
+    return nodes.set_attributes(cib, node, {LAST_TEST: test.encode()})
 
 
 def _one_line(reason: str) -> str:

@@ -9,7 +9,8 @@ the machine:
 - on loss of quorum, where fencing relies on the watchdog.
 
 The node attribute `#watchdog` tells the other nodes what they can rely on. It is the timeout in ms,
-followed by `:quorum` if this node resets itself on loss of quorum, as in `10000:quorum`.
+followed by `:quorum` if this node resets itself on loss of quorum, as in `10000:quorum`. It is
+empty while the device has a fault, which nodes of any release understand.
 
 A watchdog in `pcsx.toml` is always armed. Any other is armed only while the cluster asks for it.
 """
@@ -18,9 +19,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.common.fencing_hardware import WatchdogSearch
+from pcsx.common.fencing_hardware import WatchdogFault, WatchdogHealth, WatchdogSearch
+from pcsx.common.watchdog_tests import TEST_DURATION, WatchdogTest, WatchdogVerdict
 from pcsx.daemon.state.node_states import WATCHDOG
-from pcsx.ring.transport.frames import Guard, Watch
+from pcsx.ring.transport.frames import Armed, Guard, Watch
 from pcsx.values import Now
 
 QUORUM_SUFFIX: Final = ":quorum"
@@ -35,6 +37,11 @@ class WatchdogPolicy:
         self.search = WatchdogSearch.NONE
         self.is_discovered = False
         """Whether the watchdog was armed because of `search`."""
+        self.driver = ""
+        self.device_fault = WatchdogFault.NONE
+        self.last_test: WatchdogTest | None = None
+        self.test_began_ms: int | None = None
+        """When feeding stopped for the test that is running."""
         self._is_announced = False
         """Whether another node may still believe that the watchdog is armed."""
         self.stops_by_ms: int | None = None
@@ -46,6 +53,38 @@ class WatchdogPolicy:
         self._may_peers_rely = False
         """Whether another node may still have an attribute value that ends in `:quorum`."""
         self._last_command: Guard | None = None
+
+    def on_armed(self, report: Armed) -> None:
+        """Record the heart's *report* about the device."""
+        self.timeout_ms = report.timeout_ms
+        self.is_discovered = report.is_discovered
+        self.driver = report.driver
+        self.device_fault = report.fault
+
+    @property
+    def health(self) -> WatchdogHealth:
+        """Return the device's fault, or else when it passed a test."""
+        if self.device_fault:
+            return WatchdogHealth(self.device_fault)
+
+        test = self.last_test
+        if test is None or not self.timeout_ms or test.driver != self.driver:
+            return WatchdogHealth()
+        if test.verdict is not WatchdogVerdict.PASSED:
+            return WatchdogHealth(WatchdogFault.FAILED_TEST)
+        return WatchdogHealth(tested_s=test.at_s if test.timeout_ms == self.timeout_ms else 0)
+
+    @property
+    def test_ends_ms(self) -> int | None:
+        """Return when feeding resumes, because the watchdog has not fired in its test."""
+        if self.test_began_ms is None:
+            return None
+        return self.test_began_ms + TEST_DURATION * self.timeout_ms
+
+    @property
+    def _is_offered(self) -> bool:
+        """Return whether other nodes may count on a reset by the watchdog."""
+        return bool(self.timeout_ms) and not self.is_withdrawn and not self.health.fault
 
     @property
     def is_withdrawn(self) -> bool:
@@ -59,8 +98,7 @@ class WatchdogPolicy:
         cluster never relies on it: if the link failed, both nodes would reset themselves.
         """
         is_long_enough = wanted_ms < 0 or wanted_ms > self.timeout_ms
-        is_offered = bool(self.timeout_ms) and not self.is_withdrawn
-        self._is_relied_on = bool(wanted_ms) and not pair and is_offered and is_long_enough
+        self._is_relied_on = bool(wanted_ms) and not pair and self._is_offered and is_long_enough
 
     def on_attribute_sent(self, value: str) -> None:
         """Record that *value* is being sent as this node's attribute.
@@ -77,8 +115,8 @@ class WatchdogPolicy:
 
     @property
     def attribute(self) -> tuple[str, str]:
-        """Return the node attribute for the others; its value is empty if no watchdog is armed."""
-        if not self.timeout_ms or self.is_withdrawn:
+        """Return the node attribute for the others; its value is empty unless a watchdog works."""
+        if not self._is_offered:
             return WATCHDOG, ""
         suffix = QUORUM_SUFFIX if self._is_relied_on else ""
         return WATCHDOG, f"{self.timeout_ms}{suffix}"
@@ -99,7 +137,15 @@ class WatchdogPolicy:
         if self.is_withdrawn and quorate and not self._is_announced:
             self.timeout_ms = 0
             return self._command(Watch.DISARM)
-        return self._command(Watch.PET) if quorate else []
+
+        # The command that started a test may have been killed, so the node ends it.
+        if self.test_ends_ms is not None:
+            if now.ms < self.test_ends_ms and not self.device_fault:
+                return self._command(Watch.TEST)
+            self.test_began_ms = None
+
+        was_testing = self._last_command is not None and self._last_command.watch is Watch.TEST
+        return self._command(Watch.PET) if quorate or was_testing else []
 
     def on_resumed(self) -> None:
         """Record that this node executes the DC's orders again, after it had lost quorum."""
@@ -117,6 +163,9 @@ class WatchdogPolicy:
         )
 
     def _command(self, watch: Watch) -> list[Guard]:
+        if watch is not Watch.TEST:
+            self.test_began_ms = None
+
         command = Guard(watch, self.search)
         if command == self._last_command:
             return []

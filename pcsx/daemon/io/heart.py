@@ -8,7 +8,8 @@ received them. The *direct path* is a set of sockets on which the brain exchange
 messages without the heart.
 
 A *link* is one of this node's cluster addresses, with its sockets (`link.py`); links are numbered
-from 0. The protocol and all its decisions are in `ring/transport/heart.py`.
+from 0. The protocol and all its decisions are in `ring/transport/heart.py`. A watchdog's driver can
+block, so only `watchdog_thread.py` calls it.
 """
 
 from __future__ import annotations
@@ -27,34 +28,31 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
-from pcsx.common.fencing_hardware import WatchdogSearch
 from pcsx.common.lean import dataclass
 from pcsx.daemon.io import faults, journal
 from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.link import DATAGRAM_MAX, BoundLink
+from pcsx.daemon.io.watchdog_thread import WatchdogCall, WatchdogThread
 from pcsx.ring.config import Address
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.death_notice import DEATH_NOTICES
 from pcsx.ring.transport.frames import AskDirect, DirectSessions, HeartStats, ToHeart
 from pcsx.ring.transport.heart import Heart
 from pcsx.ring.transport.heart_port import (
-    ArmWatchdog,
     Bind,
     Datagram,
-    DisarmWatchdog,
     FromBrain,
     HeartEffect,
     HeartEvent,
-    PetWatchdog,
     Pressure,
     ReportToBrain,
+    ResetWithoutWatchdog,
     SendDatagram,
     StoreDeathNotices,
-    WatchdogArmed,
 )
 from pcsx.system import realtime
 from pcsx.system.fencing_hardware import WatchdogFinder
-from pcsx.system.watchdog import Watchdog
+from pcsx.system.watchdog import allow_reset, reset_machine
 from pcsx.values import Now, Tick
 
 EXIT_BUG: Final = faults.EXIT_BUG
@@ -80,6 +78,8 @@ SPARE_MS: Final = 900
 The link may be needed again soon, and its address cannot be bound anew until the brain has closed
 its copies.
 """
+DISARM_WAIT_S: Final = 30
+"""How long an exiting heart waits for the watchdog's driver, unless it is killed before."""
 _LINE_MAX: Final = 1024
 
 
@@ -93,6 +93,8 @@ class HeartSettings:
     watchdog_untimed: bool = False
     hardware_root: Path | None = None
     """Where to search for a watchdog if the cluster asks for one; None: nowhere."""
+    run_dir: str = ""
+    state_dir: str = ""
 
 
 def boottime_ms() -> int:
@@ -128,8 +130,9 @@ class _Loop:
             realtime.set_process_name("pcsx-heart")
             refused = list(realtime.take_real_time())
         self._settings = settings
-        self._watchdog = Watchdog("", settings.watchdog_timeout_s)
-        self._watchdog_finder = WatchdogFinder(settings.hardware_root)
+        self._watchdog: WatchdogThread | None = None
+        """Started when it is first needed."""
+        allow_reset(settings.run_dir)
         granted = settings.realtime and realtime.granted()
         self._heart = Heart(os.urandom, realtime=granted)
         for reason in refused:
@@ -196,6 +199,8 @@ class _Loop:
                     if event_mask & select.EPOLLOUT:
                         brain.flush()
                     self._receive_from_brain(now)
+                elif self._watchdog is not None and fd == self._watchdog.fileno():
+                    self._receive_from_watchdog(self._watchdog, now)
             if brain.closed and not self._may_outlive_the_brain():
                 break
             due_ms = heart.deadline_ms
@@ -211,6 +216,10 @@ class _Loop:
                 self._has_unsent_frames = brain.has_backlog
                 new_mask = select.EPOLLIN | (select.EPOLLOUT if self._has_unsent_frames else 0)
                 self._epoll.modify(brain_fd, new_mask)
+
+        if self._watchdog is not None:
+            for note in self._watchdog.finish(DISARM_WAIT_S):
+                self._perform(note)
         if brain.closed and not self._brain_has_left:
             return EXIT_NO_BRAIN
         return 0
@@ -235,19 +244,31 @@ class _Loop:
             return SLEEP_MS_MAX
         return max(0, min(SLEEP_MS_MAX, due_ms - now_ms))
 
-    def _arm_watchdog(self, search: WatchdogSearch) -> None:
-        settings = self._settings
-        last_refusal = self._watchdog.refused
-        path = settings.watchdog or self._watchdog_finder.find(search)
-        if not self._watchdog.is_armed:  # otherwise the open device would no longer be petted
-            timeout_s = settings.watchdog_timeout_s
-            untimed = settings.watchdog_untimed
-            self._watchdog = Watchdog(path, timeout_s, untimed=untimed)
-        timeout_ms = self._watchdog.arm()
-        if self._watchdog.refused not in ("", last_refusal):
-            self._log(self._watchdog.refused)
-        armed = WatchdogArmed(timeout_ms, is_discovered=not settings.watchdog)
-        self._step(armed, Now(boottime_ms(), self._wall))
+    # --- the watchdog ---
+
+    def _call_watchdog(self, call: WatchdogCall) -> None:
+        if self._watchdog is None:
+            settings = self._settings
+            finder = WatchdogFinder(
+                settings.hardware_root, settings.watchdog, settings.run_dir, settings.state_dir
+            )
+            self._watchdog = WatchdogThread(
+                finder, settings.watchdog_timeout_s, untimed=settings.watchdog_untimed
+            )
+            self._epoll.register(self._watchdog.fileno(), select.EPOLLIN)
+
+        self._watchdog.submit(call)
+
+    def _receive_from_watchdog(self, watchdog: WatchdogThread, now: Now) -> None:
+        for result in watchdog.take_results():
+            if isinstance(result, Note):
+                self._perform(result)
+            else:
+                self._step(result, now)
+
+    def _reset_machine(self) -> None:
+        self._log("resetting this machine, because its watchdog has not fired", Priority.ERROR)
+        self._log(f"the machine cannot be reset: {reset_machine()}", Priority.ERROR)
 
     # --- input ---
 
@@ -334,12 +355,10 @@ class _Loop:
             if isinstance(frame, HeartStats):
                 frame = self._add_io_stats(frame)
             self._brain.put(frame)  # it is sent at the end of this loop iteration
-        elif isinstance(effect, PetWatchdog):
-            self._watchdog.pet()
-        elif isinstance(effect, ArmWatchdog):
-            self._arm_watchdog(effect.search)
-        elif isinstance(effect, DisarmWatchdog):
-            self._watchdog.disarm()
+        elif isinstance(effect, WatchdogCall):
+            self._call_watchdog(effect)
+        elif isinstance(effect, ResetWithoutWatchdog):
+            self._reset_machine()
         elif isinstance(effect, StoreDeathNotices):
             self._store_death_notices(effect)
         elif isinstance(effect, Bind):

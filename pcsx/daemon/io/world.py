@@ -783,8 +783,9 @@ class World:
         self.feed(events.KeyRead(ticket, key, problem))
 
     async def _inspect_hardware(self, order: out.InspectHardware) -> None:
-        root = hardware_root(self._settings.run_dir)
-        hardware = await asyncio.to_thread(inspect_hardware, root, self._settings.watchdog)
+        run_dir = self._settings.run_dir
+        root = hardware_root(run_dir)
+        hardware = await asyncio.to_thread(inspect_hardware, root, self._settings.watchdog, run_dir)
         self.feed(events.HardwareInspected(order.ticket, hardware))
 
     async def _resolve(self, order: out.Resolve) -> None:

@@ -205,9 +205,8 @@ class Member(MemberComponents):
             case events.HeartSays(Doubt(silent_until_ms=until_ms)):
                 self.fences.pair.record_stall(until_ms)
                 return []
-            case events.HeartSays(Armed(timeout_ms, is_discovered)):
-                self.shutdown.watchdog_policy.is_discovered = is_discovered
-                self.shutdown.watchdog_policy.timeout_ms = timeout_ms
+            case events.HeartSays(Armed() as report):
+                self.shutdown.watchdog_policy.on_armed(report)
                 return self.shutdown.update_watchdog(now)
             case events.HeartSays(HeartStats(text=text)):
                 stats = json.loads(text)

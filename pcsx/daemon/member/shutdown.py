@@ -21,9 +21,11 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.cib import Cib
+from pcsx.cib.edit.procedures import watchdog_tests
 from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.cib.resources.stop_time import StopRules, needed_by, stop_rules_of, with_removed
+from pcsx.common.fencing_hardware import WATCHDOG_HEALTH
 from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, SendToHeart
 from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
@@ -155,6 +157,7 @@ class Shutdown(MemberPart):
     def deadline_ms(self) -> int | None:
         """Return when `tick` is due."""
         due_ms = earlier(self.watchdog_policy.stops_by_ms, self._dc_timeout_ms)
+        due_ms = earlier(due_ms, self.watchdog_policy.test_ends_ms)
         due_ms = earlier(due_ms, self.quorum_due_ms)
         return earlier(due_ms, earlier(self._leave_at_ms, self._probe_check_ms))
 
@@ -182,8 +185,8 @@ class Shutdown(MemberPart):
     def tick(self, now: Now) -> list[Effect]:
         """Check the watchdog, leave, or stop the resources here, if that is due."""
         effects: list[Effect] = []
-        stops_due_ms = self.watchdog_policy.stops_by_ms
-        if stops_due_ms is not None and stops_due_ms <= now.ms:
+        watchdog_ms = earlier(self.watchdog_policy.stops_by_ms, self.watchdog_policy.test_ends_ms)
+        if watchdog_ms is not None and watchdog_ms <= now.ms:
             effects += self.update_watchdog(now)
         if self._leave_at_ms is not None and self._leave_at_ms <= now.ms:
             self._leave_at_ms = None
@@ -537,6 +540,10 @@ class Shutdown(MemberPart):
         """Arm or disarm the watchdog as needed, and report its state to the other members."""
         watchdog_policy = self.watchdog_policy
         watchdog_policy.search = self._cluster_state.options.watchdog_search
+        if watchdog_policy.timeout_ms:
+            tests = watchdog_tests(self._cluster_state.ledger.replica.cib)
+            watchdog_policy.last_test = tests.get(self._cluster_state.name)
+
         # Reading the fencing settings after a change costs time: do it only with an armed watchdog.
         is_relevant = bool(watchdog_policy.timeout_ms) and self._cluster_state.fencing
         wanted_ms = (
@@ -545,16 +552,28 @@ class Shutdown(MemberPart):
         watchdog_policy.set_fencing_reliance(wanted_ms, pair=bool(self._ring.log.solo.partner))
         guards = watchdog_policy.next_commands(now, quorate=self._cluster_state.quorum.quorate)
         effects: list[Effect] = [SendToHeart(guard) for guard in guards]
-        name, value = watchdog_policy.attribute
-        if self._local.attributes.get(name, "") != value:
-            self._local.set(((name, value),))
-            watchdog_policy.on_attribute_sent(value)
-            if self._cluster_state.view is not None:
-                changed = messages.AttributesChanged(self._cluster_state.me, ((name, value),))
-                # Its delivery here ends the previous promise, so all others must have it by then.
-                multicast = port.Multicast(messages.encode(changed), safe=True)
-                effects += self._member_port.step_ring(multicast, now)
-        return effects
+        return [*effects, *self._report_watchdog(now)]
+
+    def _report_watchdog(self, now: Now) -> list[Effect]:
+        """Send those of the watchdog's attributes that have changed."""
+        policy = self.watchdog_policy
+        attributes = (policy.attribute, (WATCHDOG_HEALTH, policy.health.encode()))
+        changes = tuple(
+            (name, value)
+            for name, value in attributes
+            if self._local.attributes.get(name, "") != value
+        )
+        if not changes:
+            return []
+
+        self._local.set(changes)
+        policy.on_attribute_sent(policy.attribute[1])
+        if self._cluster_state.view is None:
+            return []
+
+        # Its delivery here ends the previous promise, so all others must have it by then.
+        changed = messages.AttributesChanged(self._cluster_state.me, changes)
+        return self._member_port.step_ring(port.Multicast(messages.encode(changed), safe=True), now)
 
     def _on_status(self, status: StatusStored, now: Now) -> list[Effect]:
         if status.node != self._cluster_state.me:

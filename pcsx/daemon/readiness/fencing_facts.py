@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 
 from pcsx.cib.nodes.fencing import Device
+from pcsx.common.fencing_hardware import WATCHDOG_HEALTH, WatchdogHealth
 from pcsx.daemon.fencing.known_devices import KnownDevices
 from pcsx.daemon.fencing.power_watch import cuts_power
 from pcsx.daemon.readiness.fence_evidence import fencing_checksum
@@ -53,6 +54,8 @@ def fencing_facts(
     reports = {member: read_fence_evidence(state, id) or {} for id, member in members.items()}
     evidence = {member: report[name] for member, report in reports.items() if name in report}
     wait_ms = watchdog_wait_ms(nodes.get(target), wanted_ms=devices.watchdog_ms(name), keep_ms=0)
+    attributes = nodes[target].attributes if target in nodes else {}
+    watchdog_health = WatchdogHealth.decode(attributes.get(WATCHDOG_HEALTH, ""))
     is_uncovered = not devices.devices or (target in members and not covering(name, devices))
     return FencingFacts(
         target=name,
@@ -66,6 +69,7 @@ def fencing_facts(
         evidence=evidence,
         basis=fencing_checksum(known, name) if evidence else "",
         history=[*_past_fencings(state, target)],
+        watchdog_health=watchdog_health if devices.watchdog_ms(name) else WatchdogHealth(),
     )
 
 

@@ -14,6 +14,7 @@ from contextlib import suppress
 from pcsx.cib.nodes.fence_reach import is_configured_for
 from pcsx.cib.nodes.fencing import Device, Devices
 from pcsx.cib.nodes.remote import NodeKind
+from pcsx.common.fencing_hardware import WATCHDOG_HEALTH, WatchdogHealth
 from pcsx.daemon.changes.unconfirmed_changes import pending_undos
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.held_actions import held_resources_of
@@ -307,6 +308,9 @@ def nodes_of(cluster_state: ClusterState) -> list[DaemonNode]:
                 "health_fields": fields_in(attributes),
                 "watchdog_ms": watchdog_ms,
                 "watchdog_bites": resets_without_quorum,
+                "watchdog_fault": WatchdogHealth.decode(
+                    attributes.get(WATCHDOG_HEALTH, "")
+                ).fault.value,
                 "why": node_state.why.name.lower()
                 if node_state is not None and not present
                 else "",

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from enum import IntEnum
 
-from pcsx.common.fencing_hardware import WatchdogSearch
+from pcsx.common.fencing_hardware import WatchdogFault, WatchdogSearch
 from pcsx.common.lean import dataclass
 from pcsx.ring.cipher_suites import ALL_SUITES, CipherSuite
 
@@ -69,6 +69,8 @@ class Watch(IntEnum):
     """Stop petting it: this machine must reset."""
     DISARM = 2
     """Disarm it, because no resource that would have to be stopped is running here."""
+    TEST = 3
+    """Pet it one last time. The machine is not reset in any other way if it does not fire."""
 
 
 # --- to the brain ---------------------------------------------------------------------------------
@@ -188,6 +190,8 @@ class Armed:
     timeout_ms: int
     is_discovered: bool = False
     """Whether it was found by a search, as opposed to being named in `pcsx.toml`."""
+    fault: WatchdogFault = WatchdogFault.NONE
+    driver: str = ""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -342,6 +346,8 @@ class Guard:
 
     watch: Watch
     search: WatchdogSearch = WatchdogSearch.NONE
+    timeout_s: int = 0
+    """The timeout with which a disarmed watchdog is armed; 0: this node's own setting."""
 
 
 ToHeart = (

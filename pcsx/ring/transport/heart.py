@@ -11,9 +11,8 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from itertools import count
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from pcsx.common.fencing_hardware import WatchdogSearch
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import MAX_NODES, RingConfig
 from pcsx.ring.feature_levels import FEATURES, Range
@@ -21,7 +20,6 @@ from pcsx.ring.port import Note
 from pcsx.ring.transport import packets
 from pcsx.ring.transport.failure_detector import Detector
 from pcsx.ring.transport.frames import (
-    Armed,
     AskDirect,
     AskStats,
     Boot,
@@ -34,34 +32,29 @@ from pcsx.ring.transport.frames import (
     ToHeart,
     Transmit,
     Unconfigure,
-    Watch,
 )
 from pcsx.ring.transport.heart_counters import HeartCounters
 from pcsx.ring.transport.heart_port import (
-    ArmWatchdog,
     Bind,
     Datagram,
-    DisarmWatchdog,
     FromBrain,
     HeartEffect,
     HeartEvent,
-    PetWatchdog,
     Pressure,
     ReportToBrain,
     StoreDeathNotices,
     WatchdogArmed,
+    WatchdogPetted,
 )
 from pcsx.ring.transport.packets import MAGIC, OVERHEAD, Dropped
 from pcsx.ring.transport.ring_heart import RingHeart
 from pcsx.ring.transport.seal import PACKET_CIPHERS, PacketCiphers
 from pcsx.ring.transport.session import Gate, LocalIdentity
+from pcsx.ring.transport.watchdog_feeder import WatchdogFeeder
 from pcsx.values import Now, Tick
 
 if TYPE_CHECKING:
     from pcsx.replies import TransportStats
-
-WATCHDOG_SEARCH_MS: Final = 2000
-"""How often a failed search is repeated, because the watchdog's driver may be loaded later."""
 
 
 class Heart:
@@ -94,10 +87,7 @@ class Heart:
         """The brain's part of the heartbeats."""
         self._reported_sessions: tuple[DirectSession, ...] | None = None
         """The direct path sessions last reported to the brain, or None if it has not asked."""
-        self._watchdog_mode = Watch.DISARM
-        self._watchdog_ms = 0
-        self._watchdog_search = WatchdogSearch.NONE
-        self._search_due_ms = 0
+        self._watchdog = WatchdogFeeder()
 
     @property
     def is_leaving(self) -> bool:
@@ -122,11 +112,12 @@ class Heart:
             if self.ring is not None:
                 self.ring.messages.flush(now_ms, out)
                 self.ring.beats.send_early_if_near(now_ms)
+        elif isinstance(event, Tick):
+            self._tick(now_ms, out)
+        elif isinstance(event, WatchdogPetted):
+            out += self._watchdog.on_petted(event, now_ms)
         elif isinstance(event, WatchdogArmed):
-            self._watchdog_ms = event.timeout_ms
-            out.append(ReportToBrain(Armed(event.timeout_ms, event.is_discovered)))
-        elif isinstance(event, Tick) and ring is not None:
-            self._tick(ring, now_ms, out)
+            out += self._watchdog.on_armed(event, now_ms)
         elif isinstance(event, Pressure) and ring is not None:
             ring.detector.record_pressure(event.percent)
         ring = self.ring
@@ -134,10 +125,15 @@ class Heart:
             ring is None or ring.notices_changed or event.__class__ is Tick
         ):
             self._report_direct_sessions(now_ms, out)
+        if ring is not None and ring.notices_changed:
+            out.append(ring.death_notices())
+
+        due_ms = self._watchdog.deadline_ms
         if ring is not None:
-            if ring.notices_changed:
-                out.append(ring.death_notices())
-            self.deadline_ms = ring.next_ms()
+            ring_due_ms = ring.next_ms()
+            if due_ms is None or ring_due_ms < due_ms:
+                due_ms = ring_due_ms
+        self.deadline_ms = due_ms
         return out
 
     def _report_direct_sessions(self, now_ms: int, out: list[HeartEffect]) -> None:
@@ -166,16 +162,16 @@ class Heart:
         except Malformed:
             self.counters.drop("malformed")
 
-    def _tick(self, ring: RingHeart, now_ms: int, out: list[HeartEffect]) -> None:
-        """Pet the watchdog with each heartbeat, unless the brain has been unresponsive too long."""
-        is_pet_due = (
-            self._watchdog_ms and self._watchdog_mode is Watch.PET and now_ms >= ring.beats.due_ms
-        )
-        # Without this condition, a node with a hung brain would never reset itself.
-        if is_pet_due and 2 * (now_ms - ring.brain_heard_ms) <= self._watchdog_ms:
-            out.append(PetWatchdog())
-        if self._watchdog_search and now_ms >= self._search_due_ms:
-            self._arm_watchdog(now_ms, out)
+    @property
+    def _brain_heard_ms(self) -> int | None:
+        return self.ring.brain_heard_ms if self.ring is not None else None
+
+    def _tick(self, now_ms: int, out: list[HeartEffect]) -> None:
+        out += self._watchdog.tick(now_ms, self._brain_heard_ms)
+
+        ring = self.ring
+        if ring is None:
+            return
         ring.tick(now_ms, out)
         if ring.is_unconfigure_pending and not ring.leave_notices_left:
             self._leave(out)
@@ -209,25 +205,10 @@ class Heart:
                 self._report_direct_sessions(now_ms, out)
             case AskStats():
                 out.append(ReportToBrain(HeartStats(self._stats(now_ms))))
-            case Guard(watch, search):
-                self._watchdog_search = search
-                self._set_watchdog_mode(watch, now_ms, out)
+            case Guard():
+                out += self._watchdog.on_command(frame, now_ms, self._brain_heard_ms)
             case _ if ring is not None:
                 ring.on_frame(frame, now_ms, out)
-
-    def _arm_watchdog(self, now_ms: int, out: list[HeartEffect]) -> None:
-        if self._watchdog_mode is Watch.PET and not self._watchdog_ms:
-            self._search_due_ms = now_ms + WATCHDOG_SEARCH_MS
-            out.append(ArmWatchdog(self._watchdog_search))
-
-    def _set_watchdog_mode(self, watch: Watch, now_ms: int, out: list[HeartEffect]) -> None:
-        """Arm or disarm the watchdog if the requested mode has changed."""
-        previous = self._watchdog_mode
-        self._watchdog_mode = watch
-        self._arm_watchdog(now_ms, out)
-        if watch is Watch.DISARM and previous is not watch:
-            self._watchdog_ms = 0
-            out.append(DisarmWatchdog())
 
     def _configure(self, frame: ConfigureHeart, now_ms: int, out: list[HeartEffect]) -> None:
         """Apply the configuration in *frame*. Unchanged peers and links keep their sessions."""

@@ -47,9 +47,19 @@ class WatchdogArmed:
 
     timeout_ms: int
     is_discovered: bool = False
+    driver: str = ""
+    has_failed: bool = False
+    """Whether there is a device, but it could not be armed."""
 
 
-HeartEvent = Datagram | FromBrain | Pressure | Tick | WatchdogArmed
+@dataclass(frozen=True, slots=True)
+class WatchdogPetted:
+    """The result of `PetWatchdog`. *error* is empty if the driver has accepted the feed."""
+
+    error: str = ""
+
+
+HeartEvent = Datagram | FromBrain | Pressure | Tick | WatchdogArmed | WatchdogPetted
 
 
 # --- effects --------------------------------------------------------------------------------------
@@ -98,7 +108,7 @@ class StoreDeathNotices:
 
 @dataclass(frozen=True, slots=True)
 class PetWatchdog:
-    """Pet the watchdog: the brain is alive."""
+    """Pet the watchdog, without waiting for it. The result is `WatchdogPetted`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,11 +116,18 @@ class ArmWatchdog:
     """Open the watchdog, which must be petted from then on. The result is `WatchdogArmed`."""
 
     search: WatchdogSearch = WatchdogSearch.NONE
+    timeout_s: int = 0
+    """The timeout to ask the driver for; 0: this node's own setting."""
 
 
 @dataclass(frozen=True, slots=True)
 class DisarmWatchdog:
-    """Close the watchdog without a reset."""
+    """Close the watchdog without a reset, after any call to it that is still in progress."""
+
+
+@dataclass(frozen=True, slots=True)
+class ResetWithoutWatchdog:
+    """Reset this machine at once, because its watchdog should have fired by now."""
 
 
 HeartEffect = (
@@ -121,5 +138,6 @@ HeartEffect = (
     | ArmWatchdog
     | PetWatchdog
     | DisarmWatchdog
+    | ResetWithoutWatchdog
     | Note
 )

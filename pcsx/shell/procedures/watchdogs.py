@@ -26,7 +26,7 @@ from pcsx.common.fencing_hardware import (
 )
 from pcsx.errors import Failed, Finding, PcsxError
 from pcsx.protocol import GetHardware, GetStatus
-from pcsx.readiness.watchdogs import check_watchdog
+from pcsx.readiness.watchdogs import check_watchdog, uses_softdog
 from pcsx.shell.change.temporary import commit_step, interruptible, retry
 from pcsx.text.listing import listed
 
@@ -78,7 +78,7 @@ def enable_watchdog_fencing(run: Run, search: WatchdogSearch) -> None:
     else:
         _await_reliance(run)
     run.print(f"Watchdog fencing is enabled on {names}. A node that loses quorum is reset.")
-    if software := [name for name in hardware if not hardware[name].get("watchdog")]:
+    if software := [name for name in hardware if uses_softdog(hardware[name], search)]:
         run.warn(f"{listed(software)} will use softdog. Note that {SOFTDOG_LIMITS}.")
 
 

@@ -418,7 +418,7 @@ def test_the_watchdog_is_petted_only_while_the_brain_moves() -> None:
     network.tell(1, Guard(Watch.PET))
     assert network.reported(1, Armed)[-1][1] == Armed(5000)
     network.run(1000)
-    assert site.petted and network.now - site.petted[-1] <= 100
+    assert site.petted and network.now - site.petted[-1] <= 500
     site.brain_alive = False
     stopped = network.now
     network.run(20_000)

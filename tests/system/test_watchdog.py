@@ -117,25 +117,91 @@ def test_a_device_that_its_last_holder_has_not_released_yet_is_tried_again(tmp_p
     dog.disarm()
 
 
-@pytest.mark.parametrize(
-    ("identity", "action", "refusal"),
-    [
-        (b"IPMI", "reset", ""),
-        (b"IPMI", "none", "does not reset the machine"),
-        (b"other", "reset", "stops its timer"),
-    ],
-)
-def test_of_drivers_without_options_only_ipmi_with_an_action_is_armed(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, identity: bytes, action: str, refusal: str
-):
-    def ioctl(_fd, _request, argument):
-        return struct.pack("II32s", 0, 1, identity) if len(argument) > 4 else struct.pack("i", 7)
+class Driver:
+    """Answers the requests of linux/watchdog.h for a regular file. *errors* are by request."""
 
+    def __init__(self, identity=b"board", options=0x8180, pretimeout=0, errors=None):
+        self.info = struct.pack("II32s", options, 1, identity)
+        self.values = {"timeout": 30, "pretimeout": pretimeout}
+        self.errors = errors or {}
+
+    def ioctl(self, _fd, request, argument):
+        names = {0: "support", 4: "set options", 6: "set timeout", 7: "get timeout"}
+        name = (names | {8: "set pretimeout", 9: "get pretimeout"})[request & 0xFF]
+        if name in self.errors:
+            raise OSError(self.errors[name], os.strerror(self.errors[name]))
+        if name == "support":
+            return self.info
+
+        verb, key = name.split()
+        if verb == "set":
+            (self.values[key],) = struct.unpack("i", argument)
+        return struct.pack("i", self.values[key])
+
+
+@pytest.fixture
+def device_with(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    """Return a function that creates a watchdog with a timeout of 7 s for a driver."""
     (tmp_path / "watchdog").touch()
-    (tmp_path / "action").write_text(f"{action}\n")
-    monkeypatch.setattr(watchdog.fcntl, "ioctl", ioctl)
     monkeypatch.setattr(watchdog, "IPMI_ACTION", str(tmp_path / "action"))
     device = Watchdog(str(tmp_path / "watchdog"), 7)
-    assert device.arm() == (0 if refusal else 7000)
-    assert refusal in device.refused
+
+    def create(driver: Driver) -> Watchdog:
+        monkeypatch.setattr(watchdog.fcntl, "ioctl", driver.ioctl)
+        return device
+
+    yield create
     device.disarm()
+
+
+@pytest.mark.parametrize(
+    ("driver", "refusal"),
+    [
+        (Driver(options=0), "stops its timer"),
+        (Driver(options=0x8580), "only raises an alarm"),
+        (Driver(pretimeout=3, errors={"set pretimeout": errno.EOPNOTSUPP}), "pretimeout of 3 s"),
+        (Driver(errors={"set timeout": errno.EIO}), "Input/output error"),
+        (Driver(b"IPMI", 0, errors={"set timeout": errno.EINVAL}), "Invalid argument"),
+    ],
+)
+def test_unreliable_driver_is_refused(device_with, driver, refusal):
+    device = device_with(driver)
+    assert device.arm() == 0 and refusal in device.refused
+    assert not device.is_armed
+
+
+@pytest.mark.parametrize(("action", "timeout_ms"), [("reset", 7000), ("none", 0)])
+def test_ipmi_is_armed_only_if_it_has_an_action(device_with, tmp_path, action, timeout_ms):
+    (tmp_path / "action").write_text(f"{action}\n")
+    assert device_with(Driver(b"IPMI", 0)).arm() == timeout_ms
+
+
+def test_pretimeout_is_cleared(device_with):
+    driver = Driver(pretimeout=3)
+    assert device_with(driver).arm() == 7000
+    assert driver.values["pretimeout"] == 0
+
+
+def test_driver_with_a_fixed_timeout_reports_that_one(device_with):
+    driver = Driver(errors={"set timeout": errno.EOPNOTSUPP, "get pretimeout": errno.ENOTTY})
+    assert device_with(driver).arm() == 30_000
+
+
+def test_every_rejected_write_is_reported(device_with, monkeypatch):
+    def reject(_fd, _data):
+        raise OSError(errno.EINVAL, "Invalid argument")
+
+    driver = Driver(b"IPMI", 0)
+    device = device_with(driver)
+    device.arm()
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "write", reject)
+        assert device.pet() == "Invalid argument"
+
+    driver.values["timeout"] = 600  # the BMC has restarted
+    assert device.pet() == "" and driver.values["timeout"] == 7
+
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "write", reject)
+        assert device.disarm() == "Invalid argument"
+        assert device.arm() == 0 and "Invalid argument" in device.refused
