@@ -155,6 +155,7 @@ class Contacts:
             if is_cut_off
             else config
         )
+        self._recovery.has_quorum = cluster_state.quorum.quorate
         effects += self._recovery.poll(recovery_config, member.me, is_isolated=is_cut_off, now=now)
         if len(cluster_state.members) < len(config.nodes):
             effects += self._announcer.poll(lambda: _plan_announcements(member), now)
@@ -238,11 +239,12 @@ class Contacts:
         return [*self.move(member, addresses, replace_all=True), *self._recovery.hurry()]
 
     def handle_move_request(
-        self, member: Member, new: Addresses, nonce: object, now: Now
+        self, member: Member, new: Addresses, nonce: object, now: Now, *, has_quorum: bool
     ) -> tuple[list[Effect], str]:
         """Start using the *new* addresses of a node, as its boot with *nonce* has asked.
 
-        Return the effects, and the reason for a refusal or else an empty string.
+        *has_quorum* is whether that boot has quorum. Return the effects, and the reason for a
+        refusal or else an empty string.
         """
         ((id, addresses),) = new.items()
         if member.ring.new_addresses.get(id) == addresses:
@@ -254,6 +256,7 @@ class Contacts:
             member.ring.log,
             id,
             nonce=nonce,
+            has_quorum=has_quorum,
             can_fence=state.fencing and bool(member.fences.fencer.known.devices_on_any_node(name)),
             moving={id, *(n for n, (ms, _) in self._moving.items() if now.ms < ms + MOVING_MS)},
         )

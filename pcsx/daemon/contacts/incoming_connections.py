@@ -379,7 +379,10 @@ class IncomingConnections:
         node = config.node_with_key(caller.key)
         if node is not None and (new := moved(config, node, caller.question, caller.host)):
             nonce = caller.question.get("nonce")
-            effects, reason = self._contacts.handle_move_request(member, new, nonce, now)
+            has_quorum = caller.question.get("quorate") is True
+            effects, reason = self._contacts.handle_move_request(
+                member, new, nonce, now, has_quorum=has_quorum
+            )
             reply |= {"not_followed": reason} if reason else {}
         addresses = {
             other.id: other.addresses for other in config.nodes

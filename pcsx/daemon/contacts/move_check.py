@@ -21,13 +21,14 @@ def explain_move_refusal(
     node: int,
     *,
     nonce: object,
+    has_quorum: bool,
     can_fence: bool,
     moving: Collection[int],
 ) -> str:
     """Return why *node* must not use its new address yet, with advice; empty if it may.
 
-    *nonce* identifies the requesting boot, and *moving* are the nodes that recently made such a
-    request.
+    *nonce* identifies the requesting boot, and *has_quorum* is whether that has quorum. *moving*
+    are the nodes that recently made such a request.
     """
     name = state.name_of(node)
     reach = state.reach.get(node)
@@ -38,10 +39,17 @@ def explain_move_refusal(
     # The same process, or a node that is known to be down, cannot have a running original.
     if is_same_boot or state.is_clean_down(node):
         return ""
+
+    # The other voters have accepted it as that node, so no original can have quorum. This member
+    # would wait for ever to fence the node, because the witness does not vote for a second leader.
+    if has_quorum and not state.quorum.quorate:
+        return ""
+
     node_state = state.node_table.nodes.get(node)
     is_idle = node_state is None or not node_state.history.active
     if is_idle and reach is not None and reach.why is ReachReason.LEFT:
         return ""
+
     # With quorum, the old boot can be fenced or confirmed down, so wait for that.
     if log.solo.target is not None or log.voters.have_quorum(log.with_witness(state.members)):
         if is_idle and not can_fence:
@@ -51,6 +59,7 @@ def explain_move_refusal(
             f"be changed until {name} has been fenced. If the machine at that address is powered "
             f"off, run this on another node: pcsx stonith confirm {name}"
         )
+
     # Without quorum nothing can be fenced, and the move may be what restores quorum. Refuse only if
     # the original could form a quorum with the absent nodes.
     absent = set(log.voters.ids) - {*state.members, *moving, WITNESS}

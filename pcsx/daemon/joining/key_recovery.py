@@ -10,10 +10,10 @@ may be just as outdated, and while the log refers to a key that this node lacks.
 is the other end.
 
 The request is `recall`. A node that has lost its address adds the `lost` links, the `link` that it
-is calling on, and the `address` from its settings. The answer has an `error`, or a `verdict` with a
-`reason`, or the cluster's `keys` and whether the peer is `quorate`. With the keys come the nodes'
-`addresses`, the peer's committed `config` with its log `index`, and `not_followed` if the peer
-does not use this node's new address yet.
+is calling on, the `address` from its settings, and whether it is `quorate`. The answer has an
+`error`, or a `verdict` with a `reason`, or the cluster's `keys` and whether the peer is `quorate`.
+With the keys come the nodes' `addresses`, the peer's committed `config` with its log `index`, and
+`not_followed` if the peer does not use this node's new address yet.
 """
 
 from __future__ import annotations
@@ -121,6 +121,8 @@ class KeyRecovery:
         """The number of queries so far. A *round* asks each peer once, and links take turns."""
         self.coming = b""
         """The next private key of this node, which other nodes may already expect."""
+        self.has_quorum = False
+        """Whether this node has quorum, although it reaches no peer."""
         self._lost_links: tuple[int, ...] = ()
         """The links on which this machine no longer has its configured address."""
         self._nonce = 0
@@ -196,6 +198,7 @@ class KeyRecovery:
                 "link": link,
                 "address": address,
                 "nonce": self._nonce,
+                "quorate": self.has_quorum,
             }
         self._config = config
         self._dialogue = Dialogue(

@@ -134,6 +134,35 @@ def test_a_machine_that_moved_is_found(count: int, how: str):
     )
 
 
+def pair_with_witness() -> tuple[Cluster, Machine, Machine]:
+    """Return the cluster, its leader and the other node."""
+    cluster = started(2)
+    cluster.add_witness()
+    cluster.until(cluster.at_rest, 15_000)
+    other, leader = sorted(cluster.members(), key=lambda m: m.member.cluster_state.leading)
+    return cluster, leader, other
+
+
+def test_leader_that_moves_and_fences_its_partner_is_followed_when_that_returns():
+    cluster, leader, other = pair_with_witness()
+    cluster.readdress(leader)
+    cluster.partition((1,), (2,))
+    cluster.until(lambda: not other.powered, 20_000)
+    cluster.partition()
+    cluster.until(lambda: is_whole(cluster) and leader.host in hosts(cluster, other.id), 40_000)
+
+
+def test_copy_of_the_leader_is_not_followed_by_the_node_that_the_witness_refuses():
+    cluster, leader, other = pair_with_witness()
+    copy = cluster.clone(leader.id, elsewhere=True)
+    cluster.switch.dead |= {1, 2}
+    cluster.partition((leader.id,), (other.id, copy.id))
+    cluster.boot(copy.id)
+    cluster.run(25_000)
+    assert cluster.quorate() == [leader]
+    assert f"until {leader.name} has been fenced" in copy.member.cluster_state.left_out
+
+
 def test_a_pair_without_fencing_follows_a_crashed_node_once_that_is_confirmed():
     cluster = started(2, properties=UNFENCED)
     cluster.power_off(2)
