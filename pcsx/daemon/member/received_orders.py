@@ -154,9 +154,11 @@ class ReceivedOrders(MemberPart):
         # Leader 0 means none. A higher term is from a new leader that this node does not know yet.
         has_other_leader = state.quorum.quorate and state.leader not in (0, sender)
         for order in orders:
-            if (has_other_leader and order.term <= state.term) or (
-                self.is_view_ending and order.task in STARTS
-            ):
+            is_stale = has_other_leader and order.term <= state.term
+            might_be_missed = self.is_view_ending and order.task in STARTS
+            # Such a connection would fail, and its healthy remote node would be fenced for that.
+            is_early = self._remotes.is_ahead_of_log(order)
+            if is_stale or might_be_missed or is_early:
                 declined = messages.Declined(order.term, order.transition, order.action, "STALE")
                 effects += self._member_port.multicast(declined, now)
             else:

@@ -32,6 +32,23 @@ def test_member_that_catches_up_with_the_log_learns_the_status_of_a_remote_node(
     cluster.remote_judge.at_rest()
 
 
+def test_member_starts_no_connection_before_its_log_has_the_remote_node(monkeypatch):
+    cluster = served()
+    (host,) = cluster.hosts_of_remote("n4")
+    cluster.power_off(host.id)
+    host.disk.rot()
+    cluster.lost_disks.add(host.id)
+    cluster.boot(host.id)
+    cluster.until(lambda: len(host.member.cluster_state.members) == 3, 10_000, step_ms=1)
+
+    # On a slow network, the leader's lease arrives before its log.
+    monkeypatch.setattr(host.member.ring.log, "sees_lease", lambda *_: True)
+    cluster.hang_disk(host.id, 1500)
+    cluster.run(40_000)
+    assert not cluster.judge.fencings
+    assert cluster.hosts_of_remote("n4") == [host] and cluster.active("db") == ["n4"]
+
+
 def test_a_connection_moves_without_touching_resources():
     cluster = served()
     (old,) = [cluster.host_of("n4").name]

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 
+from pcsx.cib.nodes.remote import NodeKind
 from pcsx.daemon.effects import CloseStream, Effect, Kill, OpenStream, SendStream, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.local_node import LocalNode
@@ -39,7 +40,7 @@ from pcsx.daemon.remote.port import (
 )
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.records import ActionOrder, OrderId
+from pcsx.daemon.state.records import STARTS, ActionOrder, OrderId
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.ring.config import Address
 from pcsx.ring.ring import Ring
@@ -130,13 +131,24 @@ class MemberRemotes(MemberPart):
 
     # --- the connections of this member -----------------------------------------------------------
 
+    def is_ahead_of_log(self, order: ActionOrder) -> bool:
+        """Return whether *order* starts a connection that this member's log does not have yet."""
+        state = self._cluster_state
+        if order.task not in STARTS or not is_connection(order):
+            return False
+        if state.ledger.remotes.named(order.resource) is not None:
+            return False
+
+        # A remote or guest node is registered before its resource is created, so a start without
+        # the registration is a real error. The nodes of a bundle are registered afterwards.
+        implied = state.implied.get(order.resource)
+        return implied is None or implied.kind is NodeKind.BUNDLE
+
     def run(self, effect: Spawn | Kill, now: Now) -> list[Effect] | None:
         """Carry out an effect of the executor on a connection to a remote node.
 
         Return None if the effect concerns another resource.
         """
-        if not self._cluster_state.ledger.remotes:
-            return None
         if isinstance(effect, Kill):
             killed = self.connections.kill(effect.child)
             killed = self.containers.kill(effect.child) if killed is None else killed
