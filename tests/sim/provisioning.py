@@ -49,13 +49,14 @@ class Provisioning:
 
     def add_guest(self, resource: str) -> Machine:
         """Add a machine that runs as *resource*, and have it be a guest node."""
+        # The judge learns at the start which boot runs the machine.
+        self.judge.exclusive.add(resource)
         self.edit(
             lambda tree: append_to(tree, "configuration/resources", GUEST.format(resource, ""))
         )
         self.until(lambda: bool(self.active(resource)), 20_000)
         machine = self._adopted()
         self.guests[resource] = machine
-        self.judge.exclusive.add(resource)
         meta = GUEST_META.format(resource, machine.name, f"10.0.0.{machine.id}")
         guest = GUEST.format(resource, meta)
         self.edit(lambda tree: append_to(tree, "configuration/resources", guest))

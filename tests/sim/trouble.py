@@ -553,6 +553,18 @@ def remove(run: Scene) -> None:
             run.removed.discard(machine.id)
             run.ids.append(machine.id)
             run.cluster.boot(machine.id)
+            if calls and "the outcome is unknown" in str(calls[0].replies[-1]):
+                look_again()
+
+    def look_again() -> None:
+        """Notice a removal that a later leader has committed."""
+        if run.administrators is not None:
+            return  # they have every removed machine join again
+        if is_out():
+            run.removed.add(machine.id)
+            run.ids.remove(machine.id)
+        else:
+            run.cluster.at(1000, look_again)
 
     run.cluster.at(5000, ask)
     run.cluster.at(8000, come_back)
@@ -629,6 +641,14 @@ def begin_anew(run: Scene) -> None:
         run.cluster.power_off(machine.id)
 
     def ask() -> None:
+        if any(machine is left for machine in run.cluster.quorate()):
+            run.note(f"operator: {left.name} has quorum after all")
+            run.anew = False
+            run.at_loss = 0
+            for machine in lost:
+                run.revive(machine)
+            return
+
         early = [machine for machine in lost if machine.powered]
         for machine in early:  # what was to boot it before did
             run.cluster.power_off(machine.id)
