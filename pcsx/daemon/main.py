@@ -56,7 +56,7 @@ _HELP = {
     "port": "the UDP and TCP port of the first link (default: 5450)",
     "bootstrap_key": "the file with the 32-byte key that authenticates a cluster setup",
     "watchdog": "the watchdog device to feed (default: none)",
-    "watchdog_timeout": "the watchdog timeout in seconds (default: 10)",
+    "watchdog_timeout": "the watchdog timeout in seconds (default: that of the cluster, or 10)",
     "panic_file": (
         "the file used by `pcsx panic`; the crash kernel must be able to read it (default: none)"
     ),

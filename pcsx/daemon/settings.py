@@ -39,8 +39,8 @@ class Settings:
     bootstrap_key: str = "/etc/pcsx/bootstrap.key"
     watchdog: str = ""
     """The watchdog device; empty: none."""
-    watchdog_timeout: int = 10
-    """Seconds without being fed after which the watchdog resets the machine."""
+    watchdog_timeout: int = 0
+    """Seconds without being fed after which the watchdog resets the machine; 0: not set."""
     panic_file: str = ""
     """The file from which a crash kernel reports a panic to other nodes; empty: none."""
     discovery: bool = True

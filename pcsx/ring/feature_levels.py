@@ -24,6 +24,11 @@ Range = tuple[int, int]
 FEATURES: Final[Range] = (OLDEST_LEVEL, 7)
 """The levels that this release speaks."""
 
+WATCHDOG_TIMING: Final = 7
+"""From this level on, the cluster can set the watchdogs' timeout, and the wait for a watchdog
+counts from the last contact with its node.
+"""
+
 
 def speaks(features: Range, level: int) -> bool:
     """Return whether *level* is within the range *features*."""

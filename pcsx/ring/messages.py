@@ -222,15 +222,29 @@ class Vote:
 
 @dataclass(frozen=True, slots=True)
 class VoteResp:
-    """A vote in *term* that is already on disk, or a refusal for the next *wait_ms*.
+    """A vote in *term* that is already on disk, or a refusal.
 
-    *stamp* is a reading of the voter's clock.
+    *span_ms* is `leaderless_ms` in a vote, and `wait_ms` in a refusal. *stamp* is a reading of the
+    voter's clock.
     """
 
     term: int
     granted: bool
-    wait_ms: int
+    span_ms: int
     stamp: int
+
+    @property
+    def wait_ms(self) -> int:
+        """For how long the voter remains bound by an earlier promise."""
+        return 0 if self.granted else self.span_ms
+
+    @property
+    def leaderless_ms(self) -> int:
+        """For at least how long the voter has not supported any leader.
+
+        Release 0.6 ignores this, and always reports 0, which is the safe value.
+        """
+        return self.span_ms if self.granted else 0
 
 
 @dataclass(frozen=True, slots=True)

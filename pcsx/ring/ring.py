@@ -145,6 +145,8 @@ class Ring:
         """The last reported quorum."""
         self._quorum_inputs: object = None
         """Facts from which the last reported quorum was computed."""
+        self.confirmed_until_ms = 0
+        """When the last confirmation of a leader expires, even if quorum was lost before that."""
         self._keep_ms = 0
         self._granted_until_ms = 0
         """The end of the quorum that was confirmed before the failure timeout was shortened."""
@@ -636,6 +638,7 @@ class Ring:
         log = self.log
         view = self.views.view
         until_ms = self._quorum_until_ms
+        self.confirmed_until_ms = max(self.confirmed_until_ms, until_ms or 0)
         confirmed = until_ms is not None and now.ms < until_ms
         voters = log.voters
         has_confirmed_leader = (

@@ -79,6 +79,8 @@ class Witness:
             self._promises.startup_hold_until_ms = now_ms + state.config.longest_down_ms
         self._candidates: dict[int, _Candidate] = {}
         self._compare_from_ms = 0
+        self._supported_ms = now_ms
+        """The latest time at which this witness may have answered a leader."""
 
     @property
     def _down_ms(self) -> int:
@@ -161,7 +163,9 @@ class Witness:
             state = replace(state, voted_for=sender)
             self._candidates = {}
         self.state = state
-        return VoteResp(state.term, granted, 0, now_ms)
+
+        leaderless_ms = now_ms - self._supported_ms if granted else 0
+        return VoteResp(state.term, granted, leaderless_ms, now_ms)
 
     def _on_app(self, sender: int, boot: int, message: App, now_ms: int) -> AppResp:
         state = self.state
@@ -170,6 +174,8 @@ class Witness:
             return AppResp(state.term, False, 0, message.round, 0, now_ms)
         if message.term > state.term:
             state = replace(state, term=message.term, voted_for=0)
+
+        self._supported_ms = now_ms
         if message.round:
             until_ms = now_ms + self._down_ms
             self._promises.give(sender, message.term, until_ms, boot=boot)

@@ -28,7 +28,8 @@ NODE_SETTINGS = {
     "of the cluster unless ACLs are enabled (see `man pcsx-acl`).",
     "watchdog": "A hardware watchdog device, such as `/dev/watchdog`, that resets this machine if "
     "the daemon hangs. By default, no watchdog is used.",
-    "watchdog_timeout": "The watchdog timeout, in seconds.",
+    "watchdog_timeout": "The watchdog timeout, in seconds. By default, the quorum option of that "
+    "name applies.",
     "panic_file": "The file in which the daemon stores the messages that `pcsx panic` sends from "
     "the crash kernel, such as `/var/lib/pcsx/panic`. By default, no messages are stored.",
     "agents_root": "The directory in which OCF agents are installed.",
@@ -105,5 +106,6 @@ def _options() -> Iterator[str]:
 def _node_setting(name: str, text: str) -> str:
     value = getattr(Settings(), name)
     kind = {str: "string", int: "integer", bool: "boolean"}[type(value)]
-    default = f" [{str(value).lower() if kind == 'boolean' else value}]" if value != "" else ""
+    is_unset = kind != "boolean" and not value
+    default = "" if is_unset else f" [{str(value).lower() if kind == 'boolean' else value}]"
     return f"- `{name}` ({_escape(kind + default)}): {_escape(text)}"

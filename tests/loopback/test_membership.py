@@ -136,7 +136,7 @@ def test_setup_takes_the_words_of_its_usage_line_and_is_quiet_the_second_time(to
     )
     assert "totem join has no effect" in done(town, "n1", *words)
     options = town.json("n1", "quorum", "status")["options"]
-    assert options == {"failure_timeout": "5650ms", "wait_for_all": "1"}
+    assert options == {"failure_timeout": "5650ms", "wait_for_all": "1", "watchdog_timeout": "auto"}
     again = town.run("n1", *words, "--idempotent", "--json")
     assert (again.returncode, json.loads(again.stdout)["changed"]) == (0, False)
     assert town.run("n1", *words).returncode == 1

@@ -104,7 +104,8 @@ def test_the_example_settings_are_the_defaults():
     lines = (ROOT / "contrib/pcsx.toml").read_text().splitlines()
     given = "\n".join(line[1:] for line in lines if line[:1] == "#" and line[1:2].isalpha())
     read = read_settings(given, {}, {}, hostname="n1.example.org")
-    examples = {"name", "address", "watchdog", "panic_file"}  # whose default is nothing
+    # These are not set by default.
+    examples = {"name", "address", "watchdog", "watchdog_timeout", "panic_file"}
     for name in Settings.__dataclass_fields__:
         if name not in examples:
             assert getattr(read, name) == getattr(Settings(), name), name

@@ -52,9 +52,19 @@ def test_vote_needs_a_current_term_an_unused_vote_and_every_acknowledged_entry()
         witness = Witness(STORED, 0)
         is_granted = (term > 6 or (term, node) == (6, 1)) and log >= LOG
         answer = witness.receive(node, 1, Vote(term, *log, 0), NOW_MS)
-        assert answer == VoteResp(max(term, 6), is_granted, 0, NOW_MS)
+        assert answer == VoteResp(max(term, 6), is_granted, NOW_MS if is_granted else 0, NOW_MS)
         voted_for = node if is_granted else 0 if term > 6 else 1
         assert witness.state == replace(STORED, term=max(term, 6), voted_for=voted_for)
+
+
+def test_vote_says_since_when_the_witness_has_answered_no_leader():
+    witness = Witness(STORED, 0)
+    witness.receive(1, 1, heartbeat(6), NOW_MS)
+    witness.receive(1, 1, heartbeat(5), NOW_MS + 100)  # a deposed leader is refused
+
+    vote = witness.receive(2, 1, Vote(7, *LOG, 6), NOW_MS + 400)
+
+    assert (vote.granted, vote.leaderless_ms, vote.wait_ms) == (True, 400, 0)
 
 
 def test_pre_vote_needs_a_later_term_and_every_acknowledged_entry_and_stores_nothing():

@@ -752,10 +752,10 @@ class Cluster(Provisioning):
                     self._send(machine, link, address, data)
                 case heart_port.StoreDeathNotices():
                     machine.notices = effect
-                case heart_port.ArmWatchdog(search):
-                    self._arm(machine, search)
+                case heart_port.ArmWatchdog(search, timeout_s):
+                    self._arm(machine, search, timeout_s)
                 case heart_port.PetWatchdog():
-                    machine.bites_ms = self.now_ms + self.watchdog_ms
+                    machine.bites_ms = self.now_ms + machine.watchdog_ms
                     self._heart(machine, heart_port.WatchdogPetted())
                 case heart_port.ResetWithoutWatchdog():
                     self.tell(machine, "sim", "reset: the watchdog has not fired")
@@ -792,16 +792,19 @@ class Cluster(Provisioning):
     def _hardware_of(self, machine: Machine) -> FencingHardware:
         return self.hardware.get(machine.id, {"watchdog": "/dev/sim"} if self.watchdog_ms else {})
 
-    def _arm(self, machine: Machine, search: WatchdogSearch) -> None:
+    def _arm(self, machine: Machine, search: WatchdogSearch, timeout_s: int) -> None:
         """Start the machine's watchdog; it goes on whatever becomes of the daemon."""
         is_missing = any(check_watchdog("", self._hardware_of(machine), search))
         if self.discovers_watchdogs and (is_missing or not search):
             self._heart(machine, heart_port.WatchdogArmed(0))
             return
-        if self.watchdog_ms and machine.bites_ms is None:
-            self.at(self.watchdog_ms, lambda: self._bite(machine))
-        machine.bites_ms = self.now_ms + self.watchdog_ms if self.watchdog_ms else None
-        self._heart(machine, heart_port.WatchdogArmed(self.watchdog_ms, self.discovers_watchdogs))
+        timeout_ms = machine.watchdog_ms = self.watchdog_ms and (
+            timeout_s * 1000 or self.watchdog_ms
+        )
+        if timeout_ms and machine.bites_ms is None:
+            self.at(timeout_ms, lambda: self._bite(machine))
+        machine.bites_ms = self.now_ms + timeout_ms if timeout_ms else None
+        self._heart(machine, heart_port.WatchdogArmed(timeout_ms, self.discovers_watchdogs))
 
     def _bite(self, machine: Machine) -> None:
         if machine.bites_ms is None:

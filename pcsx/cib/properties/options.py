@@ -624,6 +624,9 @@ QUORUM: Final = _table((
     _text("failure_timeout", "",
         "How long a node can miss heartbeats before it is considered lost, from 600ms to 5min. By "
         "default, the timing profile determines this"),
+    _text("watchdog_timeout", "",
+        "The timeout of the nodes' watchdogs, from 2s to 10min. Setup chooses auto, which is 2s "
+        "more than the failure timeout, and at least 5s. Without this option, it is 10s"),
     _flag("allow_downscale", "0",
         "Reduce the expected votes when a node leaves the cluster cleanly"),
 ))  # fmt: skip

@@ -11,6 +11,10 @@ from pcsx.values import count_of, parse_duration_ms
 
 FAILURE_TIMEOUT: Final = "failure_timeout"
 FAILURE_TIMEOUT_RANGE_MS: Final = (600, 300_000)
+WATCHDOG_TIMEOUT: Final = "watchdog_timeout"
+WATCHDOG_TIMEOUT_RANGE_MS: Final = (2000, 600_000)
+AUTOMATIC: Final = "auto"
+"""The value of `watchdog_timeout` that follows the failure timeout."""
 DERIVED: Final = {
     "two_node": "two voters with equal votes are always treated as a two-node cluster",
     "expected_votes": (
@@ -33,6 +37,12 @@ def quorum_findings(pairs: Mapping[str, str], profiles: Collection[str]) -> Iter
             if not shortest_ms <= (parse_duration_ms(value) or 0) <= longest_ms:
                 limits = f"from {shortest_ms}ms to {longest_ms // 1000}s"
                 text = f"{name}={value}: expected a duration {limits}, such as 30s"
+                yield Finding.error("option-value", name, text)
+        elif name == WATCHDOG_TIMEOUT and value not in ("", AUTOMATIC):
+            shortest_ms, longest_ms = WATCHDOG_TIMEOUT_RANGE_MS
+            if not shortest_ms <= (parse_duration_ms(value) or 0) <= longest_ms:
+                limits = f"from {shortest_ms // 1000}s to {longest_ms // 1000}s"
+                text = f"{name}={value}: expected {AUTOMATIC} or a duration {limits}, such as 15s"
                 yield Finding.error("option-value", name, text)
         elif name.startswith("votes."):
             if count_of(value, 256) > 255:

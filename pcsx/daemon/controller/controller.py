@@ -72,6 +72,7 @@ class Controller:
     """Plans, carries out transitions, and has nodes fenced, while this node is the DC.
 
     *executors* returns the nodes that can do a fencing action to a target, the best first.
+    *last_contact_ms* returns the latest time from which a node can count its quorum, if known.
     """
 
     def __init__(
@@ -80,6 +81,7 @@ class Controller:
         decisions: Decisions,
         executors: Callable[[int, str], list[int]],
         takeover: Takeover,
+        last_contact_ms: Callable[[int], int | None] = lambda _node: None,
     ) -> None:
         self.cluster_state = cluster_state
         self.decisions = decisions
@@ -96,7 +98,7 @@ class Controller:
             cluster_state, decisions, self._plans, self._admissions, self.takeover_waits
         )
         self._inherited = InheritedOrders(cluster_state, self.runs.is_open)
-        self._cases = FencingCases(cluster_state, executors)
+        self._cases = FencingCases(cluster_state, executors, last_contact_ms)
         self._repeats = RepeatedTransitions()
         self._reprobes = Reprobes(cluster_state)
         self._removals = PendingRemovals(cluster_state)

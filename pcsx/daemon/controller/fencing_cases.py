@@ -31,9 +31,10 @@ from pcsx.daemon.state.failure_fencings import FencingCause
 from pcsx.daemon.state.ledger import FenceClosed, FenceIntent, Fencing
 from pcsx.daemon.state.messages import CEDED, AttributesChanged, FenceOrder, FenceResult
 from pcsx.daemon.state.sbd_readers import SbdReaders
-from pcsx.daemon.state.takeover_wait import watchdog_wait_ms
+from pcsx.daemon.state.takeover_wait import watchdog_deadline_ms
 from pcsx.pe import GraphAction
 from pcsx.pe.transitions.run import ActionConfirmed, Fail, Postpone, TransitionRun
+from pcsx.ring.feature_levels import WATCHDOG_TIMING
 from pcsx.ring.port import Note, ViewId
 from pcsx.ring.quorum import longest_keep_ms
 from pcsx.ring.transport.frames import Boot, Reach
@@ -240,6 +241,8 @@ class _CaseProgress:
     """The members that have been given the case. `_assign_executor` skips them."""
     reset_deadline_ms: int = 0
     """When the target's own watchdog will have reset it, in ms; 0: not waiting for that."""
+    wait_began_ms: int = 0
+    """When the wait for the watchdog began."""
     announced_in: ViewId | None = None
     """The view in which the executor was last announced to all members."""
     view: ViewId | None = None
@@ -250,13 +253,18 @@ class FencingCases:
     """The open fencing cases, and which member carries out each.
 
     *executors* returns the nodes that can do a fencing action to a target, the best first.
+    *last_contact_ms* returns the latest time from which a node can count its quorum, if known.
     """
 
     def __init__(
-        self, cluster_state: ClusterState, executors: Callable[[int, str], list[int]]
+        self,
+        cluster_state: ClusterState,
+        executors: Callable[[int, str], list[int]],
+        last_contact_ms: Callable[[int], int | None] = lambda _node: None,
     ) -> None:
         self._cluster_state = cluster_state
         self._executors = executors
+        self._last_contact_ms = last_contact_ms
         self._cases: dict[int, _CaseProgress] = {}
         self._early_successes: dict[int, tuple[int, FenceResult]] = {}
         """The successes that were reported before this node became the DC, by case."""
@@ -447,27 +455,34 @@ class FencingCases:
         """Assign *case* to the next executor, or else wait for the watchdog, or else fail it."""
         candidates = self._executors(case.target, case.action)
         untried = [id for id in candidates if id not in progress.tried]
+
         # The target keeps running for part of this wait. A shorter one would start its resources
         # elsewhere before the watchdog has fired.
-        if not untried and (wait_ms := self._watchdog_wait_ms(case)) is not None:
+        if not untried and (deadline_ms := self._reset_deadline_ms(case, now.ms)) is not None:
             progress.executor = 0
-            progress.reset_deadline_ms = progress.timeout_at_ms = now.ms + wait_ms
+            progress.wait_began_ms = now.ms
+            progress.reset_deadline_ms = progress.timeout_at_ms = deadline_ms
+            wait_ms = deadline_ms - now.ms
             name = self._cluster_state.name_of(case.target)
             text = f"waiting up to {wait_ms} ms for the watchdog on {name} to reset the node"
             return [Note("controller", text)]
+
         if not untried:
             reason = why or "no online node has a fence device for it"
             progress.timeout_at_ms = now.ms + case.limit_ms
             return [self._close_case(case, "failed", reason, now)]
+
         if self._risks_mutual_fencing(case, untried[0]):
             progress.executor = 0
             progress.timeout_at_ms = now.ms + RECHECK_MS
             return []
+
         progress.executor = untried[0]
         progress.boot = self._boot_of(untried[0])
         progress.view = self._view_id
         progress.tried.add(untried[0])
         progress.timeout_at_ms = now.ms + case.limit_ms
+
         order = self._order(case, untried[0])
         target = self._cluster_state.name_of(case.target)
         executor_name = self._cluster_state.name_of(untried[0])
@@ -490,31 +505,51 @@ class FencingCases:
             if earlier.case < case.case and earlier.action != "on"
         )
 
-    def _watchdog_wait_ms(self, case: Fencing) -> int | None:
-        """Return the time in which the target's watchdog resets it, in ms; None: not certain."""
-        if not case.lost or case.action == "on" or case.target in self._cluster_state.members:
+    def _reset_deadline_ms(self, case: Fencing, began_ms: int) -> int | None:
+        """Return when the target's watchdog must have reset it; None if that is not certain.
+
+        The wait began at *began_ms*. docs/internals/ring.md, 7.49, explains why it is long enough.
+        """
+        state = self._cluster_state
+        if not case.lost or case.action == "on" or case.target in state.members:
             return None
-        if case.target in self._cluster_state.ledger.remotes.by_id:
+        if case.target in state.ledger.remotes.by_id:
             return None  # its watchdog does not depend on quorum
-        cluster_state = self._cluster_state
-        target = self._cluster_state.name_of(case.target)
-        wanted_ms = devices_of(cluster_state.ledger.replica.cib).watchdog_ms(target)
-        node_state = cluster_state.node_table.nodes.get(case.target)
-        quorum_timeout_ms = longest_keep_ms(cluster_state.config)
-        return watchdog_wait_ms(node_state, wanted_ms=wanted_ms, keep_ms=quorum_timeout_ms)
+
+        # The target may have been a member again since the wait began.
+        lost_ms = max(began_ms, state.lost_ms.get(case.target, 0))
+        contact_ms = self._last_contact_ms(case.target)
+        if contact_ms is None or state.config.level < WATCHDOG_TIMING:
+            contact_ms = lost_ms
+
+        return watchdog_deadline_ms(
+            state.node_table.nodes.get(case.target),
+            wanted_ms=devices_of(state.ledger.replica.cib).watchdog_ms(state.name_of(case.target)),
+            keep_ms=longest_keep_ms(state.config),
+            contact_ms=contact_ms,
+            lost_ms=lost_ms,
+        )
 
     def _await_watchdog(self, case: Fencing, progress: _CaseProgress, now: Now) -> list[CaseEffect]:
         """Close *case* once the target's watchdog must have reset it, or the target returns."""
-        if (
-            self._cluster_state.reaches(case.target) is Reach.UP
-            or case.target in self._cluster_state.members
-        ):
+        state = self._cluster_state
+        if state.reaches(case.target) is Reach.UP or case.target in state.members:
             progress.reset_deadline_ms = 0
             progress.timeout_at_ms = now.ms + case.limit_ms
             return [self._close_case(case, "void", "the node is sending heartbeats again", now)]
         if now.ms < progress.reset_deadline_ms:
             return []
+
+        # The target may have returned so briefly that this was not called in between. That is
+        # enough to renew its quorum, or to withdraw its watchdog.
         progress.reset_deadline_ms = 0
+        deadline_ms = self._reset_deadline_ms(case, progress.wait_began_ms)
+        if deadline_ms is None:
+            return self._assign_executor(case, progress, now)
+        if now.ms < deadline_ms:
+            progress.reset_deadline_ms = progress.timeout_at_ms = deadline_ms
+            return []
+
         progress.timeout_at_ms = now.ms + case.limit_ms
         result = FenceResult(case.case, True, "it was reset by its own watchdog", "watchdog", 0)
         return [self._close_case(case, "done", result.reason, now, result)]

@@ -5,7 +5,7 @@ node is cut off, the watchdog resets the machine, whatever starts after the cras
 the machine:
 
 - if the brain process hangs (the heart process, which feeds the watchdog, checks that);
-- if stops that other nodes rely on fail or are late;
+- if resources that other nodes are about to take over have not stopped;
 - on loss of quorum, where fencing relies on the watchdog.
 
 The node attribute `#watchdog` tells the other nodes what they can rely on. It is the timeout in ms,
@@ -13,6 +13,7 @@ followed by `:quorum` if this node resets itself on loss of quorum, as in `10000
 empty while the device has a fault, which nodes of any release understand.
 
 A watchdog in `pcsx.toml` is always armed. Any other is armed only while the cluster asks for it.
+When the cluster asks for another timeout, the watchdog is withdrawn, disarmed and armed again.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from pcsx.common.fencing_hardware import WatchdogFault, WatchdogHealth, Watchdog
 from pcsx.common.watchdog_tests import TEST_DURATION, WatchdogTest, WatchdogVerdict
 from pcsx.daemon.state.node_states import WATCHDOG
 from pcsx.ring.transport.frames import Armed, Guard, Watch
-from pcsx.values import Now
+from pcsx.values import Now, earlier
 
 QUORUM_SUFFIX: Final = ":quorum"
 
@@ -35,6 +36,10 @@ class WatchdogPolicy:
         self.timeout_ms = 0
         """The timeout of the armed watchdog in ms; 0 if it is not armed."""
         self.search = WatchdogSearch.NONE
+        self.wanted_timeout_s = 0
+        """The timeout that the cluster asks for; 0 leaves it to this node's settings."""
+        self._requested_timeout_s = 0
+        """The value of `wanted_timeout_s` that the heart has been given."""
         self.is_discovered = False
         """Whether the watchdog was armed because of `search`."""
         self.driver = ""
@@ -45,10 +50,10 @@ class WatchdogPolicy:
         self._is_announced = False
         """Whether another node may still believe that the watchdog is armed."""
         self.stops_by_ms: int | None = None
-        """When all ordered stops must be done, in ms; None: no stops are under way."""
-        self.has_failed_stop = False
-        """Whether a resource that had to be stopped may still be running, so the node must reset.
-        """
+        """When feeding ends unless all resources have stopped, in ms; None: no such deadline."""
+        self._are_stops_overdue = False
+        self._has_failed_stop = False
+        """Whether a resource that had to be stopped may still be running."""
         self._is_relied_on = False
         self._may_peers_rely = False
         """Whether another node may still have an attribute value that ends in `:quorum`."""
@@ -88,8 +93,13 @@ class WatchdogPolicy:
 
     @property
     def is_withdrawn(self) -> bool:
-        """Return whether the watchdog is still armed, although the cluster no longer wants it."""
-        return bool(self.timeout_ms) and self.is_discovered and not self.search
+        """Return whether the watchdog is still armed in a way that the cluster no longer wants."""
+        is_unwanted = self.is_discovered and not self.search
+        return bool(self.timeout_ms) and (is_unwanted or self._has_outdated_timeout)
+
+    @property
+    def _has_outdated_timeout(self) -> bool:
+        return self._last_command is not None and self._requested_timeout_s != self.wanted_timeout_s
 
     def set_fencing_reliance(self, wanted_ms: int, *, pair: bool) -> None:
         """Record whether fencing relies on the watchdog; *wanted_ms* is `stonith-watchdog-timeout`.
@@ -123,16 +133,26 @@ class WatchdogPolicy:
 
     def next_commands(self, now: Now, *, quorate: bool) -> list[Guard]:
         """Return the command for the heart, if it has changed: `PET` feeds, `BITE` resets."""
-        is_late = self.stops_by_ms is not None and now.ms >= self.stops_by_ms
-        self.has_failed_stop = self.has_failed_stop or is_late
-        if self.stops_by_ms is not None and self.has_failed_stop:
+        if self.stops_by_ms is not None and now.ms >= self.stops_by_ms:
             self.stops_by_ms = None
+            self._are_stops_overdue = True
+
+        if self._last_command is None:
+            self._requested_timeout_s = self.wanted_timeout_s
+
         # The others rely on the old value until all have received the new one.
-        must_reset = self.has_failed_stop or (
+        must_reset = self._are_stops_overdue or (
             (self._is_relied_on or self._may_peers_rely) and not quorate
         )
         if must_reset and self.timeout_ms:
             return self._command(Watch.BITE)
+
+        # Nodes that still know a shorter timeout would take over before the reset.
+        if self._has_outdated_timeout and quorate and not self._is_announced:
+            self.timeout_ms = 0
+            self._requested_timeout_s = self.wanted_timeout_s
+            return [*self._command(Watch.DISARM), *self._command(Watch.PET)]
+
         # Nodes that believe in the watchdog would take over from a daemon that has crashed.
         if self.is_withdrawn and quorate and not self._is_announced:
             self.timeout_ms = 0
@@ -147,26 +167,36 @@ class WatchdogPolicy:
         was_testing = self._last_command is not None and self._last_command.watch is Watch.TEST
         return self._command(Watch.PET) if quorate or was_testing else []
 
-    def on_resumed(self) -> None:
-        """Record that this node executes the DC's orders again, after it had lost quorum."""
+    def expect_stops(self, by_ms: int) -> None:
+        """Stop feeding the watchdog at *by_ms*, unless all resources have stopped by then."""
+        # A second reason to stop does not postpone the takeover that the first one allows.
+        self.stops_by_ms = earlier(self.stops_by_ms, by_ms)
+
+    def on_stops_finished(self, *, has_failed: bool) -> None:
+        """Record that all stops have ended. If one has failed, the deadline stays."""
+        if not has_failed:
+            self.cancel_stop_deadline()
+        elif self.stops_by_ms is not None:
+            self._has_failed_stop = True
+
+    def cancel_stop_deadline(self) -> None:
+        """Call off the reset, because no other node will take over a resource that runs here."""
         self.stops_by_ms = None
-        # Nobody has relied on a reset, so a watchdog that is armed later must not make up for it.
-        if not self.timeout_ms:
-            self.has_failed_stop = False
+        self._are_stops_overdue = False
+        self._has_failed_stop = False
 
     def disarm(self) -> list[Guard]:
         """Disarm the watchdog, because no resource runs here that others could take over."""
-        return (
-            []
-            if self.has_failed_stop or self._last_command is None
-            else self._command(Watch.DISARM)
-        )
+        # Only a reset can still end such a resource before it starts elsewhere.
+        if self._has_failed_stop or self._are_stops_overdue:
+            return []
+        return [] if self._last_command is None else self._command(Watch.DISARM)
 
     def _command(self, watch: Watch) -> list[Guard]:
         if watch is not Watch.TEST:
             self.test_began_ms = None
 
-        command = Guard(watch, self.search)
+        command = Guard(watch, self.search, self._requested_timeout_s)
         if command == self._last_command:
             return []
         self._last_command = command

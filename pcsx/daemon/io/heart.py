@@ -89,7 +89,8 @@ class HeartSettings:
 
     realtime: bool = True
     watchdog: str = ""
-    watchdog_timeout_s: int = 10
+    watchdog_timeout_s: int = 0
+    """0: as the cluster asks."""
     watchdog_untimed: bool = False
     hardware_root: Path | None = None
     """Where to search for a watchdog if the cluster asks for one; None: nowhere."""

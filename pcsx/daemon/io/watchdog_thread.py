@@ -23,6 +23,9 @@ from pcsx.system.watchdog import Watchdog
 WatchdogCall = ArmWatchdog | PetWatchdog | DisarmWatchdog
 WatchdogResult = WatchdogArmed | WatchdogPetted | Note
 
+DEFAULT_TIMEOUT_S: Final = 10
+"""The timeout if neither this node nor the cluster sets one. Clusters from before 0.7 keep it."""
+
 _STACK_BYTES: Final = 1 << 20
 """The heart locks its memory, and the default of 8 MiB could exceed the limit for that."""
 
@@ -30,7 +33,7 @@ _STACK_BYTES: Final = 1 << 20
 class WatchdogThread:
     """Carries out calls in order. `fileno` becomes readable when there are results.
 
-    *timeout_s* applies unless a call has its own. *untimed* is as for `Watchdog`.
+    *timeout_s* overrides that of the calls, unless it is 0. *untimed* is as for `Watchdog`.
     """
 
     def __init__(self, finder: WatchdogFinder, timeout_s: int, *, untimed: bool = False) -> None:
@@ -101,7 +104,7 @@ class WatchdogThread:
 
     def _arm(self, call: ArmWatchdog) -> list[WatchdogResult]:
         """Arm the best device that works."""
-        timeout_s = call.timeout_s or self._timeout_s
+        timeout_s = self._timeout_s or call.timeout_s or DEFAULT_TIMEOUT_S
         timeout_ms = 0
         refusals = []
 

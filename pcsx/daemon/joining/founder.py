@@ -27,6 +27,7 @@ from typing import Final
 
 from pcsx.cib.changes.replica import Replica
 from pcsx.cib.new_cluster import RESOURCE_DEFAULTS, first_document
+from pcsx.cib.properties.quorum_options import AUTOMATIC, WATCHDOG_TIMEOUT
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import DiscardClusterState, Effect, ReadKey, StoreNewCluster
 from pcsx.daemon.events import (
@@ -68,7 +69,7 @@ from pcsx.errors import Failed, Finding, PcsxError, Refused, Severity, TimedOut
 from pcsx.protocol import ClusterSetup, SetupNode
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import LINEAGE_BYTES, Address, RingConfig, RingNode
-from pcsx.ring.feature_levels import first_level
+from pcsx.ring.feature_levels import WATCHDOG_TIMING, first_level
 from pcsx.ring.port import Snapshot
 from pcsx.ring.transport.first_trust import RefusalCause
 from pcsx.text.released_texts import PeerError
@@ -567,6 +568,9 @@ class Founder:
             ),
             suite=suite,
         )
+        if config.level >= WATCHDOG_TIMING:
+            config = replace(config, options=((WATCHDOG_TIMEOUT, AUTOMATIC),))
+
         document = first_document(
             config.name,
             config.cluster,

@@ -200,7 +200,9 @@ class MemberComponents:
         takeover = self.takeover
         fences = self.fences
         self.attributes = parts.add_machine(attrs.Attributes(), self.set_attributes)
-        controller = Controller(state, self.decisions, fences.executors, takeover)
+        controller = Controller(
+            state, self.decisions, fences.executors, takeover, ring.log.last_contact_ms
+        )
         self.controller = parts.add_machine(controller, member_port.control)
         self.loss_planner = add(LossPlanner(state))
         self.leader_wait = add(LeaderWait(writer, member_port))

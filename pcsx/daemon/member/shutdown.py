@@ -32,15 +32,10 @@ from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.executor.parting_probes import REPORT_MS, PartingProbes
 from pcsx.daemon.fencing.fencer import Fencer
 from pcsx.daemon.fencing.watchdog_policy import WatchdogPolicy
+from pcsx.daemon.fencing.watchdog_timeout import cluster_timeout_s
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports.member import MemberPort
-from pcsx.daemon.ports.part import (
-    CibApplied,
-    MemberPart,
-    MessageHandler,
-    NewsHandler,
-    StatusStored,
-)
+from pcsx.daemon.ports.part import CibApplied, MemberPart, MessageHandler, NewsHandler, StatusStored
 from pcsx.daemon.state import left_running, messages
 from pcsx.daemon.state.node_states import WATCHDOG
 from pcsx.daemon.state.records import ActionOrder
@@ -407,7 +402,11 @@ class Shutdown(MemberPart):
         self._state_writer.set_stops_resources(stops and not self._cluster_state.runs_pacemaker)
         if not self._cluster_state.stops_resources:
             return []
-        self._set_stop_deadline(now)
+
+        # The others wait for as long as this node could have kept quorum, and then for its stops.
+        # A reset before that, or when they never take over, would be downtime for nothing.
+        if self._must_exit or rules.takeover != "never":
+            self._set_stop_deadline(self._ring.confirmed_until_ms)
         return self._stop_without_quorum("quorum is lost", now)
 
     def _on_quorum_overdue(self, now: Now) -> list[Effect]:
@@ -460,7 +459,10 @@ class Shutdown(MemberPart):
     def _resume(self, now: Now) -> list[Effect]:
         """Execute the DC's orders again."""
         self._state_writer.set_stops_resources(False)
-        self.watchdog_policy.on_resumed()
+        # A member reports what it is running, but a rejected node has been replaced.
+        if not self.verdict:
+            self.watchdog_policy.cancel_stop_deadline()
+
         kept = self._kept_running
         self._kept_running = frozenset()
         if self._stopping:
@@ -472,12 +474,12 @@ class Shutdown(MemberPart):
             effects += self._member_port.apply_local_effects(cleaned, now)
         return effects
 
-    def _set_stop_deadline(self, now: Now) -> None:
-        """Set the deadline for the stops, after which the watchdog resets this machine."""
+    def _set_stop_deadline(self, since_ms: int) -> None:
+        """Allow the stops their time from *since_ms*; after it, the watchdog is no longer fed."""
         me = self._cluster_state.me
         if not self.is_maintenance:
             stop_ms = self._takeover.stop_ms(me, self._cluster_state.node_table.nodes.get(me))
-            self.watchdog_policy.stops_by_ms = now.ms + stop_ms
+            self.watchdog_policy.expect_stops(since_ms + stop_ms)
 
     def on_rejected(self, kind: str, reason: str, now: Now) -> list[Effect]:
         """Stop all resources and end this boot, because the other nodes reject it."""
@@ -492,7 +494,7 @@ class Shutdown(MemberPart):
         self._stopping = True
         if kind == "FENCED" and self._cluster_state.options.fence_reaction == "panic":
             return [note, ResetMachine(f"this node was fenced but is still running: {reason}")]
-        self._set_stop_deadline(now)
+        self._set_stop_deadline(now.ms)
         why = f"the other nodes have rejected this node: {reason}"
         return [note, *self._stop_all(why, now), *self.update_watchdog(now)]
 
@@ -502,11 +504,7 @@ class Shutdown(MemberPart):
             "node", "all resources stopped" + (f", except {' '.join(failed)}" if failed else "")
         )
         self.failed = failed
-        had_deadline = self.watchdog_policy.stops_by_ms is not None
-        self.watchdog_policy.stops_by_ms = None
-        self.watchdog_policy.has_failed_stop = self.watchdog_policy.has_failed_stop or (
-            had_deadline and bool(failed)
-        )
+        self.watchdog_policy.on_stops_finished(has_failed=bool(failed))
         effects: list[Effect] = [note, *self.update_watchdog(now)]
         if not failed:
             effects += self.dismiss_watchdog()
@@ -539,7 +537,11 @@ class Shutdown(MemberPart):
     def update_watchdog(self, now: Now) -> list[Effect]:
         """Arm or disarm the watchdog as needed, and report its state to the other members."""
         watchdog_policy = self.watchdog_policy
-        watchdog_policy.search = self._cluster_state.options.watchdog_search
+        options = self._cluster_state.options
+        watchdog_policy.search = options.watchdog_search
+        watchdog_policy.wanted_timeout_s = cluster_timeout_s(
+            self._cluster_state.config, options.watchdog_timeout_ms
+        )
         if watchdog_policy.timeout_ms:
             tests = watchdog_tests(self._cluster_state.ledger.replica.cib)
             watchdog_policy.last_test = tests.get(self._cluster_state.name)

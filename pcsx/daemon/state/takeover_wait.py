@@ -165,7 +165,7 @@ class Takeover:
 def watchdog_wait_ms(
     node_state: NodeStatusTable | None, *, wanted_ms: int, keep_ms: int
 ) -> int | None:
-    """Return how long after its loss, in ms, a node's watchdog must have reset it; None: never.
+    """Return how long a watchdog takes to reset a node with *keep_ms* of quorum left; None: never.
 
     *wanted_ms* is `stonith-watchdog-timeout` (below 0: automatic). The watchdog must be known to be
     armed and to reset the node on loss of quorum. With a timeout no longer than the watchdog's own,
@@ -180,6 +180,27 @@ def watchdog_wait_ms(
     ):
         return None
     return _add_drift_margin(keep_ms + max(wanted_ms, 2 * watchdog_ms))
+
+
+def watchdog_deadline_ms(
+    node_state: NodeStatusTable | None,
+    *,
+    wanted_ms: int,
+    keep_ms: int,
+    contact_ms: int,
+    lost_ms: int,
+) -> int | None:
+    """Return when a lost node's watchdog must have reset it; None: never.
+
+    The node keeps quorum for *keep_ms* from *contact_ms*, and has not been a member since
+    *lost_ms*.
+    """
+    after_contact_ms = watchdog_wait_ms(node_state, wanted_ms=wanted_ms, keep_ms=keep_ms)
+    # A member that has no quorum can still announce its watchdog, and stops feeding it only then.
+    after_loss_ms = watchdog_wait_ms(node_state, wanted_ms=wanted_ms, keep_ms=0)
+    if after_contact_ms is None or after_loss_ms is None:
+        return None
+    return max(contact_ms + after_contact_ms, lost_ms + after_loss_ms)
 
 
 def watchdog_of(node_state: NodeStatusTable | None) -> tuple[int, bool]:

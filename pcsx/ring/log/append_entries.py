@@ -144,7 +144,7 @@ class Leader:
         progress = leading.progress.get(sender) if leading is not None else None
         if leading is None or progress is None:
             return
-        leading.rounds.stamp(sender, message.stamp)
+        leading.record_stamp(sender, message.stamp, now.ms)
         if message.promise_ms:
             leading.heard_ms[sender] = now.ms
             # A promise supersedes any earlier report that its log was lost.

@@ -186,7 +186,7 @@ class Elections:
         if not state.voters.have_quorum(candidate.granted):
             return
         if not candidate.pre:
-            self._become_leader(now)
+            self._become_leader(candidate, now)
             return
         # Pre-votes bind nobody, so counting them as votes could elect two leaders in one term.
         candidate.pre = False
@@ -203,7 +203,7 @@ class Elections:
         state = self._state
         candidate = state.role
         if isinstance(candidate, Leading):
-            candidate.rounds.stamp(sender, message.stamp)
+            candidate.record_stamp(sender, message.stamp, now.ms)
         elif isinstance(candidate, Candidate):
             state.candidate_stamps[sender] = message.stamp
         is_pre = isinstance(message, PreVoteResp)
@@ -212,6 +212,10 @@ class Elections:
         # A late vote from an earlier term does not count: the voter may have chosen another node in
         # this one.
         if message.granted and message.term == candidate.term:
+            if isinstance(message, VoteResp):
+                # The voter's clock may be 1 % faster than this one.
+                supported_ms = now.ms - message.leaderless_ms * 99 // 100
+                candidate.supported_ms = max(candidate.supported_ms, supported_ms)
             self.count_vote(candidate, sender, now)
             return
         if message.granted:
@@ -296,8 +300,10 @@ class Elections:
             self._awaits_winner_until_ms = now.ms + 2 * state.beat_ms
             if isinstance(state.role, Following):
                 state.role.due_ms = state.election_timeout(now)
+
+        leaderless_ms = now.ms - state.supported_ms if granted else 0
         # If the vote were sent before it is on disk, a crash would let this node vote again.
-        self._out.send_durable((sender,), VoteResp(state.term, granted, 0, now.ms))
+        self._out.send_durable((sender,), VoteResp(state.term, granted, leaderless_ms, now.ms))
 
     def on_resigned(self, sender: int, message: Resigned, now: Now) -> None:
         """Cancel the promise to *sender*, which is no longer the leader."""
@@ -332,6 +338,7 @@ class Elections:
         if term > state.term:
             self.raise_term(term, now)
         assert not isinstance(state.role, Leading), f"two leaders in term {term}"
+        state.supported_ms = now.ms
         match state.role:
             case Following(current_leader) if current_leader == leader:
                 state.role.due_ms = state.election_timeout(now)
@@ -355,7 +362,7 @@ class Elections:
 
     # --- becoming the leader ----------------------------------------------------------------------
 
-    def _become_leader(self, now: Now) -> None:
+    def _become_leader(self, candidate: Candidate, now: Now) -> None:
         """Become the leader, and append the empty entry that must be committed first."""
         state = self._state
         state.note(f"elected leader for term {state.term}")
@@ -366,6 +373,7 @@ class Elections:
             lease_ms=state.down_ms * LEASE_PERCENT // 100, stamps=dict(state.candidate_stamps)
         )
         state.candidate_stamps = {}
+
         for index, (term, _) in list(state.tickets.items()):
             if state.entries.term_at(index) != term:
                 self._abandon_proposal(index)  # the entry has been replaced
@@ -377,6 +385,9 @@ class Elections:
             },
             heard_ms=dict.fromkeys(followers, now.ms),
             round_due_ms=now.ms + state.round_ms,
+            # Each quorum that has confirmed an earlier leader includes one of these voters.
+            predecessor_ms=max(candidate.supported_ms, state.supported_ms),
+            stamped_ms=dict.fromkeys(rounds.stamps, now.ms),
             without_lease=set(nodes),
         )
         state.role = leading
@@ -390,6 +401,9 @@ class Elections:
     def _stop_leading(self, leading: Leading, now: Now) -> None:
         """Reject the proposals that were never sent. The others wait for the next leader."""
         state = self._state
+        # A leader counts towards the quorum of its own rounds.
+        state.supported_ms = now.ms
+
         if leading.unflushed:
             # These entries were sent neither to a follower nor to the disk.
             state.entries.truncate(leading.unflushed[0].index)

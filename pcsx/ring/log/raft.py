@@ -154,6 +154,16 @@ class Log(RaftState):
             own_ms = role.rounds.confirmed_ms
         return max(own_ms, self.seen_lease.confirmed_ms) or None
 
+    def last_contact_ms(self, node: int) -> int | None:
+        """Return the latest time from which *node* can count its quorum; None unless leading.
+
+        That is its last contact with this leader, or with an earlier one that a quorum still
+        confirmed (docs/internals/ring.md, 6.12).
+        """
+        if not isinstance(self.role, Leading):
+            return None
+        return max(self.role.predecessor_ms, self.role.stamped_ms.get(node, 0))
+
     def status(self, now: Now) -> LogStatus:
         """Return the state of the log as administrators see it."""
         role = "follower"
@@ -213,6 +223,7 @@ class Log(RaftState):
         # Promises are not stored, so a vote right after a restart could break one.
         hold_ms = max(self.committed_config.longest_down_ms, self.voters.newest.longest_down_ms)
         self.promises.startup_hold_until_ms = now.ms + hold_ms
+        self.supported_ms = now.ms
 
     def view_changed(self, members: Mapping[int, Boot], now: Now) -> None:
         """Accept messages only from *members*, in the given boots."""

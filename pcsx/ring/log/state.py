@@ -141,6 +141,8 @@ class Candidate:
     refused: set[int] = field(default_factory=set)
     retry_ms: int | None = None
     """When the first voter that has refused because of a promise is free to vote."""
+    supported_ms: int = 0
+    """The latest time at which one of its voters may have supported an earlier leader."""
 
 
 @dataclass(slots=True)
@@ -154,6 +156,10 @@ class Leading:
     heard_ms: dict[int, int]
     """Time of each follower's last answer."""
     round_due_ms: int
+    predecessor_ms: int = 0
+    """The latest time at which a quorum can have confirmed an earlier leader."""
+    stamped_ms: dict[int, int] = field(default_factory=dict)
+    """When the last stamp of each node arrived. Only an echoed stamp prolongs its quorum."""
     unflushed: list[LogEntry] = field(default_factory=list)
     """Entries appended and not yet sent, neither to followers nor to the disk."""
     flush_due_ms: int | None = None
@@ -177,6 +183,11 @@ class Leading:
     """Followers that have not been sent a lease yet."""
     replicated_config: tuple[int, int] = (0, 0)
     """The index of a configuration that shortened the timeout, and since when all nodes have it."""
+
+    def record_stamp(self, node: int, stamp: int, now_ms: int) -> None:
+        """Record a clock *stamp* of *node*, which a later round will echo."""
+        self.rounds.stamp(node, stamp)
+        self.stamped_ms[node] = now_ms
 
 
 Role = Following | Candidate | Leading
@@ -248,6 +259,8 @@ class RaftState:
         self.promises = Promises()
         self.promise_ms = self.down_ms
         """The length of this node's latest promise."""
+        self.supported_ms = 0
+        """The latest time at which this node may have been a leader, or have answered one."""
         self.seen_lease = SeenLease()
         self.reads = ReadBarriers(boot, out)
         self.tickets: dict[int, tuple[int, int]] = {}

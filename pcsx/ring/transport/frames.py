@@ -347,7 +347,7 @@ class Guard:
     watch: Watch
     search: WatchdogSearch = WatchdogSearch.NONE
     timeout_s: int = 0
-    """The timeout with which a disarmed watchdog is armed; 0: this node's own setting."""
+    """The cluster's timeout for the next arming, or 0. One in `pcsx.toml` overrides it."""
 
 
 ToHeart = (

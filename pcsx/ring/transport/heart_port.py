@@ -117,7 +117,7 @@ class ArmWatchdog:
 
     search: WatchdogSearch = WatchdogSearch.NONE
     timeout_s: int = 0
-    """The timeout to ask the driver for; 0: this node's own setting."""
+    """The cluster's timeout, or 0. One in `pcsx.toml` overrides it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,6 +12,7 @@ from pcsx.daemon.controller.fencing_cases import FencingCases
 from pcsx.daemon.ports.controller import CommitFact
 from pcsx.daemon.state.ledger import FencedAlone, FenceIntent
 from pcsx.daemon.state.node_states import WATCHDOG
+from pcsx.ring.feature_levels import WATCHDOG_TIMING
 from pcsx.ring.quorum import keep_ms
 from tests.bench.takeover import LOST, Dc
 
@@ -47,3 +48,61 @@ def test_node_counts_as_fenced_only_once_its_watchdog_must_have_fired(timeout: s
     certain_ms = keep_ms(state.config.timers) + reset_ms
     assert verdicts_after(0) == verdicts_after(certain_ms) == []
     assert verdicts_after(certain_ms * 102 // 100) == ["done"]
+
+
+class WatchdogCase:
+    """A case that waits for a watchdog of 5 s. Times count from the beginning of the wait."""
+
+    def __init__(self, contact_ms: int, *, level: int = WATCHDOG_TIMING) -> None:
+        dc = Dc(1)
+        self.began = replace(dc.now, ms=1_000_000)
+        self.contact_ms = contact_ms
+
+        self.state = state = dc.cluster_state
+        state.config = replace(state.config, level=level)
+        options = {"stonith-enabled": "true", "stonith-watchdog-timeout": "-1"}
+        state.ledger.replica = Replica(set_properties(state.ledger.replica.cib, options))
+        state.node_table.nodes[LOST].attributes[WATCHDOG] = "5000:quorum"
+        state.ledger.apply(10, FenceIntent(LOST, 1, "reboot", 60_000, True, "the cluster", 0))
+
+        self.cases = FencingCases(state, lambda *_: [], lambda _: self.began.ms + self.contact_ms)
+        assert self.verdicts_at(0) == []
+
+    def verdicts_at(self, elapsed_ms: int) -> list[str]:
+        effects = self.cases.advance(replace(self.began, ms=self.began.ms + elapsed_ms))
+        return [effect.fact.verdict for effect in effects if isinstance(effect, CommitFact)]
+
+    def assert_done_at(self, elapsed_ms: int) -> None:
+        assert self.verdicts_at(elapsed_ms - 1) == []
+        assert self.cases.deadlines_ms == [self.began.ms + elapsed_ms]
+        assert self.verdicts_at(elapsed_ms) == ["done"]
+
+
+def test_wait_for_a_watchdog_counts_from_the_last_contact():
+    WatchdogCase(contact_ms=-3000).assert_done_at(16_160 - 3000)
+
+
+def test_wait_for_a_watchdog_is_never_shorter_than_twice_its_timeout():
+    WatchdogCase(contact_ms=-60_000).assert_done_at(10_100)
+
+
+def test_wait_for_a_watchdog_counts_from_its_beginning_while_releases_are_mixed():
+    WatchdogCase(contact_ms=-3000, level=WATCHDOG_TIMING - 1).assert_done_at(16_160)
+
+
+def test_contact_during_the_wait_for_a_watchdog_prolongs_it():
+    case = WatchdogCase(contact_ms=-3000)
+    case.contact_ms = 4000
+    case.assert_done_at(4000 + 16_160)
+
+
+def test_membership_during_the_wait_for_a_watchdog_prolongs_it():
+    case = WatchdogCase(contact_ms=-3000)
+    case.state.lost_ms[LOST] = case.began.ms + 9000
+    case.assert_done_at(9000 + 10_100)
+
+
+def test_watchdog_that_is_withdrawn_during_the_wait_fences_nothing():
+    case = WatchdogCase(contact_ms=-3000)
+    del case.state.node_table.nodes[LOST].attributes[WATCHDOG]
+    assert case.verdicts_at(16_160) == ["failed"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
@@ -70,7 +71,7 @@ def test_node_resets_without_quorum_exactly_if_it_tells_the_others_so(
 def test_node_without_a_watchdog_promises_nothing():
     policy = WatchdogPolicy()
     policy.set_fencing_reliance(-1, pair=False)
-    policy.has_failed_stop = True
+    policy.expect_stops(NOW.ms)
     assert policy.attribute[1] == "" and policy.next_commands(NOW, quorate=False) == []
 
 
@@ -81,27 +82,60 @@ def test_nothing_relies_on_a_watchdog_before_the_configuration_is_known():
 
 
 @pytest.mark.parametrize(("late_ms", "watch"), [(-1, Watch.PET), (0, Watch.BITE), (1, Watch.BITE)])
-def test_late_stop_resets_the_node_even_with_quorum(late_ms: int, watch: Watch):
+def test_feeding_ends_at_the_earliest_stop_deadline_even_with_quorum(late_ms: int, watch: Watch):
     policy = armed()
-    policy.stops_by_ms = NOW.ms - late_ms
+    policy.expect_stops(NOW.ms - late_ms)
+    policy.expect_stops(NOW.ms + 60_000)
     assert policy.next_commands(NOW, quorate=True) == [Guard(watch)]
-    assert policy.has_failed_stop == (watch is Watch.BITE) == (policy.stops_by_ms is None)
+    assert (policy.stops_by_ms is None) == (watch is Watch.BITE)
 
 
-def test_reset_after_a_failed_stop_is_never_called_off():
+def test_late_stop_that_succeeds_calls_off_the_reset():
     policy = armed()
-    policy.has_failed_stop = True
-    assert policy.next_commands(NOW, quorate=True) == [Guard(Watch.BITE)]
-    assert policy.next_commands(NOW, quorate=True) == policy.disarm() == []
+    policy.expect_stops(NOW.ms)
+    assert policy.next_commands(NOW, quorate=False) == [Guard(Watch.BITE)]
+    assert policy.disarm() == []
+
+    policy.on_stops_finished(has_failed=False)
+
+    assert policy.disarm() == [Guard(Watch.DISARM)]
 
 
-@pytest.mark.parametrize(("timeout_ms", "watch"), [(0, Watch.PET), (5000, Watch.BITE)])
-def test_failed_stop_resets_a_resumed_node_only_if_it_was_armed(timeout_ms: int, watch: Watch):
-    policy = armed(timeout_ms=timeout_ms)
-    policy.has_failed_stop = True
-    policy.on_resumed()
-    policy.timeout_ms = 5000
-    assert policy.next_commands(NOW, quorate=True) == [Guard(watch)]
+def test_failed_stop_keeps_the_watchdog_armed_and_fed_until_the_deadline():
+    policy = armed()
+    policy.expect_stops(NOW.ms + 1)
+    policy.on_stops_finished(has_failed=True)
+
+    assert policy.next_commands(NOW, quorate=True) == [Guard(Watch.PET)]
+    assert policy.disarm() == []
+    assert policy.next_commands(replace(NOW, ms=NOW.ms + 1), quorate=False) == [Guard(Watch.BITE)]
+
+
+def test_failed_stop_does_not_reset_a_node_that_has_rejoined():
+    policy = armed()
+    policy.expect_stops(NOW.ms)
+    policy.on_stops_finished(has_failed=True)
+    assert policy.next_commands(NOW, quorate=False) == [Guard(Watch.BITE)]
+
+    policy.cancel_stop_deadline()
+
+    assert policy.next_commands(NOW, quorate=True) == [Guard(Watch.PET)]
+
+
+def test_timeout_changes_only_once_no_node_relies_on_the_former_one():
+    policy = armed(-1)
+    policy.wanted_timeout_s = 5
+    assert policy.next_commands(NOW, quorate=True) == [Guard(Watch.PET, timeout_s=5)]
+    policy.on_attribute_sent(policy.attribute[1])
+
+    policy.wanted_timeout_s = 30
+    assert policy.attribute[1] == ""
+    policy.on_attribute_sent("")
+    assert policy.next_commands(NOW, quorate=True) == []
+
+    policy.on_attribute_delivered("")
+    commands = policy.next_commands(NOW, quorate=True)
+    assert commands == [Guard(Watch.DISARM, timeout_s=30), Guard(Watch.PET, timeout_s=30)]
 
 
 def test_watchdog_is_disarmed_only_after_it_was_fed_and_each_command_is_sent_once():
