@@ -51,7 +51,7 @@ _ACCEPTED_BY_CRMSH: Final = (
     "parameter-not-unique",
     "same-group",
 )
-_RISKS_TO_DATA: Final = ("stale-copy", "needed-by-unmanaged")
+_RISKS_TO_DATA: Final = ("stale-copy", "drops-slot", "needed-by-unmanaged")
 
 
 def weigh(finding: Finding, strictness: Strictness, change: PendingChange) -> Finding | None:

@@ -71,6 +71,8 @@ class ReplicaState(TypedDict, total=False):
     """Whether the others would lose the service's own quorum if this instance crashed now."""
     is_excluded: bool
     """Whether it is meant never to be promoted, as a delayed replica is."""
+    lost_slots: list[str]
+    """The logical slots that a switchover from this primary, or to this replica, would drop."""
 
 
 class HealthFields(TypedDict):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from pcsx.change.impact.lost_slots import SlotLoss
 from pcsx.change.impact.planner import Impact, NodeFaults, Outage, Relocation
 from pcsx.change.impact.rehearsal import Place
 from pcsx.change.impact.unmanaged_dependents import BrokenOrder
@@ -33,7 +34,10 @@ def impact_findings(impact: Impact, faults: NodeFaults, rules: FindingRules) -> 
         hint = f"pcsx why {stuck[0]}"
         yield Finding.error("cannot-stop", stuck[0], text, hint=hint, force="cannot-stop")
         return
+
     yield from _unmanaged_dependents(impact.broken_orders)
+    yield from map(_refuse_slot_loss, impact.slot_losses)
+
     withheld = [place for place in impact.withheld_promotions if place[1] == rules.target]
     if withheld or impact.stale_promotions:
         id, node = (withheld or impact.stale_promotions)[0]
@@ -42,6 +46,7 @@ def impact_findings(impact: Impact, faults: NodeFaults, rules: FindingRules) -> 
         hint = "Nothing was changed. Wait until it has caught up, as pcsx status shows."
         yield Finding.error("stale-copy", id, text, hint=hint, force="stale-copy")
         return
+
     yield from _outages(impact.outages, rules)
     # The cause of an outage already names the starts that fail.
     if all(outage.is_intended for outage in impact.outages):
@@ -53,6 +58,11 @@ def impact_findings(impact: Impact, faults: NodeFaults, rules: FindingRules) -> 
         if relocation.part.primitive not in restarted or relocation.source != relocation.target
     ]
     yield from _interruptions(side_effects, rules.moves)
+
+
+def _refuse_slot_loss(loss: SlotLoss) -> Finding:
+    hint = "Nothing was changed. To accept that, use --force."
+    return Finding.error("drops-slot", loss.id, loss.text, hint=hint, force="drops-slot")
 
 
 def _unmanaged_dependents(orders: Sequence[BrokenOrder]) -> Iterator[Finding]:

@@ -20,6 +20,7 @@ from datetime import datetime
 from itertools import chain
 from typing import Final, NamedTuple
 
+from pcsx.change.impact.lost_slots import SlotLoss, find_slot_losses
 from pcsx.change.impact.rehearsal import (
     Place,
     Rehearsal,
@@ -115,6 +116,7 @@ class Impact(NamedTuple):
     withheld_promotions: Sequence[Place] = ()
     """The promotions that the configuration asks for, but that wait until the copy is current."""
     broken_orders: Sequence[BrokenOrder] = ()
+    slot_losses: Sequence[SlotLoss] = ()
 
 
 def _withheld_promotions(rehearsal: Rehearsal) -> list[Place]:
@@ -144,9 +146,11 @@ class ImpactPlanner:
         instances = {rsc.base_id: rsc for _, rsc in service_parts(after.work)}
         starts = {(id, node) for id, node in after.places("start") if id in instances}
         is_risky = any(self._can_disturb(instances[id]) for id, _ in starts)
+
         if withheld := _withheld_promotions(after):
             waiting = _withheld_promotions(self._rehearse_unchanged(faults))
             withheld = [place for place in withheld if place not in waiting]
+
         # If everything keeps running where it is, the other simulations are not needed.
         if not (stops or after.places("demote")) and all(
             serving.get(self._new_name(part)) == nodes for part, nodes in self._running.items()
@@ -160,6 +164,7 @@ class ImpactPlanner:
                 stale_promotions=(),
                 withheld_promotions=withheld,
             )
+
         # Ignore what would fail or stop without the operation too. Otherwise the guard would refuse
         # the repairs during an outage.
         unchanged = self._rehearse_unchanged(faults)
@@ -169,6 +174,7 @@ class ImpactPlanner:
         left = {rsc.base_id for rsc in removed if rsc.active}
         parts = [part for part in self._running if part in otherwise and part.primitive not in left]
         ended = {task: after.places(task) - unchanged.places(task) for task in ("stop", "demote")}
+
         # Group the parts by route, so that a service that moves as a whole is named as a whole.
         routes: dict[tuple[tuple[str, ...], ...], list[ServicePart]] = {}
         for part in parts:
@@ -184,11 +190,15 @@ class ImpactPlanner:
             for route, moved in routes.items()
             for part, name in self._names(moved).items()
         ]
+
         lost = [part for part in parts if self._new_name(part) not in serving]
         outages = [*self._explain(lost, after, faults)] if lost else []
         outages += self._find_shortages([part for part in parts if part not in lost], serving)
         outages += self._await_fencing(relocations)
-        stale = self._stale_promotions(after.places("promote") - unchanged.places("promote"))
+
+        promotions = after.places("promote") - unchanged.places("promote")
+        stale = self._stale_promotions(promotions)
+        losses = list(find_slot_losses(self._now, promotions))
         depends_on_nodes = is_risky or bool(relocations)
         broken = self._broken_orders(after, ended)
         return Impact(
@@ -200,6 +210,7 @@ class ImpactPlanner:
             stale_promotions=stale,
             withheld_promotions=withheld,
             broken_orders=broken,
+            slot_losses=losses,
         )
 
     def _rehearse_unchanged(self, faults: NodeFaults) -> Rehearsal:

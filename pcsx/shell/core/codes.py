@@ -498,6 +498,9 @@ causes-outage: A running service would stop, or lose its primary, although it is
 running. Fix the cause and repeat the command, or use --force to accept the outage.
 stale-copy: A replica that is not known to be up to date would become the primary. Wait until it \
 has caught up. With --force, it is promoted only when no up-to-date copy is running.
+drops-slot: A switchover would drop a logical replication slot, because the new primary has no \
+copy of it. Its consumer then needs a new snapshot. To accept that, use --force, or, before a \
+drill or a rolling update, drop the slot.
 stops-service: A running service will stop or lose its primary, because the command or the \
 configuration asks for it. With "might", the cause is a fault that could not be confirmed.
 interrupts-service: A running service is restarted or moved as a result of the change.

@@ -9,10 +9,13 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
+from datetime import UTC, datetime
+from functools import partial
 from math import inf
 from typing import TypedDict
 
-from pcsx.cib.edit.procedures import without_drill_scores
+from pcsx.change.impact.planner import PlannedOperation
+from pcsx.cib.edit.procedures import with_drill_scores, without_drill_scores
 from pcsx.cib.resources.health_checks import Check
 from pcsx.common.health import STABLE_S
 from pcsx.errors import Failed, PcsxError, TimedOut
@@ -29,6 +32,7 @@ from pcsx.shell.procedures.drill_plan import (
     DrillStep,
     Places,
     next_return,
+    scores_for,
 )
 from pcsx.shell.procedures.fencing import fence_node
 from pcsx.shell.procedures.health import SOAK_S, ServiceWatch, required_checks
@@ -36,6 +40,7 @@ from pcsx.shell.procedures.lock import DisruptionLock
 from pcsx.shell.procedures.outages import OutageMeter, find_downtime_check
 from pcsx.shell.procedures.relocation import MOVE_TIMEOUT_S, Relocator
 from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require
+from pcsx.shell.procedures.slot_guard import find_slot_loss
 
 DrillRow = TypedDict(
     "DrillRow",
@@ -104,6 +109,8 @@ class Drill:
             self.require_failover_ready()
             retry(self._take_lock)
             self._require_homes(plan)
+            require(partial(self._find_slot_loss, step))
+
             watch = self._watch(step)
             try:
                 self._run_step(step, watch)
@@ -118,6 +125,17 @@ class Drill:
                     self._relocator.restart_stranded(watch, plan.homes)
                 raise
         self._require_homes(plan)
+
+    def _find_slot_loss(self, step: DrillStep) -> Blocker | None:
+        cib = self._session.cib()
+        if step.action == FENCE:
+            return find_slot_loss(cib, PlannedOperation(cib, fenced=(step.node,)))
+
+        id = step.services[0]
+        scores = scores_for(cib, datetime.now(UTC), id, step.node)
+        if isinstance(scores, str):  # the step itself waits, or reports why it cannot move
+            return None
+        return find_slot_loss(cib, PlannedOperation(with_drill_scores(cib, id, *scores)))
 
     def _watch(self, step: DrillStep) -> ServiceWatch:
         watch = ServiceWatch(self._session, is_strict=True)

@@ -14,6 +14,7 @@ from contextlib import closing, suppress
 from datetime import UTC, datetime
 from typing import Final
 
+from pcsx.change.impact.planner import PlannedOperation
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, procedures
 from pcsx.cib.edit.procedures import DRAINING, FAILED, REBOOTING, RETURNING, RUNNING, Turn
@@ -36,6 +37,7 @@ from pcsx.shell.procedures.lock import DisruptionLock
 from pcsx.shell.procedures.relocation import Relocator
 from pcsx.shell.procedures.rollback import Verification
 from pcsx.shell.procedures.session import SHORT_WAIT_S, ProcedureSession, require, timestamp
+from pcsx.shell.procedures.slot_guard import find_slot_loss
 
 TURN_TIMEOUT_S: Final = 86400.0
 """The default time limit for waiting for the turn. `--wait` overrides it."""
@@ -173,10 +175,18 @@ class RollingUpdate:
             # A retry must not wait for failover readiness, which this node's own standby prevents.
             if blockers.node_of(status, self._me)["standby"] and status["cluster"]["quorate"]:
                 return blockers.find_active_update(status, but=self._me)
-        # While a service is unhealthy elsewhere, this may be the last node on which it works.
-        return rolling_plan.wait_reason(status, self._me) or find_failing_check(
-            self._session, but=self._me
+
+        return (
+            self._find_slot_loss(standby="on")
+            or rolling_plan.wait_reason(status, self._me)
+            # While a service is unhealthy elsewhere, this may be the last node on which it works.
+            or find_failing_check(self._session, but=self._me)
         )
+
+    def _find_slot_loss(self, standby: str) -> Blocker | None:
+        cib = self._session.cib()
+        new = nodes.set_attributes(cib, self._me, {"standby": standby})
+        return find_slot_loss(cib, PlannedOperation(new))
 
     def _take_turn(self) -> Turn | Blocker:
         former = turn_of(self._session.cib(), self._me)
@@ -299,6 +309,7 @@ class RollingUpdate:
             retry(self._require_readiness)
             retry(lambda: self._lock.acquire(WAIT_S))
         if not turn.was_standby:
+            require(lambda: self._find_slot_loss(standby=""))  # a primary may prefer this node
             self._watch = watch = ServiceWatch(self._session, is_strict=True)
             watch.include((), nodes.set_attributes(watch.cib_before, self._me, {"standby": ""}))
             self._set_standby("")
@@ -316,9 +327,15 @@ class RollingUpdate:
         try:
             while id := canary.next_canary(session.cib(), self._me, datetime.now(UTC), tried):
                 tried.append(id)
-                session.report(f"Moving {id} to {self._me}, to test it on an updated node ...")
                 scores = relocator.find_scores(id, self._me)
-                watch.include([id], procedures.with_drill_scores(session.cib(), id, *scores))
+                cib = session.cib()
+                moved = procedures.with_drill_scores(cib, id, *scores)
+                if blocker := find_slot_loss(cib, PlannedOperation(moved)):
+                    session.warn_unchecked(f"{id} on {self._me}", blocker.why)
+                    continue
+
+                session.report(f"Moving {id} to {self._me}, to test it on an updated node ...")
+                watch.include([id], moved)
                 relocator.set_scores(id, scores)
                 watch.require_running(WAIT_S)
                 relocator.require_arrival(id, self._me)

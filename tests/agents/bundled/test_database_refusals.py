@@ -180,7 +180,7 @@ def test_replica_that_would_lock_clients_out_is_the_last_choice(
         monkeypatch.setattr(inspection, "read_virtual_ip", str)
     monkeypatch.setattr(inspection, "decode_reports", lambda _: {"n2": Mock()})
     monkeypatch.setattr(inspection, "differences", lambda *_: differing)
-    monkeypatch.setattr(inspection, "UserSlots", MagicMock())
+    monkeypatch.setattr(inspection, "UserSlots", lambda *_: MagicMock(maintain=AgentHealth))
     monkeypatch.setattr(actions, "check_disks", lambda _: [])
     inspector = inspection.Inspection(stub_server(LOCKED_OUT, is_replica=True), Mock())
     agent = Mock(_is_primary=lambda: False, rebuild=Mock(is_running=lambda: False))

@@ -277,6 +277,14 @@ def test_logical_slot_that_a_failover_would_lose_causes_a_warning(node):
     node.sql("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')")
     node.must("reload-agent")
     assert "logical slot cdc will not survive a failover" in node.health()
+    assert node.replica_state()["lost_slots"] == ["cdc"]
+
+    stop = {"CRM_meta_notify_type": "post", "CRM_meta_notify_operation": "stop"}
+    node.must("notify", **stop)
+    assert node.replica_state()["lost_slots"] == ["cdc"]
+
+    node.sql("SELECT pg_drop_replication_slot('cdc')")
+    assert "slot" not in node.health() and "lost_slots" not in node.replica_state()
 
 
 def test_missing_failover_slot_lowers_the_score_and_its_loss_is_reported(node):
@@ -293,6 +301,8 @@ def test_missing_failover_slot_lowers_the_score_and_its_loss_is_reported(node):
     cdc = [["cdc", "t", "t", "0/1", "t", "f"]]
     for slots, score in ((cdc, "50"), ([], "100"), (cdc, "50"), (None, "50")):
         line = inspect(slots)
+        if slots is not None:
+            assert node.replica_state().get("lost_slots", []) == [slot[0] for slot in slots]
         assert node.attribute("score") == score, line
     node.must("promote")
     assert "has lost the logical slot cdc in its promotion" in inspect(None)

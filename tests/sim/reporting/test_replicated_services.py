@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 import pytest
 
 from pcsx.agents import Exit
 from pcsx.agents.bundled import ADAPTERS
 from pcsx.common.health import AgentHealth, ReplicaState
+from pcsx.shell.procedures import machine as local_machine
 from tests.sim.planning import POWER, Planning
 
 RESOURCES = """
@@ -262,3 +265,44 @@ def test_report_is_left_alone_once_the_agent_has_no_adapter(monkeypatch):
     before = cluster.report()
     monkeypatch.delitem(ADAPTERS, ("ocf", "pcsx", "stateful"))
     assert cluster.report() == before
+
+
+WITH_SLOT = ReplicaState(lost_slots=["cdc"])
+
+
+@pytest.mark.sample(4)
+@pytest.mark.parametrize(
+    "line",
+    [
+        "resource move dbs n2 --promoted",
+        "resource move dbs --promoted",
+        "resource ban dbs n1",
+        "node standby n1",
+        "drill dbs --yes",
+        "node drain n1",
+        "cluster stop n1",
+        "constraint location dbs avoids n1",
+        "node rolling --wait=3 -- true",
+    ],
+)
+def test_planned_operation_does_not_drop_a_logical_slot(typed, monkeypatch, line):
+    monkeypatch.setattr(local_machine, "update_lock", lambda waits: nullcontext())
+    monkeypatch.setattr(local_machine, "resume_at_boot", lambda wanted: None)
+    cluster = Replicated()
+    cluster.report(n1=WITH_SLOT)
+    refused = typed(cluster, 1, line)
+    assert refused.status and "on n2 drops the logical slot cdc" in refused.err
+    assert cluster.primaries() == ["n1"]
+
+
+def test_slot_matters_only_if_the_new_primary_lacks_it_and_can_be_given_up(typed):
+    cluster = Replicated()
+    cluster.report(n2=WITH_SLOT)
+    for harmless in ("node standby n2", "resource restart dbs", "resource move dbs n3 --promoted"):
+        ran = typed(cluster, 1, f"{harmless} --dry-run")
+        assert not ran.status and "slot" not in ran.err
+
+    assert typed(cluster, 1, "node standby n1").status
+    forced = typed(cluster, 1, "node standby n1 --force --wait")
+    assert not forced.status and "drops the logical slot cdc" in forced.err
+    assert cluster.primaries() == ["n2"]

@@ -263,6 +263,7 @@ class Agent:
         if self.replica.is_replay_pending():
             self.restart.repair_paused_replica()
             self.replica.unblock_replay()
+        self.inspection.discard_result()  # it describes a replica
         previous_record = self.cluster.record() if self.restart.has_raised_limits() else None
         try:
             with deferred_recovery_end(self.server):
@@ -370,7 +371,9 @@ class Agent:
         if self._is_responsive_primary():
             self.primary.drop_senders(get_parameter("CRM_meta_notify_stop_uname").split())
             score, health = self.primary.check()
-            self.cluster.report(score, health.plus(self.commits.check_primary()))
+            # Without the inspection's result, a switchover could now drop a slot unannounced.
+            health = health.plus(self.commits.check_primary(), self.inspection.last_health())
+            self.cluster.report(score, health)
         return OK
 
     def reload(self) -> int:

@@ -20,7 +20,7 @@ _RUNNING_VALUES: Final = (
 )
 _SENDERS: Final = "SELECT pid FROM pg_stat_replication"
 _SLOTS: Final = """
-SELECT slot_name, slot_type FROM pg_replication_slots
+SELECT slot_name, slot_type, to_jsonb(slot) ->> 'failover' FROM pg_replication_slots AS slot
 WHERE NOT temporary AND slot_name NOT LIKE 'pcsx\\_%' ORDER BY 1"""
 _PENDING: Final = """
 SELECT DISTINCT lower(file.name) FROM pg_file_settings AS file
@@ -156,11 +156,18 @@ def _list_changes(
 
 
 def _list_leftovers(server: LocalServer, running: Mapping[str, str]) -> Iterator[str]:
-    for name, kind in server.sql(_SLOTS):
-        yield (
-            f"the {kind} slot {name} stays. Once nothing uses it, run SELECT "
-            f"pg_drop_replication_slot('{name}')"
-        )
+    for name, kind, failover in server.sql(_SLOTS):
+        if kind == "logical" and failover != "true":
+            yield (
+                f"the logical slot {name} stays, but a failover drops it, and a switchover needs "
+                "--force for that reason"
+            )
+        else:
+            yield (
+                f"the {kind} slot {name} stays. Once nothing uses it, run SELECT "
+                f"pg_drop_replication_slot('{name}')"
+            )
+
     loaded_s = float(server.sql("SELECT extract(epoch FROM pg_conf_load_time())")[0][0])
     files = {line.file for line in server.configuration.current_lines()}
     for file in sorted(filter(os.path.exists, files)):

@@ -83,11 +83,7 @@ class Inspection:
 
     def health(self, *, now: bool = False) -> AgentHealth:
         """Return the last inspection's result. Inspect again if that is due, or with *now*."""
-        last_checksum = ""
-        health = AgentHealth()
-        with contextlib.suppress(ValueError):  # also for the other lists of earlier releases
-            last_checksum, text, severity, replica = json.loads(read(self._result_file))
-            health = AgentHealth(text, severity, replica=replica)
+        last_checksum, health = self._read_result()
 
         # A server that is busy or has a full disk is still healthy, so no error fails the monitor.
         with contextlib.suppress(ActionFailed, OSError):
@@ -102,6 +98,16 @@ class Inspection:
                 self._slots.refresh_standby_slots()
         return health
 
+    def last_health(self) -> AgentHealth:
+        """Return the last inspection's result without inspecting, which may take long."""
+        return self._read_result()[1]
+
+    def _read_result(self) -> tuple[str, AgentHealth]:
+        with contextlib.suppress(ValueError):  # also for the other lists of earlier releases
+            input_checksum, text, severity, replica = json.loads(read(self._result_file))
+            return input_checksum, AgentHealth(text, severity, replica=replica)
+        return "", AgentHealth()
+
     def _inspect(self) -> AgentHealth:
         self._restart.repair_paused_replica()
 
@@ -111,10 +117,13 @@ class Inspection:
         self._cluster.publish(self._attribute, report.encode())
         return self._health_of(report, values | running)
 
-    def forget(self) -> None:
-        """Withdraw the report, because the server has stopped or may have changed unobserved."""
+    def discard_result(self) -> None:
         with contextlib.suppress(OSError):
             remove(self._result_file)
+
+    def forget(self) -> None:
+        """Withdraw the report, because the server has stopped or may have changed unobserved."""
+        self.discard_result()
         with contextlib.suppress(ActionFailed):
             self._cluster.publish(self._attribute, "")
 
@@ -247,4 +256,5 @@ class Inspection:
         ):
             warnings.append(f"would not serve as the primary, because {reason}")
             health = health.with_replica({"serves": False})
-        return health.plus(warning(*warnings, *self._slots.maintain(), *self._slots.find_idle()))
+        slots = self._slots.maintain()
+        return health.plus(warning(*warnings), slots, warning(*self._slots.find_idle()))

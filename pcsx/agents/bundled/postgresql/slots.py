@@ -11,6 +11,8 @@ import os
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from pcsx.common.health import AgentHealth, warning
+
 from .archive import ARCHIVE_SLOT
 from .cluster import Cluster
 from .config_files import read_exactly, replace_durably
@@ -58,10 +60,15 @@ class ReplicationSlot(NamedTuple):
 Slots = Mapping[str, ReplicationSlot]
 
 
+def unsynchronized_slots(primary: Slots) -> list[str]:
+    """Return the slots that the promotion of any replica would lose."""
+    logical = (name for name, slot in primary.items() if slot.is_logical and not slot.is_failover)
+    return sorted(logical)
+
+
 def primary_warnings(slots: Slots, version: int) -> list[str]:
     """Return the warning about the primary's slots that a failover would lose."""
-    lost = sorted(name for name, slot in slots.items() if slot.is_logical and not slot.is_failover)
-    if not lost:
+    if not (lost := unsynchronized_slots(slots)):
         return []
     reason = "without the failover option" if version >= 17 else "before PostgreSQL 17"
     return [f"{_logical_slots(lost)} will not survive a failover {reason}"]
@@ -158,28 +165,39 @@ class UserSlots:
         names = sorted(os.listdir(f"{self._server.data}/pg_replslot"))
         return f"{names} {self._cluster.published(self._attribute)}"
 
-    def maintain(self) -> list[str]:
-        """Publish the primary's slots, or follow them on a replica; return warnings for status."""
+    def maintain(self) -> AgentHealth:
+        """Publish the primary's slots, or follow them on a replica; return what is at risk."""
         server = self._server
-        me = self._server.parameters.node
-        published = attribute_values(self._cluster.published(self._attribute))
+        me = server.parameters.node
         rows = server.sql(_SLOTS)
         user_rows = sorted(row for row in rows if not _is_own(row[0]))
         local = _slots_of(user_rows)
+
+        published = attribute_values(self._cluster.published(self._attribute))
         value = "" if server.is_replica() else json.dumps(user_rows, separators=(",", ":"))
         if value != published.pop(me, ""):
             self._cluster.publish(self._attribute, value)
-        if not server.is_replica():
+
+        if server.is_replica():
+            warnings = [*self._follow_primary(published, local), *self._check_free_slots()]
+            lost = self.missing()
+        else:
             replace_durably(self._mirrored_file, " ".join(local))
             self._set_standby_slots(_slots_of(rows))
             self._drop_slots_of_removed_nodes()
-            return [*primary_warnings(local, server.parameters.version), *self._find_lost(local)]
+            warnings = primary_warnings(local, server.parameters.version) + self._find_lost(local)
+            lost = unsynchronized_slots(local)
+
+        health = warning(*warnings)
+        return health.with_replica({"lost_slots": lost}) if lost else health
+
+    def _check_free_slots(self) -> list[str]:
         # A promotion succeeds without them, but the other servers could not follow it.
         needed = len(self._cluster.addresses)
-        free = int(server.sql(_FREE_SLOTS)[0][0])
-        if free < needed and me not in read_policy().nofailover:
-            return [*self._follow_primary(published, local), _SHORTAGE.format(free, needed)]
-        return self._follow_primary(published, local)
+        free = int(self._server.sql(_FREE_SLOTS)[0][0])
+        if free < needed and self._server.parameters.node not in read_policy().nofailover:
+            return [_SHORTAGE.format(free, needed)]
+        return []
 
     def find_idle(self) -> list[str]:
         """Warn about unused physical slots that do harm, such as those of a former manager."""
