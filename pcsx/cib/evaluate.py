@@ -132,11 +132,14 @@ def moment_of(
     match = _ISO_8601.match(text) if text and text.strip() else None
     if match is None:
         return None
+
     groups = match.groups()
     try:
         if groups[0]:
+            # a week date, such as 2027-W01-1
             day = datetime.fromisocalendar(int(groups[0]), int(groups[1]), int(groups[2]))
         elif groups[3] or groups[5]:
+            # an ordinal date, such as 2027-004
             year, number = (groups[3], groups[4]) if groups[3] else (groups[5], groups[6])
             day = datetime(int(year), 1, 1) + timedelta(int(number) - 1)  # noqa: DTZ001
         elif groups[7] or groups[10]:
@@ -146,6 +149,7 @@ def moment_of(
             day = datetime(today.year, today.month, today.day)  # noqa: DTZ001
         else:
             return None
+
         hours, minutes, seconds = (int(word or 0) for word in groups[13:16])
         if hours > 24 or minutes > 59 or seconds > 60:
             return None
@@ -316,11 +320,13 @@ def _apply_comparison(
 ) -> bool:
     if operation in ("lt", "lte", "gt", "gte") and (actual is None or expected is None):
         return False
+
     kind = (kind or "").lower()
     if kind not in ("string", "integer", "number", "version"):
         kind = "string"
         if operation in ("lt", "lte", "gt", "gte"):
             kind = "number" if "." in f"{actual}{expected}" else "integer"
+
     order = _compare_values(actual, expected, kind)
     match operation:
         case "eq":
@@ -375,18 +381,21 @@ def _date_holds(condition: DateExpression, context: RuleContext) -> bool:
     operation = (condition.operation or "in_range").lower()
     if operation == "date_spec":
         return condition.date_spec is not None and in_spec(condition.date_spec, now)
+
     start = moment_of(condition.start, now.tzinfo, now)
     end = moment_of(condition.end, now.tzinfo, now)
     if (condition.start is not None and start is None) or (
         condition.end is not None and end is None
     ):
         return False
+
     if operation == "gt":
         return start is not None and _record_change_time(context, start, 1) and now > start
     if operation == "lt":
         return end is not None and _record_change_time(context, end, 0) and now < end
     if operation != "in_range":
         return False
+
     if end is None and start is not None and condition.duration is not None:
         end = later_by(start, condition.duration)
     if start is None and end is None:

@@ -56,6 +56,7 @@ def first_document(
         ("admin_epoch", "0"),
     ):
         root.set(name, value)
+
     configuration = etree.SubElement(root, "configuration")
     crm_config = etree.SubElement(configuration, "crm_config")
     bootstrap = etree.SubElement(crm_config, "cluster_property_set", id=BOOTSTRAP)
@@ -68,14 +69,18 @@ def first_document(
         *properties,
     ):
         etree.SubElement(bootstrap, "nvpair", id=f"{BOOTSTRAP}-{name}", name=name, value=value)
+
     members = etree.SubElement(configuration, "nodes")
     for node_id, uname in nodes:
         etree.SubElement(members, "node", id=node_id, uname=uname)
+
     etree.SubElement(configuration, "resources")
     etree.SubElement(configuration, "constraints")
+
     defaults = etree.SubElement(configuration, "rsc_defaults")
     meta = etree.SubElement(defaults, "meta_attributes", id="build-resource-defaults")
     for name, value in resource_defaults:
         etree.SubElement(meta, "nvpair", id=DEFAULTS_PREFIX + name, name=name, value=value)
+
     etree.SubElement(root, "status")
     return Cib(root)

@@ -84,14 +84,14 @@ class PlacedElement:
 class Edit:
     """The changes to one element: its attributes, and its children.
 
-    *gone* lists the deleted children in their old order, and *come* the inserted ones in their new
-    order. A moved child is in both. *inside* has the edits of the children that stay.
+    *deletions* lists the deleted children in their old order, and *insertions* the inserted ones in
+    their new order. A moved child is in both. *inside* has the edits of the children that stay.
     """
 
     key: Key
     attributes: tuple[AttributeChange, ...] = ()
-    gone: tuple[PlacedElement, ...] = ()
-    come: tuple[PlacedElement, ...] = ()
+    deletions: tuple[PlacedElement, ...] = ()
+    insertions: tuple[PlacedElement, ...] = ()
     inside: tuple[Edit, ...] = ()
 
     def inverse(self) -> Edit:
@@ -99,8 +99,8 @@ class Edit:
         return Edit(
             self.key,
             tuple(AttributeChange(a.name, a.new, a.old) for a in self.attributes),
-            self.come,
-            self.gone,
+            self.insertions,
+            self.deletions,
             tuple(edit.inverse() for edit in self.inside),
         )
 
@@ -165,7 +165,7 @@ class Patch:
                 if edit.key[0] != section:
                     continue
 
-                for placed in edit.gone:
+                for placed in edit.deletions:
                     if placed.xml is not None:
                         element = parse_element(placed.xml.encode())
                         yield placed.key[1], element.get(attribute, "")
@@ -217,7 +217,7 @@ def between(old: Cib, new: Cib, edit: Edit | None) -> Patch:
     if edit is None:
         return diff(old, new)
     attributes = tuple(_diff_attributes(old.attributes, new.attributes))
-    root = Edit(edit.key, attributes, edit.gone, edit.come, edit.inside)
+    root = Edit(edit.key, attributes, edit.deletions, edit.insertions, edit.inside)
     return Patch(old.version, new.version, root)
 
 
@@ -252,10 +252,10 @@ def keys_of(children: Iterable[etree._Element]) -> list[Key]:
 def _diff_element(key: Key, old: etree._Element, new: etree._Element) -> Edit | None:
     """Return the edit between two elements with the same key, or None if they are equal."""
     attributes = tuple(_diff_attributes(old.attrib, new.attrib))
-    gone, come, inside = _diff_children(old, new)
-    if not (attributes or gone or come or inside):
+    deletions, insertions, inside = _diff_children(old, new)
+    if not (attributes or deletions or insertions or inside):
         return None
-    return Edit(key, attributes, gone, come, inside)
+    return Edit(key, attributes, deletions, insertions, inside)
 
 
 def _diff_attributes(old: Attributes, new: Attributes) -> Iterator[AttributeChange]:
@@ -286,17 +286,17 @@ def _diff_children(
         return (), (), inside
 
     moved = _moved_keys([key for key in new_keys if key in old_index], old_index)
-    gone = tuple(
+    deletions = tuple(
         _place_element(old_keys, n, None if key in new_index else old_children[n])
         for n, key in enumerate(old_keys)
         if key not in new_index or key in moved
     )
-    come = tuple(
+    insertions = tuple(
         _place_element(new_keys, n, None if key in old_index else new_children[n])
         for n, key in enumerate(new_keys)
         if key not in old_index or key in moved
     )
-    return gone, come, inside
+    return deletions, insertions, inside
 
 
 def _diff_child(key: Key, old: etree._Element, new: etree._Element) -> Edit | None:
@@ -350,8 +350,8 @@ def sections_of(root: Edit) -> frozenset[str] | None:
     for edit in root.inside:
         if edit.key[0] == "configuration":
             touched |= {child.key[0] for child in edit.inside}
-            touched |= {placed.key[0] for placed in (*edit.gone, *edit.come)}
-    if any(placed.key[0] == "configuration" for placed in (*root.gone, *root.come)):
+            touched |= {placed.key[0] for placed in (*edit.deletions, *edit.insertions)}
+    if any(placed.key[0] == "configuration" for placed in (*root.deletions, *root.insertions)):
         return None
     return frozenset(touched)
 
@@ -361,7 +361,7 @@ def edits_inside(root: Edit) -> dict[Place, Edit] | None:
 
     The root's bookkeeping is ignored. Return None also if a child has no unique id.
     """
-    if root.gone or root.come or any(a.name not in BOOKKEEPING for a in root.attributes):
+    if root.deletions or root.insertions or any(a.name not in BOOKKEEPING for a in root.attributes):
         return None
     edits: dict[Place, Edit] = {}
     for configuration in root.inside:
@@ -381,7 +381,7 @@ def edits_inside(root: Edit) -> dict[Place, Edit] | None:
 
 
 def _is_changed_itself(edit: Edit) -> bool:
-    return bool(edit.attributes or edit.gone or edit.come)
+    return bool(edit.attributes or edit.deletions or edit.insertions)
 
 
 # --- applying ----------------------------------------------------------------------------------
@@ -396,7 +396,7 @@ def _apply_patch(cib: Cib, patch: Patch, *, strict: bool) -> Cib:
 
 def _without_bookkeeping(root: Edit) -> Edit:
     kept = tuple(a for a in root.attributes if a.name not in BOOKKEEPING)
-    return Edit(root.key, kept, root.gone, root.come, root.inside)
+    return Edit(root.key, kept, root.deletions, root.insertions, root.inside)
 
 
 def _apply_edit(cib: Cib, root: Edit, applier: _EditApplier) -> Cib:
@@ -447,11 +447,11 @@ class _EditApplier:
         for attribute in edit.attributes:
             self.set(element, attribute, path)
 
-        if not (edit.gone or edit.come or edit.inside):
+        if not (edit.deletions or edit.insertions or edit.inside):
             return
 
         # The usual edit has one child, which can be found without indexing all of them.
-        if not (edit.gone or edit.come) and len(edit.inside) == 1:
+        if not (edit.deletions or edit.insertions) and len(edit.inside) == 1:
             only = edit.inside[0]
             target = _find_first_child(element, only.key)
             if target is not None:
@@ -467,10 +467,10 @@ class _EditApplier:
 
         if not self.strict:
             self.check_concurrent_moves(by_key, edit, path)
-        for placed in edit.gone:
+        for placed in edit.deletions:
             if placed.xml is not None:
                 self.remove(element, by_key, placed, path)
-        for placed in edit.come:
+        for placed in edit.insertions:
             self.place(element, by_key, placed, path)
 
     def set(self, element: etree._Element, attribute: AttributeChange, path: str) -> None:
@@ -564,8 +564,8 @@ class _EditApplier:
         if edit.key[0] not in ORDERED:
             return
         order = {key: n for n, key in enumerate(by_key)}
-        inserted = {placed.key: placed for placed in edit.come}
-        for placed in edit.gone:
+        inserted = {placed.key: placed for placed in edit.insertions}
+        for placed in edit.deletions:
             at_old_position = _neighbours_in_order(order, placed)
             if placed.xml is None and not all(at_old_position):
                 at_new_position = (
@@ -615,10 +615,10 @@ def _describe_edit(edit: Edit, path: str, names: Mapping[str, str] | None) -> It
         elif edit.key[0] != "cib" or attribute.name not in BOOKKEEPING:
             old, new = (text and masked("", text) for text in (attribute.old, attribute.new))
             yield f"~ {path}/@{attribute.name}: {old!r} -> {new!r}"
-    for placed in edit.gone:
+    for placed in edit.deletions:
         if placed.xml is not None:
             yield f"- {path}/{_path_step(placed.key)}"
-    for placed in edit.come:
+    for placed in edit.insertions:
         yield f"{'>' if placed.xml is None else '+'} {path}/{_path_step(placed.key)}"
     for child in edit.inside:
         yield from _describe_edit(child, path, names)
@@ -652,8 +652,8 @@ def _edit_json(edit: Edit) -> list[Any]:
     return [
         list(edit.key),
         [[a.name, a.old, a.new] for a in edit.attributes],
-        [_placed_json(placed) for placed in edit.gone],
-        [_placed_json(placed) for placed in edit.come],
+        [_placed_json(placed) for placed in edit.deletions],
+        [_placed_json(placed) for placed in edit.insertions],
         [_edit_json(child) for child in edit.inside],
     ]
 
@@ -663,12 +663,12 @@ def _placed_json(placed: PlacedElement) -> list[Any]:
 
 
 def _edit_from(value: Any) -> Edit:
-    key, attributes, gone, come, inside = value
+    key, attributes, deletions, insertions, inside = value
     return Edit(
         _key_from(key),
         tuple(_attribute_from(item) for item in attributes),
-        tuple(_placed_from(item) for item in gone),
-        tuple(_placed_from(item) for item in come),
+        tuple(_placed_from(item) for item in deletions),
+        tuple(_placed_from(item) for item in insertions),
         tuple(_edit_from(item) for item in inside),
     )
 

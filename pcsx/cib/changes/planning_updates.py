@@ -50,12 +50,12 @@ class StateRoot:
 class NodeChanged:
     """A node's *state* without operation histories, and the changes to those.
 
-    *come* are the new or changed histories, and *gone* the ids of the deleted ones.
+    *updated* are the new or changed histories, and *deleted_ids* the ids of the deleted ones.
     """
 
     state: NodeStateRecord
-    come: tuple[ResourceHistory, ...] = ()
-    gone: tuple[str, ...] = ()
+    updated: tuple[ResourceHistory, ...] = ()
+    deleted_ids: tuple[str, ...] = ()
 
 
 Part = Configured | StateRoot | NodeChanged
@@ -101,7 +101,7 @@ def _node_parts(old: NodeStateRecord | None, new: NodeStateRecord) -> Iterator[N
         if (before := previous.get(history.id)) is not history and before != history
     ]
     if old is None or not is_same_state or deleted or changed:
-        yield NodeChanged(without_histories, gone=deleted)
+        yield NodeChanged(without_histories, deleted_ids=deleted)
     for begin in range(0, len(changed), PIECE):
         yield NodeChanged(without_histories, tuple(changed[begin : begin + PIECE]))
 
@@ -177,9 +177,9 @@ class CibMirror:
             state[0] = transient
 
         needs_sorting = False
-        for deleted_id in part.gone:
+        for deleted_id in part.deleted_ids:
             entries.remove(histories.pop(deleted_id))
-        for history in part.come:
+        for history in part.updated:
             element = history_element(history)
             old = histories.get(history.id)
             if old is not None:

@@ -88,7 +88,7 @@ def changed_names(present: Cib, patches: Iterable[Patch]) -> set[str]:
         tag, id, _ = edit.key
         if tag == "nvpair":
             yield name_by_id.get(id, "")
-        for placed in (*edit.gone, *edit.come):
+        for placed in (*edit.deletions, *edit.insertions):
             if placed.xml is not None and placed.key[0] in _ATTRIBUTE_PATH:
                 pairs = parse_element(placed.xml.encode()).iter("nvpair")
                 yield from (pair.get("name", "") for pair in pairs)
@@ -111,7 +111,9 @@ def _inserted_elements(edit: Edit | None) -> Iterator[etree._Element]:
     """Yield the elements that *edit* inserts."""
     if edit is not None:
         yield from (
-            parse_element(placed.xml.encode()) for placed in edit.come if placed.xml is not None
+            parse_element(placed.xml.encode())
+            for placed in edit.insertions
+            if placed.xml is not None
         )
         for inner in edit.inside:
             yield from _inserted_elements(inner)

@@ -144,8 +144,12 @@ def locate(
             fault = id_fault(id, "constraint id")
             if fault is not None:
                 raise Refused([fault])
+
         constraints = section(conf, "constraints")
         wanted = {**subject.attributes, "node": node, "score": score, **(options or {})}
+
+        # The new constraint takes the place of those with the same ID, or the same subject and
+        # node.
         replaced = [
             old
             for old in constraints.findall("rsc_location")
@@ -156,14 +160,17 @@ def locate(
             replaced[0].items()
         ):
             return
+
         index = constraints.index(replaced[0]) if replaced else len(constraints)
         for old in replaced:
             constraints.remove(old)
+
         name = id or free_id(conf, clean_id(f"location-{subject.text}-{node}-{score}"))
         if id in all_ids(conf):
             raise refuse(
                 "id-exists", id, f"id '{id}' is already in use, please specify another one"
             )
+
         constraint = etree.Element("rsc_location", id=name)
         for key, value in subject.attributes.items():
             constraint.set(key, value)
@@ -393,6 +400,7 @@ class _OrderCheck:
                     f"invalid order option '{key}', allowed options are: 'id', 'kind', "
                     "'require-all', 'symmetrical'",
                 )
+
         kind = self.options.get("kind")
         if kind is not None and kind not in KINDS:
             yield Finding.error(
@@ -400,6 +408,7 @@ class _OrderCheck:
                 kind,
                 f"'{kind}' is not a valid kind value, use {choices_text(KINDS)}",
             )
+
         for key in ("symmetrical", "require-all"):
             value = self.options.get(key)
             if value is not None and value.lower() not in ("true", "false"):
@@ -408,6 +417,7 @@ class _OrderCheck:
                     key,
                     f"invalid {key} value '{value}', allowed values are: true, false",
                 )
+
         score = self.options.get("score")
         if score is not None and not SCORE.fullmatch(score):
             yield Finding.error(
@@ -486,6 +496,7 @@ def colocate(
         faults = list(_colocation_faults(options, score))
         if faults:
             raise Refused(faults)
+
         if id:
             take_constraint_id(conf, id)
         if not force:
@@ -496,6 +507,7 @@ def colocate(
             ]
             if duplicates:
                 raise duplicate(duplicates)
+
         constraint = etree.SubElement(
             section(conf, "constraints"), "rsc_colocation", {"rsc": first, "with-rsc": other}
         )
@@ -515,6 +527,9 @@ def _normalize_role(role: str) -> str:
     return next((known for known in ROLES if known.lower() == role.strip().lower()), role)
 
 
+_INFLUENCE_VALUES: Final = ("true", "false", "on", "off", "yes", "no", "y", "n", "1", "0")
+
+
 def _colocation_faults(options: Pairs, score: str) -> Iterator[Finding]:
     allowed = ("influence", "node-attribute", "rsc-role", "score", "with-rsc-role")
     for key in options:
@@ -525,24 +540,15 @@ def _colocation_faults(options: Pairs, score: str) -> Iterator[Finding]:
                 f"invalid colocation option '{key}', allowed options are: 'id', 'influence', "
                 "'node-attribute', 'score'",
             )
+
     for value in (score, options.get("score", "")):
         if value and not SCORE.fullmatch(value):
             yield Finding.error(
                 "score", value, f"invalid score '{value}', use integer or INFINITY or -INFINITY"
             )
+
     influence = options.get("influence")
-    if influence is not None and influence.lower() not in (
-        "true",
-        "false",
-        "on",
-        "off",
-        "yes",
-        "no",
-        "y",
-        "n",
-        "1",
-        "0",
-    ):
+    if influence is not None and influence.lower() not in _INFLUENCE_VALUES:
         yield Finding.error(
             "constraint-value",
             "influence",
@@ -615,9 +621,11 @@ def ticket(
             )
         if faults:
             raise Refused(faults)
+
         require_constrainable(conf, id, force=force)
         if constraint_id:
             take_constraint_id(conf, constraint_id)
+
         role_name = operations.current_role_name(role) if role else ""
         if not force:
             duplicates = [
@@ -629,6 +637,7 @@ def ticket(
             ]
             if duplicates:
                 raise duplicate(duplicates)
+
         constraint = etree.SubElement(section(conf, "constraints"), "rsc_ticket", dict(options))
         if role_name:
             constraint.set("rsc-role", role_name)
@@ -650,6 +659,7 @@ def ticket_faults(ticket: str, options: Pairs, *, allowed: Sequence[str]) -> Ite
             f"booth ticket name '{ticket}' is not valid, use up to 63 alphanumeric characters or "
             "dash",
         )
+
     for key in options:
         if key not in allowed:
             yield Finding.error(
@@ -657,6 +667,7 @@ def ticket_faults(ticket: str, options: Pairs, *, allowed: Sequence[str]) -> Ite
                 key,
                 f"invalid option '{key}', allowed options are: {choices_text(allowed)}",
             )
+
     policy = options.get("loss-policy")
     if policy is not None and policy not in LOSS_POLICIES:
         yield Finding.error(
@@ -700,6 +711,9 @@ def delete(cib: Cib, ids: Sequence[str]) -> Cib:
             if matching:
                 remove(matching[0])
                 continue
+
+            # The ID can also be that of a rule in a location constraint.
+
             rule = next(
                 (
                     rule
@@ -711,9 +725,11 @@ def delete(cib: Cib, ids: Sequence[str]) -> Cib:
             if rule is None:
                 missing.append(id)
                 continue
+
             parent = rule.getparent()
             assert parent is not None
             _drop_rule(parent, rule, [])
+
         if missing:
             raise no_such(conf, "constraint", *missing)
 

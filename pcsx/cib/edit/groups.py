@@ -46,14 +46,17 @@ def _member_faults(conf: Element, id: str, member_ids: Sequence[str]) -> list[Fi
         faults.append(
             Finding.error("group-empty", id, f"No resources specified for the group '{id}'")
         )
+
     duplicates = sorted({name for name in member_ids if list(member_ids).count(name) > 1})
     if duplicates:
         listed = ", ".join(f"'{name}'" for name in duplicates)
         faults.append(
             Finding.error("group-member-twice", id, f"Resources specified more than once: {listed}")
         )
+
     unknown = [name for name in dict.fromkeys(member_ids) if resource(conf, name) is None]
     faults += [missing(conf, "resource", name) for name in unknown]
+
     for name in dict.fromkeys(member_ids):
         element = resource(conf, name)
         if element is None:
@@ -77,6 +80,7 @@ def _member_faults(conf: Element, id: str, member_ids: Sequence[str]) -> list[Fi
                     "resource",
                 )
             )
+
     return faults
 
 
@@ -105,6 +109,7 @@ def move_into_group(
         raise refuse(
             "group-beside-itself", neighbour, f"Cannot put resource '{neighbour}' next to itself"
         )
+
     if group is None:
         group = _create_group(conf, id)
     elif group.tag != "group":
@@ -115,12 +120,14 @@ def move_into_group(
             neighbour,
             f"'{neighbour}' is not a member of the group '{id}'",
         )
+
     former_parents = [
         outer for element in elements if (outer := parent_resource(element)) is not None
     ]
     for element in elements:
         remove(element)
     _insert_members(group, elements, before, after)
+
     for outer in dict.fromkeys(former_parents):
         if outer is not group and outer.tag == "group" and not members(outer):
             _delete_empty_group(conf, outer)
@@ -175,11 +182,13 @@ def ungroup(cib: Cib, id: str, member_ids: Sequence[str] = ()) -> Cib:
         group = resource(conf, id)
         if group is None or group.tag != "group":
             raise no_such(conf, "group", id)
+
         current = members(group)
         names = [str(member.get("id")) for member in current]
         for name in member_ids:
             if name not in names:
                 raise refuse("not-in-group", name, f"'{name}' is not a member of the group '{id}'")
+
         leaving = [m for m in current if not member_ids or m.get("id") in member_ids]
         outer = parent_resource(group)
         if outer is not None and outer.tag in CLONES:
@@ -196,6 +205,7 @@ def ungroup(cib: Cib, id: str, member_ids: Sequence[str] = ()) -> Cib:
             replace(group, leaving[0])
             _drop_references(conf, id)
             return
+
         _move_out(conf, group, leaving)
         if not members(group):
             _drop_references(conf, id)

@@ -74,11 +74,13 @@ def _put_constraint(
     for old in constraints.findall("rsc_location"):
         if old.get("id") == name:
             constraints.remove(old)
+
     constraint = etree.SubElement(constraints, "rsc_location", id=name, rsc=id, role=role)
     if not until:
         constraint.set("node", node)
         constraint.set("score", score)
         return
+
     # crm_resource names them cli-ban-r-on-n-rule and so on, but cli-prefer-rule-r.
     if name == f"cli-prefer-{id}":
         rule_id, expr_id, end_id = (
@@ -86,12 +88,14 @@ def _put_constraint(
         )
     else:
         rule_id, expr_id, end_id = (f"{name}-{word}" for word in ("rule", "expr", "lifetime"))
+
     rule = etree.SubElement(constraint, "rule", id=rule_id, score=score)
     rule.set("boolean-op", "and")
     # Pacemaker reads the role from the rule only. If this configuration were given to it, a ban of
     # the promoted role would otherwise also stop the replica.
     if role != "Started":
         rule.set("role", role)
+
     etree.SubElement(
         rule,
         "expression",

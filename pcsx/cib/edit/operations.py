@@ -100,6 +100,7 @@ def faults(
                 f"'{name}' is not a valid operation name value, use {choices_text(known)}",
                 force="operation-name" if force_names else "",
             )
+
         for attribute in operation:
             if attribute not in ATTRIBUTES:
                 yield Finding.error(
@@ -109,6 +110,7 @@ def faults(
                     f"{choices_text(ATTRIBUTES)}",
                 )
         yield from _value_faults(operation)
+
     yield from _duplicate_faults(given)
 
 
@@ -262,6 +264,7 @@ def checked(operation: Pairs, *, force: bool = False) -> dict[str, str]:
                     force="operation-option",
                 )
             )
+
         choices = _CHOICES.get(name) if name in ("role", "on-fail") else None
         lowered = [choice.lower() for choice in choices or ()]
         if choices and value.lower() not in lowered and not force:
@@ -273,6 +276,7 @@ def checked(operation: Pairs, *, force: bool = False) -> dict[str, str]:
                     force="operation-value",
                 )
             )
+
     if faults:
         raise Refused(faults)
     return _normalize(operation)
@@ -292,6 +296,7 @@ def _reject_duplicate(primitive: Element, operation: Pairs, *, force: bool) -> N
             f"operation {name} with interval {_format_interval(interval)} already specified for "
             f"{primitive.get('id')}:\n" + "\n".join(map(_format_operation, same_interval)),
         )
+
     if force or CHECK_LEVEL in operation:
         return
     same_role = [
@@ -355,26 +360,30 @@ def update(conf: Element, primitive: Element, operation: Pairs) -> None:
     """
     if set(operation) <= {"name"}:
         return
+
     new_op = _normalize(operation)
     operations = _ensure_operations(primitive)
     candidates = [
-        op
-        for op in operations.findall("op")
-        if op.get("name") == new_op["name"] and _role_of(op) == _role_of(new_op)
+        existing
+        for existing in operations.findall("op")
+        if existing.get("name") == new_op["name"] and _role_of(existing) == _role_of(new_op)
     ]
-    candidates.sort(key=lambda op: not _has_same_interval(op, new_op))
+    candidates.sort(key=lambda existing: not _has_same_interval(existing, new_op))
+
     index = None
     if candidates:
         index = operations.index(candidates[0])
         operations.remove(candidates[0])
-    for op in operations.findall("op"):
-        if op.get("name") == new_op["name"] and _has_same_interval(op, new_op):
+
+    for existing in operations.findall("op"):
+        if existing.get("name") == new_op["name"] and _has_same_interval(existing, new_op):
             raise refuse(
                 "operation-twice",
                 new_op["name"],
                 f"operation {new_op['name']} with interval {_format_interval(new_op['interval'])} "
-                f"already specified for {primitive.get('id')}:\n{_format_operation(op)}",
+                f"already specified for {primitive.get('id')}:\n{_format_operation(existing)}",
             )
+
     _insert_operation(conf, primitive, new_op, index)
 
 

@@ -25,6 +25,7 @@ def placed_like(present: Cib, desired: Cib, id: str, *, before: str = "", after:
     desired_parent = None if target is None else parent_resource(target)
     if current is None or desired_parent is None:
         return present
+
     current_parent = parent_resource(current)
     container = str(desired_parent.get("id"))
     if desired_parent.tag == "group":
@@ -32,9 +33,11 @@ def placed_like(present: Cib, desired: Cib, id: str, *, before: str = "", after:
         if _is_in_order(order, [name for name in (after, id, before) if name]):
             return present
         return groups.add(present, container, [id], before=before, after=after)
+
     if desired_parent.tag in CLONES:
         is_cloned = current_parent is not None and current_parent.tag in CLONES
         return present if is_cloned else clones.clone(present, id, container, {})
+
     if current_parent is None:
         return edited(
             present, lambda conf: put_in_bundle(conf, container, _require_element(conf, id))

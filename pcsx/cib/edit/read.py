@@ -105,10 +105,14 @@ def every_parameter(cib: Cib, id: str) -> dict[str, str]:
     element = _resource(cib, id)
     if element is None:
         return {}
+
     name = element.get("template")
     template = conf.find(f"resources/template[@id='{name}']") if name else None
+
+    sources = [element] if template is None else [element, template]
+
     values: dict[str, str] = {}
-    for source in (element, template) if template is not None else (element,):
+    for source in sources:
         for block in source.iterfind("instance_attributes"):
             if shared := block.get("id-ref"):
                 block = next((e for e in conf.iter(block.tag) if e.get("id") == shared), block)
@@ -121,6 +125,7 @@ def every_parameter(cib: Cib, id: str) -> dict[str, str]:
                     pair = referenced
                     name = name or referenced.get("name")
                 values.setdefault(name or "", pair.get("value") or "")
+
     return values
 
 

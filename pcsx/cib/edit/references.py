@@ -60,9 +60,11 @@ def drop(conf: Element, id: str) -> list[str]:
         for ref in _set_refs(constraint):
             if ref.get("id") == id:
                 notes += _drop_from_set(constraint, ref)
+
     for tag in list(conf.iterfind("tags/tag")):
         notes += _drop_from_tag(conf, tag, id)
     notes += _drop_from_levels(conf, id)
+
     for permission in list(conf.iterfind("acls/acl_role/acl_permission")):
         if permission.get("reference") != id:
             continue
@@ -73,6 +75,7 @@ def drop(conf: Element, id: str) -> list[str]:
             permission.set("xpath", f"//*[@id='{id}']")
         else:
             remove(permission)
+
     return notes
 
 

@@ -89,15 +89,18 @@ def create(
 
     def change(conf: Element) -> None:
         require_new_id(conf, new.id, "resource name")
+
         meta = dict(new.meta)
         is_stopped = disabled and not isinstance(place, AsClone)
         if is_stopped and new.agent[0] != "stonith":
             meta["target-role"] = STOPPED
         if isinstance(place, AsClone) and place.id:
             require_new_id(conf, place.id)
+
         primitive = append_primitive(conf, new, meta)
         if is_stopped and new.agent[0] == "stonith":
             update_set(conf, primitive, "meta_attributes", {"target-role": STOPPED}, at=0)
+
         match place:
             case InGroup():
                 groups.move_into_group(
@@ -127,6 +130,7 @@ def put_in_bundle(conf: Element, id: str, primitive: Element, *, force: bool = F
         raise no_such(conf, "resource", id)
     if bundle.tag != "bundle":
         raise refuse("not-a-bundle", id, f"'{id}' is not a bundle")
+
     existing = members(bundle)
     if existing:
         raise refuse(
@@ -135,6 +139,7 @@ def put_in_bundle(conf: Element, id: str, primitive: Element, *, force: bool = F
             f"bundle '{id}' already contains resource '{existing[0].get('id')}', a bundle may "
             "contain at most one resource",
         )
+
     network = bundle.find("network")
     reachable = network is not None and {"control-port", "ip-range-start"} & set(network.attrib)
     if not reachable and not force:
@@ -146,6 +151,7 @@ def put_in_bundle(conf: Element, id: str, primitive: Element, *, force: bool = F
             "'control-port' or 'ip-range-start' has to be specified",
             force="bundle-unreachable",
         )
+
     bundle.append(primitive)
 
 

@@ -175,6 +175,7 @@ class _RuleParser:
             if isinstance(inner, CompoundRule) and not self.nodes:
                 return CompoundRule(inner.word, inner.parts, is_bracketed=True)
             return inner
+
         if word in ("defined", "not_defined") and self.nodes:
             return AttributeCondition(self.name(), word)
         if word == "date" and self.peek() in ("gt", "lt", "in_range"):
@@ -188,6 +189,7 @@ class _RuleParser:
             return self.agent()
         if self.nodes and word not in (")", "and", "or"):
             return self.comparison(word)
+
         raise self.syntax_error(f"unexpected '{word}'")
 
     def name(self) -> str:
@@ -369,6 +371,7 @@ def _add_location_part(conf: Element, rule: Element, part: Part, taken: set[str]
             inner.set("score", "0")
             for child in parts:
                 _add_location_part(conf, inner, child, taken)
+
         case AttributeCondition(attribute, operation, value, type):
             element = etree.SubElement(
                 rule,
@@ -381,6 +384,7 @@ def _add_location_part(conf: Element, rule: Element, part: Part, taken: set[str]
                 element.set("type", type)
             if operation in COMPARISONS:
                 element.set("value", value)
+
         case Date(operation, start, end, duration):
             element = etree.SubElement(
                 rule,
@@ -392,6 +396,7 @@ def _add_location_part(conf: Element, rule: Element, part: Part, taken: set[str]
             if duration:
                 child_id = _reserve_id(conf, taken, f"{element.get('id')}-duration")
                 etree.SubElement(element, "duration", {"id": child_id, **dict(duration)})
+
         case Spec(parts):
             element = etree.SubElement(
                 rule,
@@ -401,6 +406,7 @@ def _add_location_part(conf: Element, rule: Element, part: Part, taken: set[str]
             )
             child_id = _reserve_id(conf, taken, f"{element.get('id')}-datespec")
             etree.SubElement(element, "date_spec", {"id": child_id, **dict(parts)})
+
         case _:
             raise AssertionError(part)
 

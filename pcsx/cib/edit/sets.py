@@ -58,21 +58,25 @@ def create(
                 require_constrainable(conf, id, force=force)
         if kind == "rsc_order":
             refuse_order_in_group(conf, [id for draft in new for id in draft.ids])
+
         constraint = etree.Element(kind)
         for key, value in options.items():
             if key != "id":
                 constraint.set(key, value)
+
         if options.get("id"):
             take_constraint_id(conf, options["id"])
-        suffix = "".join(
-            [f"{id[:1]}{id[-1:]}" for draft in new for id in draft.ids][:3]
-        )  # as pcs does
+        # Like pcs, build the default ID from the first and last letters of three resources.
+        initials = [f"{id[:1]}{id[-1:]}" for draft in new for id in draft.ids]
+        suffix = "".join(initials[:3])
         id = options.get("id") or free_id(conf, f"{WORDS[kind]}_set_{suffix}")
         constraint.set("id", id)
         if kind == "rsc_colocation" and "score" not in options:
             constraint.set("score", "INFINITY")
+
         if not force:
             _reject_duplicate(conf, kind, new, options)
+
         section(conf, "constraints").append(constraint)
         for draft in new:
             resource_set = etree.SubElement(constraint, "resource_set", dict(draft.options))
@@ -92,6 +96,7 @@ def _option_faults(kind: str, options: Pairs) -> Iterator[Finding]:
         ticket = options.get("ticket", "x")
         yield from ticket_faults(ticket, options, allowed=OPTIONS[kind])
         return
+
     for key in options:
         if key not in OPTIONS[kind]:
             yield Finding.error(
@@ -99,11 +104,13 @@ def _option_faults(kind: str, options: Pairs) -> Iterator[Finding]:
                 key,
                 f"invalid option '{key}', allowed options are: {choices_text(OPTIONS[kind])}",
             )
+
     score = options.get("score")
     if score is not None and kind == "rsc_colocation" and not SCORE.fullmatch(score):
         yield Finding.error(
             "score", score, f"invalid score '{score}', use integer or INFINITY or -INFINITY"
         )
+
     for key, choices in (("kind", KINDS), ("symmetrical", BOOLEANS)):
         value = options.get(key)
         if kind == "rsc_order" and value is not None and value not in choices:

@@ -142,12 +142,14 @@ def _update_faults(
     neighbour: str,
 ) -> list[Finding]:
     faults = _id_faults(conf, add)
+
     missing = [name for name in dict.fromkeys(to_remove) if name not in current]
     if missing:
         listed = ", ".join(f"'{name}'" for name in missing)
         faults.append(
             Finding.error("not-in-tag", missing[0], f"Tag '{id}' does not contain ids: {listed}")
         )
+
     both = sorted(set(add) & set(to_remove))
     if both:
         listed = ", ".join(f"'{name}'" for name in both)
@@ -156,6 +158,7 @@ def _update_faults(
                 "tag-both", both[0], f"Ids cannot be added and removed at the same time: {listed}"
             )
         )
+
     already = [name for name in add if name in current]
     if already and not neighbour:
         listed = ", ".join(f"'{name}'" for name in sorted(already))
@@ -164,6 +167,7 @@ def _update_faults(
                 "in-tag", already[0], f"Cannot add ids already in the tag '{id}': {listed}"
             )
         )
+
     if neighbour and neighbour not in current:
         faults.append(
             Finding.error(
@@ -178,6 +182,7 @@ def _update_faults(
                 "tag-beside-itself", neighbour, f"Cannot put id '{neighbour}' next to itself"
             )
         )
+
     if not add and set(current) <= set(to_remove):
         faults.append(
             Finding.error(
@@ -187,4 +192,5 @@ def _update_faults(
                 hint=f"pcsx tag delete {id}",
             )
         )
+
     return faults

@@ -238,13 +238,16 @@ class _FencingReader:
                 or not (agent.startswith("fence_") or is_plugin(agent))
             ):
                 continue
+
             sources = [primitive] if template is None else [primitive, template]
             params = self._pairs(sources, InstanceAttributes)
             if "pcmk_host_check" in params:
                 params["pcmk_host_check"] = params["pcmk_host_check"].lower()
+
             meta = self._pairs(sources, MetaAttributes)
             if parse_role(meta.get("target-role", "")) is RoleName.STOPPED:
                 continue
+
             yield Device(
                 id,
                 agent,

@@ -93,6 +93,7 @@ def with_ring(new: Cib, base: Cib, ring: Mapping[str, str]) -> Restored:
                 0 if previous_section is None else configuration.index(previous_section) + 1,
                 section,
             )
+
         seen: set[str] = set()
         for node in list(section.iterfind("node")):
             name = str(node.get("uname"))
@@ -107,6 +108,7 @@ def with_ring(new: Cib, base: Cib, ring: Mapping[str, str]) -> Restored:
                 node.set("id", ring[name])
                 node.attrib.pop("type", "")
                 kept.append(name)
+
         for name, id in ring.items():
             if name not in seen:
                 node = deepcopy(before[name]) if name in before else etree.Element("node")
@@ -114,6 +116,8 @@ def with_ring(new: Cib, base: Cib, ring: Mapping[str, str]) -> Restored:
                 node.set("uname", name)
                 section.append(node)
                 kept.append(name)
+
+        # Restore the previous order, so that the correction is no larger than it has to be.
         if kept or left_out:
             order = {name: index for index, name in enumerate(before)}
             section[:] = sorted(

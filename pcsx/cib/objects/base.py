@@ -229,6 +229,7 @@ def read(cls: type[T], element: etree._Element) -> T:
             unknown.append((name, value))
         else:
             values[field_name] = value
+
     unknown_children: list[bytes] = []
     for child in element:
         target = mapping.children.get(child.tag)
@@ -240,11 +241,13 @@ def read(cls: type[T], element: etree._Element) -> T:
             values.setdefault(name, []).append(child_class.from_xml(child))
         else:
             values[name] = child_class.from_xml(child)
+
     for name, value in values.items():
         if type(value) is list:
             values[name] = tuple(value)
     if unknown or unknown_children:
         values["extra"] = Extra(tuple(unknown), tuple(unknown_children))
+
     return cls(**values)
 
 

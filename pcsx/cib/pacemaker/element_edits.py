@@ -84,6 +84,7 @@ def _parse_input(options: Mapping[str, str]) -> Element:
         raise ElementEditError(
             EditFailure.USAGE, "missing element: use --xml-text, --xml-file or --xml-pipe"
         )
+
     try:
         parser = etree.XMLParser(
             remove_pis=True,
@@ -98,6 +99,7 @@ def _parse_input(options: Mapping[str, str]) -> Element:
         raise ElementEditError(
             EditFailure.INVALID, f"the element is not valid XML: {error}"
         ) from None
+
     if getattr(element.getroottree().docinfo, "doctype", ""):
         raise ElementEditError(EditFailure.INVALID, "the element has a DTD, which is not allowed")
     return element

@@ -60,8 +60,13 @@ def _changes(
 ) -> Iterator[Element]:
     """Yield the modified, created and moved elements, in the order of *new*."""
     path = _path(parent, new)
+
     names = dict.fromkeys((*old.attrib, *new.attrib))
-    differing = [n for n in names if n not in ignored and old.get(n) != new.get(n)]
+    differing = [
+        attribute
+        for attribute in names
+        if attribute not in ignored and old.get(attribute) != new.get(attribute)
+    ]
     if differing:
         change = etree.Element("change", operation="modify", path=path)
         listed = etree.SubElement(change, "change-list")
@@ -72,8 +77,14 @@ def _changes(
                 change_attributes = {"name": name, "operation": "set", "value": value}
             etree.SubElement(listed, "change-attr", change_attributes)
         result = etree.SubElement(change, "change-result")
-        etree.SubElement(result, str(new.tag), {str(n): str(v) for n, v in new.attrib.items()})
+        etree.SubElement(
+            result,
+            str(new.tag),
+            {str(attribute): str(text) for attribute, text in new.attrib.items()},
+        )
         yield change
+
+    # `order` follows the children as the changes so far would leave them.
     pairs = _match_children(old, new)
     order = [child for child in old if any(child is before for before, _ in pairs)]
     for position, (before, after) in enumerate(pairs):
@@ -83,11 +94,13 @@ def _changes(
             order.insert(position, after)
             yield change
             continue
+
         if order[position] is not before:
             order.remove(before)
             order.insert(position, before)
             place = _path(path, after)
             yield etree.Element("change", operation="move", path=place, position=str(position))
+
         yield from _changes(before, after, path)
 
 
@@ -121,6 +134,8 @@ def _apply_changes(cib: Element, changes: list[Element]) -> None:
                     target.set(name, value)
                 else:
                     target.attrib.pop(name, "")
+
+    # In ascending order, so that each position counts the elements that were placed before it.
     placed = [item for item in changes if item.get("operation") in ("create", "move")]
     for change in sorted(placed, key=lambda item: int(item.get("position", "0"))):
         target = _find_target(cib, change)

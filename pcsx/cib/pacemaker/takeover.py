@@ -63,6 +63,7 @@ def take_over(cib: Cib) -> tuple[Cib, list[TakeoverRow]]:
         *_unsupported_rows(imported),
         *_error_rows(imported),
     ]
+
     if numbered := with_numbered_keys(imported.tree):
         why = (
             "uses key_value=hash, because keys derived from node IDs would differ from Pacemaker's"
@@ -71,8 +72,10 @@ def take_over(cib: Cib) -> tuple[Cib, list[TakeoverRow]]:
             TakeoverRow(f"{device.tag} {device.get('id')}", CHANGED, why) for device in numbered
         ]
         imported = imported.edited(use_names)
+
     if cib.tree.find("status/node_state") is not None:
         rows.append(TakeoverRow("status", CHANGED, "omitted; nodes are probed again"))
+
     return imported, rows
 
 
@@ -140,11 +143,13 @@ def _unsupported_rows(cib: Cib) -> Iterator[TakeoverRow]:
         elif is_sbd_device(element):
             why = "each node must run pcsx's SBD reader instead of sbd"
             yield TakeoverRow(f"{element.tag} {element.get('id')}", CHANGED, why)
+
     for bundle in cib.tree.iter("bundle"):
         if bundle.find("rkt") is not None:
             yield TakeoverRow(
                 f"bundle {bundle.get('id')}", UNSUPPORTED, "rkt is not supported; use podman"
             )
+
     for node in cib.tree.iterfind("configuration/nodes/node"):
         if node.get("type") == "ping":
             yield TakeoverRow(

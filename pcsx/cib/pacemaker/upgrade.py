@@ -100,8 +100,10 @@ def upgrade_in_place(tree: etree._Element) -> None:
         tree.insert(0, configuration)
     if tree.find("status") is None:
         etree.SubElement(tree, "status")
+
     for master in list(tree.iter("master")):
         _to_clone(master)
+
     version = _version(tree.get("validate-with", ""))
     if version is None or version < (3, 0):
         _upgrade_options(configuration)
@@ -116,6 +118,7 @@ def upgrade_in_place(tree: etree._Element) -> None:
         for constraint in configuration.iterfind("constraints/rsc_colocation"):
             for name in ("score-attribute", "score-attribute-mangle"):  # they never had an effect
                 constraint.attrib.pop(name, "")
+
     if version is not None and version < (_version(NEWEST) or ()):
         tree.set("validate-with", NEWEST)
 

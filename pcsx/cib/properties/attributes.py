@@ -78,11 +78,13 @@ def with_transient_attribute(
         )
         if state is None and (member is None or value is None):
             return
+
         if state is None:
             assert member is not None
             status = tree.find("status")
             status = etree.SubElement(tree, "status") if status is None else status
             state = etree.SubElement(status, "node_state", id=str(member.get("id")), uname=node)
+
         id = str(state.get("id"))
         attributes = state.find("transient_attributes")
         if attributes is None:
@@ -387,6 +389,7 @@ def _set_pair(
         for block in parent.findall(kind)
         if block.find("rule") is None and only_block_id in ("", block.get("id"))
     ]
+
     for block in blocks:
         for pair in block.findall("nvpair"):
             if pair.get("name") == name:
@@ -398,6 +401,7 @@ def _set_pair(
                     if pair.get("id", "").startswith(RESTART_MAINTENANCE_ID):
                         pair.set("id", _unique_id(parent, f"{block.get('id')}-{name}"))
                 return
+
     if value is None:
         return
     if not blocks:

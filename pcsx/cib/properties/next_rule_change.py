@@ -82,10 +82,13 @@ def _next_spec_boundary(spec: DateSpec, now: datetime) -> datetime | None:
     """Return when *spec* may change next from false to true, or from true to false."""
     if now.year == MAXYEAR:
         return None
+
     second = now.replace(microsecond=0)
     day = second.replace(hour=0, minute=0, second=0)
     next_month = (day.replace(day=1) + timedelta(days=31)).replace(day=1)
     next_year = day.replace(year=now.year + 1, month=1, day=1)
+
+    # If a coarser unit does not match, nothing can change before that unit ends.
     without_time = dict.fromkeys(("hours", "minutes", "seconds"))
     for finer, end in zip(_FINER, (next_year, next_month, day + timedelta(days=1)), strict=True):
         if not in_spec(spec.replaced(**dict.fromkeys(finer), **without_time), now):
@@ -96,6 +99,8 @@ def _next_spec_boundary(spec: DateSpec, now: datetime) -> datetime | None:
     next_minute = second.replace(second=0) + timedelta(minutes=1)
     if not in_spec(spec.replaced(seconds=None), now):
         return next_minute
+
+    # The specification matches now, and can stop matching when its finest unit ends.
     if spec.seconds is not None:
         return second + timedelta(seconds=1)
     if spec.minutes is not None:

@@ -32,7 +32,7 @@ def changes_only_fences(edit: Edit | None) -> bool:
         return edit is not None
     return (
         all(change.name in BOOKKEEPING for change in edit.attributes)
-        and all(placed.key[1].startswith(PREFIX) for placed in (*edit.gone, *edit.come))
+        and all(placed.key[1].startswith(PREFIX) for placed in (*edit.deletions, *edit.insertions))
         and all(map(changes_only_fences, edit.inside))
     )
 

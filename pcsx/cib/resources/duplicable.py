@@ -58,11 +58,13 @@ def read_declarations(cib: Cib) -> Declarations:
     """Return the effect of `requires=nothing` in *cib*."""
     if cib.tree.find("configuration//nvpair[@name='requires']") is None:
         return Declarations()
+
     defaults = cib.tree.findall("configuration/rsc_defaults")
     services = {bundle.get("id", "") for bundle in cib.tree.iter("bundle")}
     requested = set[str]()
     declared = set[str]()
     stateful = set[str]()
+
     for id, agent, owners in _list_services(cib):
         services.add(id)
         if "nothing" not in _requirements([*owners, *defaults]):
@@ -72,9 +74,11 @@ def read_declarations(cib: Cib) -> Declarations:
             stateful.add(id)
         elif _requirements(owners) == {"nothing"} and not _involves_node(agent, owners):
             declared.add(id)
+
     if declared:
         # Otherwise it would keep running without quorum while its file system is unmounted.
         declared -= reachable(services - declared, _dependencies(cib))
+
     return Declarations(
         # A node that starts without quorum must run the health checks of these services too.
         frozenset((*declared, CHECKER) if declared else ()),

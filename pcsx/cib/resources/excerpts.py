@@ -44,6 +44,7 @@ def changed_part(before: Sections, after: Sections) -> Cib:
     for node in configuration.iterfind("nodes/node"):
         state = {"id": node.get("id", ""), "uname": node.get("uname", ""), "in_ccm": "true"}
         etree.SubElement(status, "node_state", state, crmd="online", join="member")
+
     resources, constraints = (configuration.findall(f"{tag}/*") for tag in _PER_RESOURCE_SECTIONS)
     old = {
         etree.tostring(child)
@@ -51,6 +52,8 @@ def changed_part(before: Sections, after: Sections) -> Cib:
         for child in etree.fromstring(before.get(tag, b"<none/>"))
     }
     kept = {element for element in (*resources, *constraints) if etree.tostring(element) not in old}
+
+    # Add the constraints of the changed resources, and every resource that these or a tag refer to.
     ids = {id for element in resources if element in kept for id in _ids_in(element)}
     kept.update(element for element in constraints if ids & _resources_named_by(element))
     ids.update(*(_resources_named_by(element) for element in constraints if element in kept))
@@ -58,11 +61,14 @@ def changed_part(before: Sections, after: Sections) -> Cib:
     kept.update(
         element for element in resources if element.tag == "template" or ids & _ids_in(element)
     )
+
+    # A change that can affect any resource is tried on a sample of them.
     others = (tag for tag in after if tag not in _PER_RESOURCE_SECTIONS)
     if any(before.get(tag) != after[tag] for tag in others) or any(
         map(_affects_many_resources, kept)
     ):
         kept.update(resources[:SAMPLE])
+
     for section in (element for element in configuration if element.tag in _PER_RESOURCE_SECTIONS):
         section[:] = [child for child in section if child in kept]
     return Cib(tree)

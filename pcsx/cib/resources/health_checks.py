@@ -333,6 +333,7 @@ def check_pairs(elements: Iterable[etree._Element]) -> Iterator[Finding]:
         pairs, owner, *ancestors = (*pair.iterancestors(), pair, pair)
         if pairs.tag != "meta_attributes":
             continue
+
         errors = []
         if owner.tag != "primitive" or owner.get("class") == "stonith":
             errors = ["health checks are supported only on primitives other than fence devices"]
@@ -347,5 +348,6 @@ def check_pairs(elements: Iterable[etree._Element]) -> Iterator[Finding]:
                 parse(pair.get("value", ""))
             except Refused as error:
                 errors = [finding.text for finding in error.findings]
+
         id = owner.get("id") or str(owner.tag)
         yield from (Finding.error("check-invalid", id, f"{id}: {name}: {item}") for item in errors)

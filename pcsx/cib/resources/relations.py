@@ -39,15 +39,19 @@ def _relations(conf: etree._Element, element: etree._Element, id: str) -> Iterat
     for member in members(element):
         name = member.get("id", "")
         yield Relation("inner", name, f"contains the {member.tag} {name}", (name,))
+
     if template := element.get("template"):
         yield Relation("template", template, f"uses the template {template}", (template,))
+
     for constraint in conf.iterfind("constraints/*"):
         yield from _constraint_relations(constraint, id)
+
     for tag in conf.iterfind("tags/tag"):
         names = [ref.get("id", "") for ref in tag.iterfind("obj_ref")]
         if id in names:
             others = tuple(name for name in names if name != id)
             yield Relation("tag", tag.get("id", ""), f"has the tag {tag.get('id')}", others)
+
     for level in conf.iterfind("fencing-topology/fencing-level"):
         if id in [name.strip() for name in level.get("devices", "").split(",")]:
             target = level.get("target") or level.get("target-pattern") or level.get("target-value")
@@ -76,6 +80,7 @@ def _describe_constraint(constraint: etree._Element, kind: str, id: str) -> str:
         ]
         tail = f" of ticket {get('ticket')}" if kind == "ticket" else ""
         return f"{kind} of sets{tail}: " + " | ".join(sets)
+
     match kind:
         case "order":
             first = get("first-action", "start")

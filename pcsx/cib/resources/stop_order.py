@@ -100,6 +100,7 @@ def _orders_of_constraint(
 ) -> Iterator[StopOrder]:
     kind = constraint.get("kind") or ("Optional" if constraint.get("score") == "0" else "Mandatory")
     is_mandatory = kind == "Mandatory" and not _is_false(constraint, "symmetrical")
+
     resource_sets = constraint.findall("resource_set")
     if not resource_sets:
         action = constraint.get("first-action", "start")
@@ -108,6 +109,7 @@ def _orders_of_constraint(
             members.get(constraint.get("then", ""), []), constraint.get("then-action", action)
         )
         yield from _orders_between((first, then), chains, is_mandatory=is_mandatory)
+
     whole_sets = []
     for resource_set in resource_sets:
         action = resource_set.get("action", "start")
@@ -118,6 +120,7 @@ def _orders_of_constraint(
         if not _is_false(resource_set, "sequential"):
             yield from _orders_between(stages, chains, is_mandatory=is_mandatory)
         whole_sets.append(_Stage([id for stage in stages for id in stage.ids], action))
+
     for resource_set, neighbours in zip(resource_sets, pairwise(whole_sets), strict=False):
         # With require-all=false, the next set goes on running without one member of this one.
         needs_all = not _is_false(resource_set, "require-all")

@@ -65,6 +65,7 @@ def _check(
     name = element.get("id")
     path = f"{path}/{element.tag}[@id='{name}']" if name else f"{path}/{element.tag}"
     yield from _check_attributes(element, shape, path)
+
     counts: Counter[str] = Counter()
     for child in element:
         tag = str(child.tag)
@@ -76,6 +77,7 @@ def _check(
             yield from _check_section(sections.get(tag) or canonical(child), path)
         else:
             yield from (check_child or _check)(child, path)
+
     for tag, allowed in shape.children.items():
         if allowed.most is not None and counts[tag] > allowed.most:
             yield _schema_error(

@@ -64,16 +64,20 @@ class AgentRights:
         """Return whether agents may create, change and delete *element*."""
         path = _path_to(element)
         section = _section_of(path)
+
         # The path is cib, configuration, constraints, and then the constraint.
         if section == "constraints":
             return len(path) > 3 and self._is_own_ban(path[3])
+
         # a remote node's entry is created together with its first attribute
         if section == "nodes" and element.tag == "node":
             node_name = self._node.name
             return dict(element.items()) == {"id": node_name, "uname": node_name, "type": "remote"}
+
         name = element.get("name")
         if element.tag != "nvpair" or not name or len(path) < 5 or self._is_shared(element):
             return False
+
         owner = path[-3]
         set_tag = path[-2].tag
         match section:

@@ -57,7 +57,7 @@ def forbidden_places(old: Cib, new: Cib, subject: Subject) -> Iterator[str]:
         return
     before = Rights(old, subject)
     after = Rights(new, subject, lists=old)
-    is_only_version = not (root.gone or root.come or root.inside)
+    is_only_version = not (root.deletions or root.insertions or root.inside)
     # Bumping the version alone, or raising admin_epoch, needs write access to the root.
     if is_only_version or new.version.admin_epoch > old.version.admin_epoch:
         yield from () if before.may_write(old.tree) else ("/cib",)
@@ -71,8 +71,9 @@ def _forbidden_before(edit: Edit, element: etree._Element, rights: Rights) -> It
     if _changes_itself(edit, element) and not rights.may_write(element):
         yield path
         return
+
     children = _children_by_key(element)
-    for entry in edit.gone:
+    for entry in edit.deletions:
         existing = children.get(entry.key)
         if existing is None:
             is_allowed = rights.may_read(element)
@@ -80,10 +81,12 @@ def _forbidden_before(edit: Edit, element: etree._Element, rights: Rights) -> It
             is_allowed = entry.xml is None or _may_write_subtree(existing, rights)
         if not is_allowed:
             yield f"{path}/{step(entry.key)}"
-    for entry in edit.come:
+
+    for entry in edit.insertions:
         existing = children.get(entry.key) if entry.xml is not None else None
         if existing is not None and not all(map(rights.may_read, existing.iter(etree.Element))):
             yield f"{path}/{step(entry.key)}"
+
     for child in edit.inside:
         if child.key in children:
             yield from _forbidden_before(child, children[child.key], rights)
@@ -97,7 +100,7 @@ def _forbidden_after(edit: Edit, element: etree._Element, rights: Rights) -> Ite
         yield path_of(element)
         return
     children = _children_by_key(element)
-    for entry in edit.come:
+    for entry in edit.insertions:
         if entry.xml is not None and not _may_write_subtree(children[entry.key], rights):
             yield path_of(children[entry.key])
     for child in edit.inside:
@@ -107,7 +110,7 @@ def _forbidden_after(edit: Edit, element: etree._Element, rights: Rights) -> Ite
 def _changes_itself(edit: Edit, element: etree._Element) -> bool:
     """Return whether *edit* changes attributes of *element*, or the order of its children."""
     ignored = BOOKKEEPING if element.getparent() is None else ()
-    is_moved = any(entry.xml is None for entry in (*edit.gone, *edit.come))
+    is_moved = any(entry.xml is None for entry in (*edit.deletions, *edit.insertions))
     return is_moved or any(attribute.name not in ignored for attribute in edit.attributes)
 
 

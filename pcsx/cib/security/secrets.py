@@ -158,6 +158,7 @@ def with_secrets(new: Cib, old: Cib, private: Collection[str] = ()) -> Cib:
                 findings.append(_masked_value_error(value))
             else:
                 filled.append((value, text))
+
         if findings:
             raise Refused(findings)
         for value, text in filled:

@@ -111,6 +111,7 @@ class _CostEstimate:
         size = times
         while self._peek() == "-":
             self._take()
+
         if self._peek(1) == "(" and _NAME.match(self._peek()) and self._peek() not in _NODE_TESTS:
             self._take()  # a function
         if self._peek() == "(":
@@ -124,6 +125,7 @@ class _CostEstimate:
         else:
             self.visits += times * len(self._take()) // 8  # a string or a number
             return 0
+
         while self._peek() in ("/", "//", "["):
             token = self._take()
             if token == "[":
@@ -155,6 +157,7 @@ class _CostEstimate:
         if name in _NODE_TESTS and self._peek() == "(":
             while self._take() not in (")", ""):
                 pass
+
         total = self._total
         if is_deep or axis.startswith("descendant"):
             overlap = min(times, overlap * _LEVELS)
@@ -163,16 +166,19 @@ class _CostEstimate:
             if size > times:
                 self._merge(below, min(size, overlap * total), times)
             size = overlap * total
+
         if axis == "self":
             self.visits += size
             return size, overlap
         if axis in ("attribute", "namespace"):
             self.visits += size * _ATTRIBUTES
             return size * (1 if _NAME.match(name) and name != "*" else _ATTRIBUTES), overlap
+
         matching = self._count(name)
         if axis == "child" or axis.startswith("descendant"):
             self.visits += min(size, overlap) * total
             return min(size, overlap) * matching, overlap
+
         reach = {"parent": 1, "ancestor": _LEVELS, "ancestor-or-self": _LEVELS}.get(axis, total)
         result_size = min(size * reach, times * matching)
         self.visits += size * reach

@@ -232,6 +232,7 @@ def node_element(state: NodeStateRecord) -> etree._Element:
         ("crm-debug-origin", "pcsx"),
     ):
         element.set(name, value)
+
     transient = etree.SubElement(element, "transient_attributes", id=state.id)
     blocks: dict[str, etree._Element] = {}
     for stored_name, value in state.attributes:
@@ -242,6 +243,7 @@ def node_element(state: NodeStateRecord) -> etree._Element:
         _add_sanitized(
             blocks[id], "nvpair", {"id": _sanitize_id(f"{id}-{name}"), "name": name, "value": value}
         )
+
     lrm = etree.SubElement(element, "lrm", id=state.id)
     resources = etree.SubElement(lrm, "lrm_resources")
     resources.extend(history_element(resource) for resource in state.resources)

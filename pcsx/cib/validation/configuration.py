@@ -72,6 +72,7 @@ class _Section:
             self.root.append(etree.fromstring(text))
         self.tag = str(self.root[0].tag) if text else ""
         self.elements = list(self.root.iter(etree.Element))[1:]
+
         self.by_id: dict[str, etree._Element] = {}
         for element in self.elements:
             # The entry of a remote node has the same id as its connection.
@@ -85,16 +86,19 @@ class _Section:
             and element.tag not in REFERENCES
             and element.tag != "node"  # node ids come from the cluster membership
         ]
+
         self.referring = [e for e in self.elements if _has_reference(e)]
         self.resources = self._tagged(*RESOURCES)
         self.templates = self._tagged("template")
         self.tags = self._tagged("tag")
+
         self.nodes = {node.get("uname", "") for node in self.root.iterfind("nodes/node")}
         self.nodes |= set(_remote_nodes(self.resources.values()))
         self.members = [
             (str(node.get("id")), str(node.get("uname")))
             for node in self.root.iterfind("nodes/node")
         ]
+
         self.ordered = list(ordered_groups(self.root))
         self.promotable = sorted(set(promotables(self.root)))
         self.local_findings = [tuple(run_check(self)) for run_check in LOCAL_CHECKS]
@@ -307,6 +311,7 @@ def _summarize_piece(piece: bytes) -> tuple[bool, tuple[Any, ...]]:
                 if pair[0] in CLUSTER and pair[0] != "last-lrm-refresh"
             ],
         )
+
     return not any(section.local_findings), fingerprint
 
 
@@ -364,7 +369,7 @@ def _check_missing_ids(section: _Section) -> Iterator[Finding]:
 
 
 def _check_references(index: _Index) -> Iterator[Finding]:
-    for element in (e for section in index.sections for e in section.referring):
+    for element in (referrer for section in index.sections for referrer in section.referring):
         if (name := element.get("id-ref")) is not None:
             target = index.by_id.get(name)
             if target is None:
@@ -375,10 +380,12 @@ def _check_references(index: _Index) -> Iterator[Finding]:
                 yield _unknown_reference(
                     element, name, f"{name} is a {target.tag}, not a {element.tag}"
                 )
+
         template = element.get("template")
         element_id = element.get("id", "")
         if element.tag == "primitive" and template and template not in index.templates:
             yield _unknown_reference(element, template, f"template {template} does not exist")
+
         if element.tag == "obj_ref" and element_id not in index.by_id:
             yield Finding.warning(
                 "reference-unknown",
@@ -566,7 +573,7 @@ def _check_operations(section: _Section) -> Iterator[Finding]:
         owner = _owner_of(operations)
         seen: Counter[tuple[str, int | None]] = Counter()
         for op in operations.iterfind("op"):
-            pairs = [(str(k), str(v)) for k, v in op.items()]
+            pairs = [(str(key), str(value)) for key, value in op.items()]
             free_form = [pair for pair in pairs if pair[0] not in _ENUMERATED_ATTRIBUTES]
             yield from check_options(OPERATION, free_form, owner, unknown=Severity.WARNING)
             enumerated = (pair for pair in pairs if pair[0] in _ENUMERATED_ATTRIBUTES)
@@ -574,6 +581,7 @@ def _check_operations(section: _Section) -> Iterator[Finding]:
                 yield replace(finding, force="")
             if op.get("id-ref") is None:
                 seen[op.get("name", ""), parse_duration_ms(op.get("interval", "0"))] += 1
+
         for (action, interval), count in seen.items():
             if count > 1:
                 yield Finding.error(
@@ -672,6 +680,7 @@ def _check_constraints(index: _Index) -> Iterator[Finding]:
                     name,
                     f"{name}: {rsc} is not promotable, so the constraint has no effect",
                 )
+
         yield from _check_constraint_complete(constraint, name)
         for reference in constraint.iterfind("resource_set/resource_ref"):
             rsc = reference.get("id", "")
@@ -680,6 +689,7 @@ def _check_constraints(index: _Index) -> Iterator[Finding]:
         for group in constraint.iterfind("resource_set"):
             if len(group) == 0 and group.get("id-ref") is None:
                 yield Finding.error("set-empty", name, f"{name}: a resource set is empty")
+
         match constraint.tag:
             case "rsc_location":
                 yield from _check_location(index, constraint, name)
@@ -770,12 +780,14 @@ def _check_order_loops(index: _Index) -> Iterator[Finding]:
             for id in sorted(loop.entangled):
                 yield Finding.error("against-group", id, group_conflicts[id], force="order-loop")
             continue
+
         steps = (*loop.steps, loop.steps[0])
         chain = " then ".join(f"{action} {id}" for id, action in steps)
         hint = (
             f"Change or delete one of {', '.join(loop.orders)}. An order constraint also applies "
             "in reverse, unless it has symmetrical=false."
         )
+
         if loop.harm is not LoopHarm.STUCK:
             text = (
                 "Order constraints form a loop, so the optional constraints in it are not "
@@ -788,6 +800,7 @@ def _check_order_loops(index: _Index) -> Iterator[Finding]:
                 )
             yield Finding.warning("order-loop", steps[0][0], text, hint=hint)
             continue
+
         text = f"Order constraints form a loop, so these actions wait for each other: {chain}"
         if all(action == "start" for _, action in steps):
             text = (
@@ -851,13 +864,18 @@ def _check_scores(section: _Section) -> Iterator[Finding]:
 
 
 def _check_fencing(index: _Index) -> Iterator[Finding]:
-    devices = {n for n, r in index.resources.items() if r.get("class") == "stonith"}
+    devices = {
+        id
+        for id, device_element in index.resources.items()
+        if device_element.get("class") == "stonith"
+    }
     devices |= {
-        n
-        for n, r in index.resources.items()
-        if (template := index.templates.get(r.get("template", ""))) is not None
+        id
+        for id, device_element in index.resources.items()
+        if (template := index.templates.get(device_element.get("template", ""))) is not None
         and template.get("class") == "stonith"
     }
+
     options = options_from(safely_in_effect(index.settings))
     if (
         index.resources
@@ -871,6 +889,7 @@ def _check_fencing(index: _Index) -> Iterator[Finding]:
             "No fence device exists, so no resource will be started",
             hint="Create a device with pcsx stonith create, or run pcsx stonith watchdog enable.",
         )
+
     if not options.fencing_enabled:
         for name, resource in index.resources.items():
             allowed = any(
@@ -884,6 +903,7 @@ def _check_fencing(index: _Index) -> Iterator[Finding]:
                     f"{name}: the lock manager (DLM) cannot start without fencing",
                     hint="Set stonith-enabled=true, and create a fence device for each node.",
                 )
+
     for level in index.iterfind("fencing-topology/fencing-level"):
         for device in level.get("devices", "").split(","):
             if device and device not in devices:
@@ -891,6 +911,7 @@ def _check_fencing(index: _Index) -> Iterator[Finding]:
                 yield Finding.warning(
                     "reference-unknown", name, f"{name}: fence device {device} does not exist"
                 )
+
         number = level.get("index", "")
         if not (number.isascii() and number.isdigit() and 1 <= int(number[:9]) <= 99):
             yield Finding.error(
@@ -909,6 +930,7 @@ def _check_exclusive_attributes(section: _Section) -> Iterator[Finding]:
     for element in section.elements:
         if element.tag not in _TAGS_WITH_EXCLUSIONS:
             continue
+
         name = _subject(element)
         attributes = element.attrib.keys()
         match element.tag:
@@ -930,6 +952,7 @@ def _check_exclusive_attributes(section: _Section) -> Iterator[Finding]:
                 text = f"{name} selects the same event type twice"
             case _:
                 continue
+
         yield Finding.error("not-together", name, text)
 
 

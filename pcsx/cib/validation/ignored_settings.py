@@ -20,6 +20,7 @@ def ignored_settings(cib: Cib) -> Iterator[str]:
     has_fencing = cluster_options(cib).fencing_enabled
     if not has_fencing and property_of(cib, "no-quorum-policy") in ("suicide", "fence"):
         yield "no-quorum-policy falls back to stop, because fencing is disabled"
+
     for section in cib.tree.iterfind("configuration/resources"):
         promotable = set(promotables(section))
         for primitive in section.iter("primitive"):
@@ -35,6 +36,7 @@ def ignored_settings(cib: Cib) -> Iterator[str]:
                     yield f"{id}: the operation {op.get('name')} cannot have an interval"
         for clone in section.iter("clone", "master"):
             yield from _ignored_in_clone(cib, clone)
+
     for location in cib.tree.iterfind("configuration/constraints/rsc_location[@rsc-pattern]"):
         try:
             compiled(location.get("rsc-pattern", "").removeprefix("!"))

@@ -200,6 +200,7 @@ def _check_history(
 ) -> None:
     if history.is_empty:
         return
+
     if rsc.removed:
         # The service in a removed replica has the same history name as those in the remaining ones.
         is_shared = any(
@@ -208,6 +209,7 @@ def _check_history(
         if not is_shared and (rsc.anonymous_clone is None or _is_last_of_removed_clone(work, rsc)):
             delete_history(work, rsc, node)
         return
+
     active = node in rsc.active
     if is_successor(rsc.agent, recorded):
         delete_history(work, rsc, node)  # the probe that follows finds the running service
@@ -215,12 +217,14 @@ def _check_history(
     if rsc.agent != recorded:
         _switch_agent(work, rsc, node, recorded, active=active)
         delete_history(work, rsc, node)
+
     if not active:
         return
     ordered = in_order(history.operations)
     entries = since_start(ordered)
     if _is_stopped(ordered, entries):
         return
+
     for entry in entries:
         if entry.interval_ms and (rsc.maintenance or node.in_maintenance):
             _cancel(work, rsc, node, entry)
@@ -275,6 +279,7 @@ def _handle_change(work: WorkingSet, rsc: Primitive, node: Node, entry: HistoryO
         if work.options.cancel_removed_actions:
             _cancel(work, rsc, node, entry)
         return True
+
     match compare(work, rsc, node, entry):
         case DefinitionChange.NONE:
             return False

@@ -39,6 +39,7 @@ def fence_and_shut_down(work: WorkingSet) -> None:
     dc_action: Action | None = None
     fencings: list[Action] = []
     shutdowns: list[Action] = []
+
     for node in work.nodes:
         if node.is_guest:
             if node.to_be_reset and has_managed_resources and can_fence(work, node):
@@ -76,12 +77,23 @@ def fence_and_shut_down(work: WorkingSet) -> None:
                 node,
                 _why_cannot_fence(work, has_managed_resources=has_managed_resources),
             )
+
     if dc_action is not None:
-        if dc_action.task == "do_shutdown":
-            for shutdown in shutdowns:
-                new_link(shutdown, dc_action, ORDERED)
-        for fence in fencings if work.options.concurrent_fencing else fencings[-1:]:
-            new_link(fence, dc_action, ORDERED)
+        _order_dc_last(work, dc_action, fencings, shutdowns)
+
+
+def _order_dc_last(
+    work: WorkingSet, dc_action: Action, fencings: list[Action], shutdowns: list[Action]
+) -> None:
+    """Make the DC's own fencing or shutdown wait for the others, which it has to see through."""
+    if dc_action.task == "do_shutdown":
+        for shutdown in shutdowns:
+            new_link(shutdown, dc_action, ORDERED)
+
+    # Without concurrent fencing, the last one already waits for those before it.
+    awaited = fencings if work.options.concurrent_fencing else fencings[-1:]
+    for fence in awaited:
+        new_link(fence, dc_action, ORDERED)
 
 
 def describe_missing_fencing(work: WorkingSet) -> str:

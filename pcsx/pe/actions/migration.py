@@ -31,6 +31,7 @@ def create_migration(work: WorkingSet, rsc: Primitive, current: Node) -> None:
     """Create the actions that migrate *rsc* from *current* to its assigned node."""
     target = rsc.assigned
     assert target is not None
+
     start = newest_action(rsc, "start", target) or ensure_action(
         work, rsc, "start", target, required=True
     )
@@ -39,6 +40,7 @@ def create_migration(work: WorkingSet, rsc: Primitive, current: Node) -> None:
     )
     start.flags |= MIGRATABLE | PSEUDO
     stop.flags |= MIGRATABLE
+
     endpoints = {"migrate_source": current.name, "migrate_target": target.name}
     if rsc.partial_target is None:
         migrate_to = ensure_action(work, rsc, "migrate_to", current, required=False)
@@ -47,9 +49,11 @@ def create_migration(work: WorkingSet, rsc: Primitive, current: Node) -> None:
         migrate_to.meta.update(endpoints)
         if not rsc.is_connection:
             migrate_to.meta["record-pending"] = "true"
+
     migrate_from = ensure_action(work, rsc, "migrate_from", target, required=False)
     migrate_from.flags |= MIGRATABLE
     migrate_from.meta.update(endpoints)
+
     if rsc.partial_target is None:
         order(work, rsc, "monitor", rsc, "migrate_to", ORDERED)
         order(work, rsc, "migrate_to", rsc, "migrate_from", ORDERED | MIGRATION_CHAIN)

@@ -52,6 +52,7 @@ def create_notify_actions(work: WorkingSet, clone: Clone, action: Action, done: 
     pre_done = _notify_pseudo_action(
         work, clone, "confirmed-pre", action.task, action.task, required=required
     )
+
     required = not done.flags & OPTIONAL
     post = _notify_pseudo_action(work, clone, "post", action.task, done.task, required=required)
     post_done = _notify_pseudo_action(
@@ -61,11 +62,13 @@ def create_notify_actions(work: WorkingSet, clone: Clone, action: Action, done: 
         marker.priority = INFINITY
         if not done.flags & RUNNABLE:
             marker.flags &= ~RUNNABLE
+
     new_link(pre, pre_done, ORDERED)
     new_link(pre_done, action, ORDERED)
     new_link(done, post, FIRST_IMPLIES_THEN)
     new_link(post, post_done, FIRST_IMPLIES_THEN)
     new_link(pre_done, post, ORDERED)
+
     markers = NotifyActions(action.task, pre, pre_done, post, post_done)
     clone.notifications[action.task] = markers
     _order_between_tasks(clone, markers)
@@ -124,6 +127,7 @@ def _complete_task(work: WorkingSet, clone: Clone, markers: NotifyActions) -> No
     if events.has_task(markers.task):
         for marker in (markers.pre, markers.pre_done, markers.post, markers.post_done):
             marker.flags &= ~OPTIONAL
+
     variables = events.environment(work)
     for rsc in clone.primitives():
         for action in rsc.actions:
@@ -134,6 +138,7 @@ def _complete_task(work: WorkingSet, clone: Clone, markers: NotifyActions) -> No
                 and not action.flags & OPTIONAL
             ):
                 action.meta.update(variables)
+
     if (markers.task != "stop" or clone.is_held) and not events.has_task(markers.task):
         return
     for rsc in clone.primitives():
@@ -172,6 +177,7 @@ class _CloneEvents:
         variables: dict[str, str] = {}
         for task in TASKS:
             _set_list_variables(variables, task, self.acting[task])
+
         roles: dict[str, list[tuple[str, Node]]] = {
             "active": [],
             "unpromoted": [],
@@ -186,11 +192,13 @@ class _CloneEvents:
             roles["active"].append(entry)
             if rsc.role in (Role.UNPROMOTED, Role.PROMOTED):
                 roles[rsc.role.label.lower()].append(entry)
+
         _set_list_variables(variables, "active", roles["active"])
         for name, old_name in (("unpromoted", "slave"), ("promoted", "master")):
             _set_list_variables(variables, name, roles[name])
             _set_list_variables(variables, old_name, roles[name])
         variables["notify_inactive_resource"] = _joined(sorted(dict.fromkeys(inactive)))
+
         allowed = sorted(self.clone.allowed, key=lambda node: node.index)
         variables["notify_available_uname"] = _joined(node.name for node in allowed)
         variables["notify_all_uname"] = _joined(node.name for node in work.nodes)

@@ -87,11 +87,14 @@ def create_actions(work: WorkingSet, rsc: Primitive) -> None:
     """Create all actions of *rsc*."""
     if rsc.next_role == Role.UNKNOWN:
         rsc.next_role = Role.STOPPED if rsc.assigned is None else Role.STARTED
+
     plan = _Plan(work, rsc)
     current = current_node(rsc)
+
     for source in rsc.dangling:
         stop = ensure_action(work, rsc, "stop", source, required=True)
         stop.flags |= ABORT_STOP
+
     moving = (
         current is not None
         and rsc.assigned is not None
@@ -101,13 +104,16 @@ def create_actions(work: WorkingSet, rsc: Primitive) -> None:
     migrates = moving and can_migrate(rsc, current)
     plan.need_stop = moving
     migrates = _handle_multiple_active(plan, current, migrates=migrates)
+
     if rsc.start_pending:
         ensure_action(work, rsc, "start", rsc.assigned, required=False).flags |= FORCED_IN
     if not moving:
         _decide_restart(plan, current)
+
     _plan_restart(plan)
     _plan_transition(plan)
     create_recurring(work, rsc)
+
     if migrates:
         assert current is not None
         create_migration(work, rsc, current)
@@ -133,6 +139,7 @@ def _handle_multiple_active(plan: _Plan, current: Node | None, *, migrates: bool
         rsc.partial_source = rsc.partial_target = None
         plan.need_stop = True
         return False
+
     if len(counted_active(rsc)) > 1:
         plan.multiply_active = True
         if rsc.multiple_active in (MultipleActive.STOP_START, MultipleActive.STOP_UNEXPECTED):
@@ -191,6 +198,7 @@ def _create_step_action(plan: _Plan, role: Role, step_role: Role, *, required: b
 def _stop(plan: _Plan, required: bool) -> None:
     work = plan.work
     rsc = plan.rsc
+
     for node in rsc.active:
         if plan.is_expected_copy(node):
             continue
@@ -198,6 +206,7 @@ def _stop(plan: _Plan, required: bool) -> None:
             if node is rsc.partial_target and node is rsc.assigned:
                 continue
             required = True
+
         stop = ensure_action(work, rsc, "stop", node, required=required)
         if rsc.assigned is None:
             stop.reason = "node availability"
@@ -207,6 +216,7 @@ def _stop(plan: _Plan, required: bool) -> None:
             and rsc.multiple_active == MultipleActive.STOP_UNEXPECTED
         ):
             stop.reason = "being multiply active"
+
         if not rsc.managed:
             stop.flags &= ~RUNNABLE
         if rsc.requires == Requires.UNFENCING:

@@ -257,6 +257,7 @@ def _probe_bundle(work: WorkingSet, bundle: Bundle, node: Node) -> bool:
             created = True
         if replica.child is not None and node is replica.node and _probe(work, replica.child, node):
             created = True
+
         if _probe(work, replica.container, node):
             created = True
             if bundle.replicas_per_host == 1:
@@ -270,9 +271,11 @@ def _probe_bundle(work: WorkingSet, bundle: Bundle, node: Node) -> bool:
                             "start",
                             ORDERED | SAME_NODE_ONLY,
                         )
+
         connection = replica.connection
         if connection is not None and _probe(work, connection, node):
             created = True
             for probe in actions_on_node(connection, key_of(connection, "monitor"), node):
                 order_before_action(work, replica.container, "start", probe, PROBE_BLOCKS_THEN)
+
     return created

@@ -65,12 +65,14 @@ def _configured_operations(work: WorkingSet, rsc: Primitive) -> list[_Recurring]
     """Return the configured recurring operations that are valid and enabled."""
     if not rsc.ops:
         return []
+
     operations: list[_Recurring] = []
     counts = Counter((op.name, interval_of(op)) for op in rsc.ops if interval_of(op))
     for op in rsc.ops:
         interval_ms = interval_of(op)
         if not interval_ms or not op.id or not op.name:
             continue
+
         if op.name in _ONE_OFF:
             work.notices.append(f"Ignoring {op.id}: {op.name} cannot be a recurring operation")
         elif counts[op.name, interval_ms] > 1:
@@ -83,6 +85,7 @@ def _configured_operations(work: WorkingSet, rsc: Primitive) -> list[_Recurring]
         elif is_enabled(op):
             key = key_of(rsc, op.name, interval_ms)
             operations.append(_Recurring(key, op.name, interval_ms, role))
+
     return operations
 
 
@@ -102,10 +105,12 @@ def _create_where_active(
         matches_role = rsc.next_role != Role.PROMOTED
     else:
         matches_role = recurring.role == rsc.next_role
+
     if not matches_role:
         if is_running:
             _cancel_for_role(work, rsc, recurring, node)
         return
+
     monitor = ensure_action(
         work, rsc, recurring.task, node, required=not is_running, interval_ms=recurring.interval_ms
     )
@@ -113,6 +118,7 @@ def _create_where_active(
         monitor.flags &= ~RUNNABLE
     if rsc.next_role == Role.PROMOTED:
         monitor.meta["op_target_rc"] = "8"  # expect "promoted"
+
     if not rsc.managed:
         return
     order_before_action(work, rsc, "start", monitor, FIRST_IMPLIES_THEN | FIRST_BLOCKS_THEN)
@@ -164,6 +170,7 @@ def _create_where_stopped(work: WorkingSet, rsc: Primitive, recurring: _Recurrin
                 if rsc.next_role in (Role.STARTED, Role.UNPROMOTED):
                     order_after_action(work, cancellation, rsc, "start", FIRST_BLOCKS_THEN)
             continue
+
         monitor = ensure_action(
             work,
             rsc,
@@ -173,6 +180,7 @@ def _create_where_stopped(work: WorkingSet, rsc: Primitive, recurring: _Recurrin
             interval_ms=recurring.interval_ms,
         )
         monitor.meta["op_target_rc"] = "7"  # expect "not running"
+
         if rsc.managed:
             for probe in actions_on_node(rsc, key_of(rsc, "monitor"), node):
                 new_link(probe, monitor, FIRST_BLOCKS_THEN)
@@ -183,5 +191,6 @@ def _create_where_stopped(work: WorkingSet, rsc: Primitive, recurring: _Recurrin
                 monitor.flags &= ~RUNNABLE
             if rsc.managed:
                 order_actions(work, stop, monitor, FIRST_IMPLIES_THEN | FIRST_BLOCKS_THEN)
+
         if not node.online or node.unclean:
             monitor.flags &= ~RUNNABLE

@@ -24,23 +24,28 @@ def order_remote_actions(work: WorkingSet) -> None:
     """Order each action on a remote or guest node with the node's connection, newest first."""
     if not any(node.is_pcmk_remote for node in work.nodes):
         return
+
     for action in reversed(list(work.actions)):
         rsc = action.rsc
         node = action.node
         if rsc is None:
             continue
+
         if rsc.is_connection and action.task == "clear_failcount":
             order_after_action(work, action, rsc, "start", ORDERED)
             continue
+
         if node is None or not node.is_pcmk_remote or action.flags & PSEUDO:
             continue
         connection = node.connection
         if connection is None:
             continue
+
         if action.task == "start":
             for other in reversed(rsc.actions):
                 if other.task == "stop" and other.node is not node:
                     order_before_action(work, connection, "start", other, ORDERED)
+
         if connection.launcher is None:
             _order_remote_action(work, action, node, connection)
         else:

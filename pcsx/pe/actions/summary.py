@@ -101,6 +101,7 @@ class Summary:
             required, runnable = self._combine_flags(member_actions, node)
             if node_actions.groups_may_stop and len(member_actions) < node_actions.count:
                 runnable = RUNNABLE  # a group that does nothing there may stop
+
         if required:
             action.flags &= ~OPTIONAL
         if not runnable and node is None:
@@ -148,6 +149,7 @@ class _ActionsByNode:
         self.by_node: dict[Node, list[Action]] = {}
         self.count = 0
         self.groups_may_stop = False
+
         for instance in _instances_for(rsc, action):
             if instance.kind == ResourceKind.PRIMITIVE:
                 latest = {candidate.node: candidate for candidate in _actions_for(instance, base)}
@@ -161,6 +163,7 @@ class _ActionsByNode:
                 }
             else:
                 continue
+
             self.count += 1
             for node, member_action in latest.items():
                 if node is not None:

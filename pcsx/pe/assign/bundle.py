@@ -31,8 +31,10 @@ def assign_bundle(
     if rsc.being_assigned:
         return None
     rsc.being_assigned = True
+
     if work.show_scores:
         work.score_lines += score_lines("pcmk__bundle_assign", rsc)
+
     containers: list[Resource] = [replica.container for replica in rsc.replicas]
     distribute(
         work,
@@ -41,13 +43,16 @@ def assign_bundle(
         max_total=len(containers),
         max_per_node=rsc.replicas_per_host,
     )
+
     for replica in rsc.replicas:
         _assign_replica(work, rsc, replica)
+
     if rsc.inner is not None:
         nodes = {replica.node for replica in rsc.replicas}
         for node in rsc.inner.allowed:
             rsc.inner.allowed[node] = 0 if node in nodes else NEVER
         assign(work, rsc.inner)
+
     rsc.being_assigned = False
     rsc.is_assigned = True
     return None
@@ -57,17 +62,20 @@ def _assign_replica(work: WorkingSet, bundle: Bundle, replica: BundleReplica) ->
     """Assign the address, the connection and the service of one replica."""
     if replica.ip is not None:
         assign(work, replica.ip)
+
     connection = replica.connection
     child = replica.child
     bundle_node = replica.node
     if connection is None or child is None or bundle_node is None:
         return
+
     host = replica.container.assigned
     # If the container runs on a remote node, its connection must run on the same cluster node as
     # the connection to that node.
     if host is not None and host.connection is not None:
         link(Colocation(f"{connection.id}-with-{host.name}", INFINITY, connection, host.connection))
     assign(work, connection)
+
     if child.is_assigned:
         return
     for node in child.allowed:
@@ -75,6 +83,7 @@ def _assign_replica(work: WorkingSet, bundle: Bundle, replica: BundleReplica) ->
             child.allowed[node] = NEVER
         elif not too_many_failures(work, child, node):
             child.allowed[node] = INFINITY
+
     assert bundle.inner is not None
     bundle.inner.being_assigned = True
     assign(work, child, prefer=bundle_node)

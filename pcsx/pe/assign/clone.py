@@ -23,21 +23,28 @@ def assign_clone(
     if rsc.is_assigned or rsc.being_assigned:
         return None
     rsc.being_assigned = True
+
     if rsc.promotable:
         add_promotion_scores(work, rsc)
+
+    # The resources that this one is colocated with need their nodes first.
     for colocation in this_with(rsc):
         assign(work, colocation.primary)
     for colocation in with_this(rsc):
         add_dependent(work, colocation, rsc)
+
     if work.show_scores:
         work.score_lines += score_lines("pcmk__clone_assign", rsc)
+
     rsc.children = merge_sorted(rsc.children, compare_instances(work, rsc))
     distribute(work, rsc, rsc.children, max_total=rsc.clone_max, max_per_node=rsc.clone_node_max)
+
     if rsc.promotable:
         rank_instances(work, rsc)
         promote_failing_last(work, rsc)
         promote_best_copy(work, rsc)
         choose_roles(work, rsc)
+
     rsc.being_assigned = False
     rsc.is_assigned = True
     return None

@@ -217,14 +217,17 @@ def _apply_clone_primary(
 ) -> None:
     if not clone.is_assigned:
         return
+
     if clone.promotable and colocation.primary_role != Role.UNKNOWN:
         if not dependent.is_assigned:
             _place_by_role(work, dependent, clone, colocation)
         elif colocation.dependent_role == Role.PROMOTED:
             _prioritize_by_clone(dependent, clone, colocation)
         return
+
     if not work.as_pacemaker:
         _forbid_promotion_without_primary(dependent, clone.children, colocation)
+
     # To stay apart, an instance must avoid all instances, not only the one it would pair with.
     if _interleaves(colocation.dependent, clone.clone_node_max) and _may_pair(work, colocation):
         match = _find_compatible_instance(work, dependent, clone.children, Role.UNKNOWN)
@@ -233,6 +236,7 @@ def _apply_clone_primary(
         elif colocation.score >= INFINITY:
             _assign_to_none(work, dependent)
         return
+
     if colocation.score >= INFINITY:
         nodes = {
             node
@@ -242,6 +246,7 @@ def _apply_clone_primary(
         }
         _restrict_to_nodes(work, dependent, nodes, clone, colocation)
         return
+
     for instance in clone.children:
         apply_primary_to_dependent(work, dependent, instance, colocation)
 
@@ -253,6 +258,7 @@ def _place_by_role(
     role = colocation.primary_role
     score = colocation.score
     instances = [instance for instance in clone.children if planned_role(instance) == role]
+
     if score < INFINITY:
         for instance in instances:
             for node in nodes_of(instance):
@@ -262,8 +268,10 @@ def _place_by_role(
                         dependent.allowed[other] = add_scores(score, dependent.allowed[other])
                 _record_reason(work, dependent, instance, node, colocation)
         return
+
     if colocation.dependent_role == colocation.primary_role == Role.PROMOTED:
         return
+
     bonuses: ScoreTable = {}
     for instance in instances:
         for node in nodes_of(instance):
@@ -271,6 +279,7 @@ def _place_by_role(
             while leaf.children:
                 leaf = leaf.children[0]
             bonuses[node] = leaf.assigned_score
+
     _restrict_to_nodes(work, dependent, bonuses, clone, colocation)
     for node, bonus in bonuses.items():
         if node in dependent.allowed:
@@ -415,9 +424,11 @@ def _apply_bundle_primary(
 ) -> None:
     if not bundle.is_assigned:
         return
+
     containers = [replica.container for replica in bundle.replicas]
     if not work.as_pacemaker:
         _forbid_promotion_without_primary(dependent, containers, colocation)
+
     if isinstance(colocation.dependent, Clone | Bundle) and _may_pair(work, colocation):
         match = _find_compatible_instance(work, dependent, containers, Role.UNKNOWN)
         if match is not None:
@@ -425,10 +436,12 @@ def _apply_bundle_primary(
         elif colocation.score >= INFINITY:
             _assign_to_none(work, dependent)
         return
+
     if colocation.score < INFINITY:
         for container in containers:
             apply_primary_to_dependent(work, dependent, container, colocation)
         return
+
     nodes: list[Node] = []
     for replica in bundle.replicas:
         container = replica.container

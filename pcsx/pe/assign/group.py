@@ -19,19 +19,23 @@ def assign_group(
     assert isinstance(rsc, ResourceGroup)
     if rsc.is_assigned or rsc.being_assigned:
         return rsc.assigned
+
     parent = rsc.parent
     if parent is not None and not parent.being_assigned:
         assign(work, parent, prefer=prefer)
         if rsc.is_assigned:
             return rsc.assigned
+
     rsc.being_assigned = True
     rsc.role = rsc.children[0].role
     if work.show_scores:
         work.score_lines += score_lines("pcmk__group_assign", rsc)
+
     chosen: Node | None = None
     for member in rsc.children:
         node = assign(work, member, prefer=prefer, reversible=reversible)
         chosen = chosen or node
+
     rsc.next_role = rsc.children[0].next_role
     rsc.being_assigned = False
     rsc.is_assigned = True

@@ -137,6 +137,7 @@ def _colocated_score(work: WorkingSet, instance: Resource, node: Node) -> int:
             factor=factor,
             mode=0,
         )
+
     for colocation in with_this(instance):
         if has_influence(colocation, instance):
             factor = factor_of(colocation.score)
@@ -149,6 +150,7 @@ def _colocated_score(work: WorkingSet, instance: Resource, node: Node) -> int:
                 factor=factor,
                 mode=NONNEGATIVE,
             )
+
     return table[node]
 
 
@@ -170,11 +172,14 @@ def distribute(
     assigned = sum(
         1 for instance in instances if instance.is_assigned and has_assigned_node(instance)
     )
+
+    # Running instances get the first choice, up to an even share of each node.
     for instance in instances:
         if assigned >= max_total:
             break
         if instance.is_assigned or not instance.active or instance.failed:
             continue
+
         current = current_node(instance)
         assert current is not None
         if (
@@ -184,6 +189,7 @@ def distribute(
             continue
         if not is_usable(current, instance.allowed.get(current, NEVER)):
             continue
+
         assigned += _try_current_node(
             work,
             collective,
@@ -192,6 +198,8 @@ def distribute(
             tries=max_total - assigned,
             max_per_node=max_per_node,
         )
+
+    # Then the remaining instances go wherever there is room.
     for instance in instances:
         if instance.is_assigned:
             continue
@@ -226,6 +234,7 @@ def _try_current_node(
     counts = dict(collective.counts)
     tables = [(rsc, dict(rsc.allowed)) for rsc in (instance, *instance.children)]
     stays = False
+
     for _ in range(tries):
         notes_before = len(work.notes)
         node = _assign_within_limits(
@@ -234,6 +243,8 @@ def _try_current_node(
         if node is current:
             stays = True
             break
+
+        # Undo the attempt.
         _discard_notes(work, notes_before, instance)
         for rsc, table in tables:
             rsc.allowed = dict(table)
@@ -242,6 +253,7 @@ def _try_current_node(
             break
         undo_assignment(instance)
         collective.counts[node] = collective.counts.get(node, 0) + 1
+
     collective.counts = counts
     if stays:
         counts[current] = counts.get(current, 0) + 1

@@ -54,9 +54,11 @@ def _apply_check(
     id = constraint.id or ""
     role = role_of(rule.role) or Role.UNKNOWN
     need = (rsc, role == Role.PROMOTED)
+
     current_nodes = present_nodes(need)
     if not current_nodes and any(node.available and not results[node] for node in results):
         _await_first_results(work, need)
+
     # A node whose result is `unsure` neither loses the resource nor gets it. A fault that affects
     # all nodes thus moves nothing, even though they notice it one after another. The same applies
     # to a node without a result, which may have joined with a dead link.
@@ -67,6 +69,7 @@ def _apply_check(
     ]
     if not avoided or not any(results.values()):
         return
+
     needs = needs_of(need)
     if any(result == HOLDS and can_take(work, node, needs) for node, result in results.items()):
         scores = dict.fromkeys(avoided, score_of(rule.score))

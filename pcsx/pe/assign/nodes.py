@@ -70,6 +70,7 @@ def best_node(
         return None
     if work.options.placement_strategy == "balanced":
         return rank_nodes(work, table, current, copies=copies)[0]
+
     top_score = max([score if node.available else NEVER for node, score in table.items()])
     best: Node | None = None
     best_key: RankKey | None = None
@@ -85,6 +86,7 @@ def best_node(
         if best_key is None or key < best_key:
             best = node
             best_key = key
+
     return best
 
 
@@ -142,12 +144,14 @@ def assign_to_node(
         if not reversible:
             rsc.next_role = Role.STOPPED
         node = None
+
     undo_assignment(rsc)
     rsc.is_assigned = True
     if node is None:
         if not reversible:
             _leave_unassigned(work, rsc)
         return False
+
     rsc.assigned = node
     rsc.assigned_score = node.base_score if forced else rsc.allowed[node]
     node.assigned_count += 1

@@ -219,6 +219,8 @@ class _ColocationWalk:
     ) -> ScoreTable:
         """Return a copy of *table* plus the weighted scores of *source*."""
         nonnegative = mode & NONNEGATIVE
+
+        # A shortcut for the most frequent case, which needs no table of best scores.
         if (
             self.has_no_guests
             and factor == 1.0
@@ -235,12 +237,14 @@ class _ColocationWalk:
                 else add_scores(score, old)
                 for node, old in table.items()
             }
+
         best = self._best_scores(source, table, colocation)
         if factor == 1.0 and not nonnegative:
             return {
                 node: add_scores(score, old) if score or old < NEVER else old
                 for (node, old), score in zip(table.items(), best, strict=True)
             }
+
         counts_double_negatives = _counts_double_negatives(colocation) if factor < 0 else False
         stickiness = colocation.primary.stickiness
         merged: ScoreTable = {}
@@ -250,6 +254,7 @@ class _ColocationWalk:
                 continue
             if nonnegative and old == UNUSABLE:
                 continue
+
             new = add_scores(multiply(factor, score), old)
             if nonnegative and new < 0:
                 if old > 0:
@@ -257,6 +262,7 @@ class _ColocationWalk:
                 elif old == 0:
                     new = 0
             merged[node] = new
+
         return merged
 
     def _best_scores(

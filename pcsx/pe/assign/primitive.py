@@ -33,19 +33,23 @@ def assign_primitive(
 ) -> Node | None:
     """Choose the node of *rsc*. Its group or clone is assigned first."""
     assert isinstance(rsc, Primitive)
+
     parent = rsc.parent
     if parent is not None and not parent.being_assigned and not rsc.is_assigned:
         assign(work, parent, prefer=prefer)
     if rsc.is_assigned or rsc.being_assigned:
         return rsc.assigned
+
     rsc.being_assigned = True
     _apply_colocations(work, rsc)
     _limit_role(work, rsc)
     if work.show_scores:
         work.score_lines += score_lines("pcmk__primitive_assign", rsc)
+
     # Fencing is enabled but impossible, so no resource can be started or moved safely.
     if work.options.fencing_enabled and not work.fencing_available:
         rsc.managed = False
+
     if not rsc.managed:
         rsc.next_role = rsc.role
         assign_to_node(work, rsc, current_node(rsc), forced=True, reversible=reversible)
@@ -55,6 +59,7 @@ def assign_primitive(
         assign_to_node(work, rsc, None, forced=True, reversible=reversible)
     elif not rsc.is_assigned:
         _choose_node(work, rsc, prefer, reversible=reversible)
+
     rsc.being_assigned = False
     if rsc.is_connection:
         _set_node_state(rsc)
@@ -102,10 +107,12 @@ def _choose_node(
         rsc.kept_on = kept
         assign_to_node(work, rsc, kept, forced=True, reversible=reversible)
         return
+
     if guests := guests_placed_with(work, rsc):
         forbid_full_hosts(work, rsc, guests)
     most_capable = forbid_full_nodes(work, rsc)
     prefer = prefer or most_capable
+
     table = rsc.allowed
     current = current_node(rsc)
     balanced = work.options.placement_strategy == "balanced"
@@ -118,6 +125,7 @@ def _choose_node(
         elif guests:
             best = emptiest_host(rsc, best)
         best = avoid_failing_node(work, rsc, best)
+
     if assign_to_node(work, rsc, best, forced=False, reversible=reversible):
         assert best is not None
         stays = best is current

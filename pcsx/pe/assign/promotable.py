@@ -138,10 +138,12 @@ def _set_promotion_priority(work: WorkingSet, clone: Clone, instance: Resource) 
         rsc.promotion_priority = 0
         if rsc.role == Role.STARTED:
             rsc.role = Role.UNPROMOTED
+
     nodes = nodes_of(instance)
     if not nodes:
         instance.promotion_priority = NEVER
         return
+
     node = nodes[0]
     role = planned_role(instance)
     if role in (Role.UNPROMOTED, Role.STOPPED):
@@ -151,10 +153,12 @@ def _set_promotion_priority(work: WorkingSet, clone: Clone, instance: Resource) 
     else:
         agent_score = promotion_score(clone, instance, node)
         priority = -1 if agent_score is None else agent_score
+
     for location in (*instance.promoted_locations, *clone.promoted_locations):
         if node in location.scores:
             priority = add_scores(priority, location.scores[node])
     instance.promotion_priority = priority
+
     for colocation in this_with(instance):
         apply_primary_to_dependent(work, instance, colocation.primary, colocation)
     if role == Role.PROMOTED:
@@ -209,6 +213,7 @@ def _merge_dependent_preferences(work: WorkingSet, clone: Clone) -> None:
         node = single_node(instance)
         if instance.promotion_priority >= 0 and node is not None and node in table:
             table[node] = add_scores(table[node], instance.promotion_priority)
+
     for colocation in with_this(clone):
         if colocation.primary_role == Role.PROMOTED and has_influence(colocation, clone):
             clone.allowed = merge_colocated_scores(
@@ -220,6 +225,7 @@ def _merge_dependent_preferences(work: WorkingSet, clone: Clone) -> None:
                 factor=factor_of(colocation.score),
                 mode=NESTED | NONNEGATIVE,
             )
+
     for constraint in clone.tickets:
         ticket = constraint.ticket
         if constraint.role == Role.PROMOTED and (not ticket.granted or ticket.standby):
@@ -280,6 +286,7 @@ def _why_cannot_promote(work: WorkingSet, clone: Clone, instance: Resource) -> s
     for member in instance.children:
         if why := _why_cannot_promote(work, clone, member):
             return why
+
     node = single_node(instance)
     if node is None:
         return "it is not assigned to a node"
@@ -287,12 +294,14 @@ def _why_cannot_promote(work: WorkingSet, clone: Clone, instance: Resource) -> s
         return "" if instance.role == Role.PROMOTED else "it is unmanaged"
     if instance.priority < 0:
         return "its priority is negative"
+
     if not (node.available and host_is_chosen(node)):
         return "the node is not available"
     if node not in clone.allowed:
         return "it is not allowed on the node"
     if clone.counts.get(node, 0) >= clone.promoted_node_max and instance.managed:
         return "another instance is promoted on the node"
+
     if (
         instance.role < Role.PROMOTED
         and not work.quorate

@@ -18,9 +18,11 @@ def promote_best_copy(work: WorkingSet, clone: Clone) -> None:
     # With several primaries, a promotion joins the others and replaces no data.
     if clone.promoted_max != 1 or not clone.managed:
         return
+
     states = {rsc: instance_state(rsc, single_node(rsc)) for rsc in clone.children}
     if all(state is None for state in states.values()):
         return
+
     if any(_has_usable_copy(instance) for instance in clone.children):
         # Not even a mandatory constraint overrides this. The current copy would follow the new
         # primary, and discard the writes that only it has.
@@ -30,6 +32,7 @@ def promote_best_copy(work: WorkingSet, clone: Clone) -> None:
                 if instance is _first_candidate(clone):
                     note(work, Why.STALE_COPY, instance, single_node(instance))
                 instance.promotion_priority = NEVER
+
     first = _first_candidate(clone)
     if first is None or _is_primary(first) or first.promotion_priority >= INFINITY:
         return

@@ -180,6 +180,7 @@ def _order_after_stops(ordering: Ordering) -> None:
     probes = list(probes_of(rsc))
     if not probes:
         return
+
     # The probe of a resource in a container needs that container, so it cannot come before the
     # container's stop.
     if (
@@ -189,9 +190,11 @@ def _order_after_stops(ordering: Ordering) -> None:
         and rsc.launcher is ordering.then_rsc
     ):
         return
+
     kind = ORDERED | ordering.kind & (UNLESS_FIRST_MIGRATES | SAME_NODE_ONLY)
     if ordering.kind in (FREES_CAPACITY, ANTI_COLOCATION):
         kind = ordering.kind
+
     then_rsc = ordering.then_rsc
     if ordering.then_action is not None:
         then_actions = [ordering.then_action]
@@ -201,6 +204,7 @@ def _order_after_stops(ordering: Ordering) -> None:
         )
     else:
         then_actions = []
+
     for probe in probes:
         for then in then_actions:
             # Unfencing comes before the probes on its own node, so this link would be a cycle.

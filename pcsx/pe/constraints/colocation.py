@@ -67,16 +67,19 @@ def read(work: WorkingSet, constraint: objects.ColocationConstraint) -> None:
     if constraint.sets:
         _read_sets(work, constraint, score)
         return
+
     dependent = _read_side(work, constraint, constraint.rsc, constraint.rsc_role)
     primary = _read_side(work, constraint, constraint.with_rsc, constraint.with_rsc_role)
     if dependent is None or primary is None or score == 0:
         return
+
     if not dependent.sequential and not primary.sequential:
         work.notices.append(
             f"Colocation constraint {constraint.id} is ignored, because only one of its two "
             "resources can be a template or tag."
         )
         return
+
     _colocate_sets(
         work,
         constraint,
@@ -130,6 +133,7 @@ def _read_sets(work: WorkingSet, constraint: objects.ColocationConstraint, score
         role = _role(work, constraint, config.role)
         if role is None:
             continue
+
         current = _ColocationSet(
             resolve_each_name(work, [ref.id for ref in config.resources]),
             role,
@@ -137,6 +141,7 @@ def _read_sets(work: WorkingSet, constraint: objects.ColocationConstraint, score
             score=None if config.score is None else score_of(config.score),
             ordering=config.ordering or "group",
         )
+
         _colocate_within_set(work, constraint, current, score)
         if previous is not None and score:
             _colocate_sets(
@@ -147,6 +152,7 @@ def _read_sets(work: WorkingSet, constraint: objects.ColocationConstraint, score
                 score=score,
                 attribute=None,
             )
+
         previous = current
 
 
@@ -165,6 +171,7 @@ def _colocate_within_set(
     score = default if resource_set.score is None else resource_set.score
     if not score or not resource_set.sequential:
         return
+
     entries = resource_set.known()
     if score < 0:
         for _, rsc in entries:
@@ -180,6 +187,7 @@ def _colocate_within_set(
                     attribute=None,
                 )
         return
+
     resources = [rsc for _, rsc in (entries if resource_set.ordering == "group" else entries[::-1])]
     for previous, rsc in pairwise(resources):
         _add_explicit(
@@ -295,17 +303,20 @@ def _imply_for_group(work: WorkingSet, group: ResourceGroup) -> None:
 def _imply_for_primitive(work: WorkingSet, rsc: Primitive) -> None:
     if not rsc.managed:
         return
+
     launcher = rsc.launcher
     if rsc.is_connection or rsc.is_fence_device:
         _ban_from_remote(rsc)
     if launcher is None:
         return
+
     in_bundle = launcher.parent is not None and isinstance(launcher.parent, Bundle)
     if rsc.is_connection:
         if not in_bundle:
             _ban_from_remote(launcher)
         _add_implicit(work, rsc, launcher, CONNECTION_SCORE if in_bundle else INFINITY)
         return
+
     guest_node = node_within(launcher)
     if guest_node is None:
         _add_implicit(work, rsc, launcher, INFINITY)

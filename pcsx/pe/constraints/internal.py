@@ -124,16 +124,19 @@ def _order_group(work: WorkingSet, group: ResourceGroup) -> None:
     order(work, group, "stop", group, "stopped", FIRST_BLOCKS_THEN)
     order(work, group, "stopped", group, "start", ORDERED)
     order(work, group, "start", group, "running", FIRST_BLOCKS_THEN)
+
     promotable = group.top.promotable
     previous: Resource | None = None
     last_active: Resource | None = None
     for member in group.children:
         order_internally(work, member)
+
         group_to_member = THEN_FORCES_FIRST_IN
         member_to_group = FIRST_FORCES_THEN_IN
         if group.ordered and previous is None:
             group_to_member = THEN_FORCES_FIRST_IN | ORDERED
             member_to_group = FIRST_IMPLIES_THEN
+
         if promotable:
             order(work, group, "demote", member, "demote", group_to_member)
             order(work, member, "demote", group, "demoted", member_to_group)
@@ -146,6 +149,7 @@ def _order_group(work: WorkingSet, group: ResourceGroup) -> None:
                 FIRST_BLOCKS_THEN | FIRST_IMPLIES_THEN | FIRST_FORCES_THEN_IN,
             )
             order(work, group, "promote", member, "promote", THEN_FORCES_FIRST_IN)
+
         order(work, group, "stop", member, "stop", group_to_member)
         order(work, member, "stop", group, "stopped", member_to_group)
         order(work, group, "start", member, "start", THEN_FORCES_FIRST_IN)
@@ -157,6 +161,7 @@ def _order_group(work: WorkingSet, group: ResourceGroup) -> None:
             "running",
             FIRST_BLOCKS_THEN | FIRST_IMPLIES_THEN | FIRST_FORCES_THEN_IN,
         )
+
         if not group.ordered:
             order(
                 work,
@@ -177,6 +182,7 @@ def _order_group(work: WorkingSet, group: ResourceGroup) -> None:
                 )
         elif previous is not None:
             _order_neighbours(work, previous, member, last_active, promotable=promotable)
+
         if member.active:
             last_active = member
         previous = member
@@ -213,6 +219,7 @@ def _order_clone(work: WorkingSet, clone: Clone) -> None:
     if clone.promotable:
         order(work, clone, "demoted", clone, "stop", ORDERED)
         order(work, clone, "running", clone, "promote", FIRST_BLOCKS_THEN)
+
     if clone.ordered:
         clone.children.sort(key=lambda child: child.instance or 0)
     for position, instance in enumerate(clone.children):
@@ -225,6 +232,7 @@ def _order_clone(work: WorkingSet, clone: Clone) -> None:
             for later in clone.children[position + 1 :]:
                 order(work, instance, "start", later, "start", ORDERED)
                 order(work, later, "stop", instance, "stop", ORDERED)
+
     if clone.promotable:
         _order_restart_of_promoted(work, clone)
         previous: Resource | None = None

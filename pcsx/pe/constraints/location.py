@@ -82,6 +82,7 @@ def _add_location(
     score_value = score or constraint.score
     why = Why.LOCATION
     rule_id = ""
+
     if constraint.node is not None and score_value is not None:
         node = work.node_of(constraint.node)
         if node is not None:
@@ -97,6 +98,7 @@ def _add_location(
         scores = _scores_by_rule(work, rule, rsc, matches)
     if not scores:
         return
+
     parsed_role = role_of(role_text)
     if role_text and parsed_role is None:
         work.notices.append(
@@ -104,6 +106,7 @@ def _add_location(
             "invalid."
         )
         return
+
     discovery = _DISCOVERY.get(constraint.resource_discovery or "always", ResourceDiscovery.ALWAYS)
     constraint_id = constraint.id or ""
     location = Location(
@@ -118,6 +121,7 @@ def _add_location(
     rsc.locations.append(location)
     if discovery == ResourceDiscovery.EXCLUSIVE:
         rsc.exclusive_discovery = True
+
     for node, node_score in scores.items():
         if node_score:
             note(work, why, rsc, node, constraint_id, score_text(node_score))
@@ -147,6 +151,7 @@ def _scores_by_rule(
         )
         if not passes(rule, context, work.cib):
             continue
+
         if rule.score_attribute is None:
             scores[node] = score_of(rule.score)
         else:

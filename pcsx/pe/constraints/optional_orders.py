@@ -27,12 +27,16 @@ _ResourceTask = tuple[str, str] | None
 def drop_blocking_optional_orders(work: WorkingSet, inputs: Inputs) -> Inputs:
     """Return *inputs* without the optional dependencies that can never be satisfied."""
     cycle_of = {id: number for number, ids in enumerate(cyclic_components(inputs)) for id in ids}
+
+    # A dependency cannot be satisfied if its first action never runs, or is in the same cycle.
     unsatisfiable = {
         (first, then)
         for then, firsts in inputs.items()
         for first in firsts
         if first not in inputs or cycle_of.get(first, -1) == cycle_of.get(then)
     }
+
+    # A pair that is also ordered by a mandatory constraint is not optional.
     optional = {
         pair for order in work.orderings if _is_optional(order) for pair in _ordered_pairs(order)
     }
@@ -42,6 +46,7 @@ def drop_blocking_optional_orders(work: WorkingSet, inputs: Inputs) -> Inputs:
         if not _is_optional(order)
         for pair in _ordered_pairs(order)
     }
+
     tasks = {action.id: _resource_task_of(action) for action in work.actions}
     unsatisfiable = {
         (first, then) for first, then in unsatisfiable if (tasks[first], tasks[then]) in optional

@@ -111,6 +111,7 @@ def _read_simple(work: WorkingSet, constraint: OrderConstraint) -> None:
     if not constraint.first or not constraint.then:
         work.notices.append(f"Ignoring {constraint.id}: both 'first' and 'then' are required")
         return
+
     first = resolve_name(work, constraint.first)
     then = resolve_name(work, constraint.then)
     for rsc, name in ((first, constraint.first), (then, constraint.then)):
@@ -118,6 +119,7 @@ def _read_simple(work: WorkingSet, constraint: OrderConstraint) -> None:
             work.notices.append(f"Ignoring {constraint.id}: resource {name} does not exist")
     if first is None or then is None:
         return
+
     options = _order_options(work, constraint)
     first_action = (constraint.first_action or "start").lower()
     then_action = (constraint.then_action or first_action).lower()
@@ -135,6 +137,7 @@ def _read_simple(work: WorkingSet, constraint: OrderConstraint) -> None:
             options.forward(first_action),
             origin=options.id,
         )
+
     _order_inverse(work, options, first, first_action, then, then_action)
 
 
@@ -234,15 +237,18 @@ def _read_sets(work: WorkingSet, constraint: OrderConstraint) -> None:
                 )
                 return
             resource_set = referred
+
         current = _find_set(work, constraint, resource_set)
         if current is None:
             return
+
         _order_within(work, _order_options(work, constraint, resource_set), current)
         if previous is not None:
             options = _order_options(work, constraint)
             _order_between(work, options, previous, current, options.forward(previous.action))
             if options.symmetric:
                 _order_sets_inverse(work, options, previous, current)
+
         previous = current
 
 
@@ -319,10 +325,12 @@ def _order_sets_inverse(
             "reverse"
         )
         return
+
     before = replace(then, action=undo_then)
     if not before.require_all and undo_then not in ("stop", "demote"):
         _order_between(work, options, before, replace(first, action=undo_first), options.backward)
         return
+
     for then_rsc in before.ends(last=False):
         for first_rsc in first.ends(last=True):
             order(
@@ -348,12 +356,14 @@ def _expand_tags(work: WorkingSet, constraint: OrderConstraint) -> OrderConstrai
     """Return *constraint* with each tag or template replaced by its resources."""
     if constraint.sets:
         return replace(constraint, sets=tuple(_expand_set(work, s) for s in constraint.sets))
+
     if not constraint.first or not constraint.then:
         return constraint
     firsts = _references(work, constraint.first)
     thens = _references(work, constraint.then)
     if firsts is None and thens is None:
         return constraint
+
     return replace(
         constraint,
         first=None,

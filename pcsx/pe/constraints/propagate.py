@@ -89,6 +89,7 @@ class Propagation:
         if old_flags & COUNTED:
             then.runnable_before = 0
             then.flags &= ~RUNNABLE
+
         changed = 0
         for link in reversed(then.before):
             kind = link.kind
@@ -102,8 +103,10 @@ class Propagation:
             if effect & _FIRST_CHANGED:
                 self._settle_dependents(first)
                 self.settle(first)
+
         if old_flags & COUNTED:
             changed = then.flags != old_flags
+
         if changed:
             if old_flags & RUNNABLE and not then.flags & RUNNABLE:
                 self.block_colocated(then)
@@ -135,11 +138,13 @@ class Propagation:
         ):
             link.kind = 0
             return 0
+
         if kind & THEN_CANCELS_FIRST and first.rsc is not None and not then.flags & OPTIONAL:
             first.flags |= OPTIONAL
             self.summary.changes += 1
             if first.task == "reload-agent":
                 first.rsc.reload = False
+
         awaited = _awaited_action(first, then)
         if awaited is first:
             flags_seen_from = self.summary.seen_from
@@ -159,15 +164,18 @@ class Propagation:
         if link.kind & FIRST_IMPLIES_SAME_NODE_THEN:
             link.kind = link.kind & ~FIRST_IMPLIES_SAME_NODE_THEN | FIRST_IMPLIES_THEN
             node = first.node
+
         kind = link.kind
         changed = 0
         for effect in _EFFECTS:
             if kind & effect:
                 changed |= self._apply_effect(effect, link, node, first_flags)
+
         if kind & FIRST_FORCES_THEN_IN and first_flags & (RUNNABLE | OPTIONAL) == RUNNABLE:
             then.flags |= FORCED_IN
         if kind & THEN_FORCES_FIRST_IN and not then_flags & OPTIONAL:
             first.flags |= FORCED_IN
+
         if kind & IMPLYING and then.flags & RUNNABLE and is_stuck_stop(first):
             then.flags &= ~RUNNABLE
             self.summary.changes += 1
@@ -194,14 +202,17 @@ class Propagation:
         """Apply *effect* to *rsc*. *flags* are the flags of *first*."""
         if rsc.kind == ResourceKind.PRIMITIVE:
             return self._update_action(first, then, flags, effect)
+
         if rsc.kind == ResourceKind.GROUP:
             changed = self._update_action(first, then, flags, effect)
             assert isinstance(rsc, ResourceGroup)
             for member_action in self._members_actions(rsc, then.task, node):
                 changed |= self._update_action(first, member_action, flags, effect)
             return changed
+
         if interleaves(first, then):
             return self._update_interleaved(first, then, node, effect)
+
         changed = self._update_action(first, then, flags, effect)
         for instance in instances_of(rsc):
             action = newest_action(instance, then.task, node)

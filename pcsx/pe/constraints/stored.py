@@ -101,6 +101,7 @@ def _order_migrations(
         return
     if not then.allow_migrate:
         return
+
     ending = {
         (_STOP, _STOP): UNLESS_FIRST_MIGRATES if first.allow_migrate else 0,
         ("demote", _STOP): 0,
@@ -119,6 +120,7 @@ def _order_migrations(
         added.append((first_task, "migrate_to", kind))
         if then.partial_target is not None:
             added.append((first_task, "migrate_from", kind))
+
     for added_first, added_then, kind in added:
         work.orderings.append(
             Ordering((first, added_first), (then, added_then), kind, origin=origin)

@@ -55,6 +55,7 @@ def _apply_loss_policy(work: WorkingSet, dependency: TicketEffect, rsc: Primitiv
     ticket = dependency.ticket
     policy = dependency.loss_policy
     state = "in standby" if ticket.granted else "not granted"
+
     # The ticket is only in standby, or the resource is inactive: no fencing or freezing is needed.
     if ticket.granted or not rsc.active:
         banned = dependency.role != Role.PROMOTED or policy == "stop"
@@ -73,6 +74,7 @@ def _apply_loss_policy(work: WorkingSet, dependency: TicketEffect, rsc: Primitiv
             rsc.managed = False
             rsc.blocked = True
             note(work, Why.BLOCKED, rsc, None, f"the ticket {ticket.id} is {state}")
+
     if banned:
         ban_everywhere(rsc, work.nodes)
         note(work, Why.TICKET, rsc, None, ticket.id, dependency.id, state)

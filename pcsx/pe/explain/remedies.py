@@ -53,21 +53,25 @@ class RemedyFinder:
             yield Remedy(
                 "Once enough nodes are online to reach quorum", "", InjectedEvents(quorum="true")
             )
+
         if not rsc.managed:
             yield from self._for_unmanaged(rsc)
         yield from self._for_all_nodes(rsc)
+
         is_placed = rsc.assigned is not None and rsc.next_role > Role.STOPPED
         is_blocked = is_start_blocked(rsc)
         if not is_placed or target:
             for node in work.nodes:
                 if (node is not rsc.assigned) and target in ("", node.name, node.id):
                     yield from self._for_node(rsc, node, depth)
+
         # Fixing a resource that this one depends on may help too.
         if (not is_placed or is_blocked) and depth:
             for name in self.explainer.explain(rsc).rests_on:
                 for primitive in self.explainer.find_primitives(name):
                     if primitive is not rsc:
                         yield from self._remedies(primitive, "", depth - 1)
+
         yield from self._for_promotion(rsc)
         for node in work.nodes:
             if node.unclean and is_blocked and not can_fence(work, node):
@@ -96,6 +100,7 @@ class RemedyFinder:
         if work.options.maintenance_mode:
             yield Remedy("To turn off maintenance mode", "pcsx property set maintenance-mode=false")
             return
+
         for node in rsc.active:
             if node.is_lost:
                 yield from self._for_lost_node(node)
@@ -106,6 +111,7 @@ class RemedyFinder:
                     f"pcsx node unmaintenance {node.name}",
                 )
                 return
+
         if work.options.fencing_enabled and not work.fencing_available:
             if not work.options.watchdog_timeout_ms:
                 yield Remedy(
@@ -117,6 +123,7 @@ class RemedyFinder:
             else:
                 yield Remedy("To see which votes are missing", "pcsx quorum status")
             return
+
         if rsc.maintenance:
             owner = self.explainer.find_meta_owner(rsc, "maintenance") or rsc.base_id
             command = self._override_default(owner, "maintenance", "false")
@@ -148,6 +155,7 @@ class RemedyFinder:
             owner = self.explainer.find_meta_owner(rsc, "target-role") or rsc.base_id
             command = self._override_default(owner, "target-role", "Started")
             yield Remedy(f"To let {owner} run", command or f"pcsx resource enable {owner}")
+
         for dependency in (
             dependency for member in _self_and_ancestors(rsc) for dependency in member.tickets
         ):
@@ -162,12 +170,14 @@ class RemedyFinder:
                 has_booth = any(member.agent[2] == "booth-site" for member in work.by_id.values())
                 command = f"{'booth' if has_booth else 'pcsx ticket'} grant {ticket.id}"
                 yield Remedy(f"If this site should hold ticket {ticket.id}", command, events)
+
         if rsc.blocked:
             yield _cleanup_remedy(rsc, None)
 
     def _for_node(self, rsc: Primitive, node: Node, depth: int) -> Iterator[Remedy]:
         if node.is_bundle:
             return
+
         if node.standby:
             yield Remedy(f"To let {node.name} run resources", f"pcsx node unstandby {node.name}")
         elif node.is_lost:
@@ -184,6 +194,7 @@ class RemedyFinder:
             launcher = node.connection.launcher
             if launcher is not None and launcher is not rsc and launcher.assigned is None:
                 yield from self._remedies(launcher, "", 0)
+
         if rsc.allowed.get(node, NEVER) < 0:
             yield from self._for_bans(rsc, node)
 
@@ -212,11 +223,13 @@ class RemedyFinder:
                     if name.startswith(("cli-ban-", "cli-prefer-")):
                         command = f"pcsx resource clear {rsc.topmost.base_id}"
                     yield Remedy(f"To let {rsc.base_id} run on {node.name}", command)
+
         for name in self.explainer.exclusive_locations(rsc, node):
             yield Remedy(
                 f"To let {rsc.base_id} run on nodes that {name} does not list",
                 f"pcsx constraint delete {name}",
             )
+
         if not self.work.options.symmetric and node not in rsc.allowed:
             yield Remedy(
                 f"To let {rsc.base_id} run on {node.name}",

@@ -221,7 +221,7 @@ def test_a_move_carries_what_changed_inside() -> None:
     )
     patch = diff(old, new)
     assert apply(old, patch) == new
-    assert [p.key[1] for p in patch.root.inside[0].inside[0].inside[0].come] == ["a"]  # type: ignore[union-attr]
+    assert [p.key[1] for p in patch.root.inside[0].inside[0].inside[0].insertions] == ["a"]  # type: ignore[union-attr]
 
 
 def test_the_order_of_attributes_is_no_difference() -> None:

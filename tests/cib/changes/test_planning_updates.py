@@ -102,11 +102,11 @@ def test_only_what_has_changed_is_told_and_in_small_pieces() -> None:
     written = UpdateWriter()
     parts = list(written.parts(first))
     assert isinstance(parts[0], Configured)
-    assert max(len(p.come) for p in parts if isinstance(p, NodeChanged)) == PIECE
+    assert max(len(p.updated) for p in parts if isinstance(p, NodeChanged)) == PIECE
     assert list(written.parts(first)) == []
     new = [*many[:7], _history("r0007", 99), *many[8:]]
     again = list(written.parts(replace(first, states=(_state("1", *new), first.states[1]))))
-    assert [(p.gone, p.come) for p in again if isinstance(p, NodeChanged)] == [
+    assert [(p.deleted_ids, p.updated) for p in again if isinstance(p, NodeChanged)] == [
         ((), ()),
         ((), (new[7],)),
     ]
