@@ -200,6 +200,7 @@ class Node:
         self.is_bundle = False
         self.connection: Primitive | None = None
         """The resource that connects to a remote, guest or bundle node."""
+
         self.base_score = 0
         self.attrs: dict[str, str] = {}
         """Permanent, built-in and transient attributes, as rules see them."""
@@ -207,6 +208,7 @@ class Node:
         self.utilization: dict[str, int] = {}
         """The free capacity."""
         self.memory: HostMemory | None = None
+
         self.online = False
         self.unclean = False
         self.seen = False
@@ -221,12 +223,14 @@ class Node:
         self.expected_up = False
         self.is_dc = False
         self.never_probe = False
+
         self.to_be_reset = False
         """A guest or remote node that must be reset before it counts as stopped."""
         self.remote_fenced = False
         """A remote node that has been fenced since its connection failed."""
         self.fence_delayed = False
         """It left the membership: `priority-fencing-delay` applies to its fencing."""
+
         self.history_read = False
         self.running: list[Primitive] = []
         """The resources that were found active on this node, in the order of discovery."""
@@ -729,12 +733,14 @@ class Action:
         self.key = key
         self.task = task
         self.node = node
+
         self.interval_ms = 0
         self.flags = 0
         self.reason: str | None = None
         self.explanation = ""
         """The reason as a text for people, if it differs from `reason`."""
         self.priority = 0
+
         self.requires = Requires.NOTHING
         self.op: objects.Operation | None = None
         """The configured operation, if there is one."""
@@ -742,12 +748,14 @@ class Action:
         """The operation's options, and those that the scheduler adds."""
         self.extra: dict[str, str] = {}
         """Agent parameters of this operation only."""
+
         self.needs = 0
         """Number of runnable `MIN_RUNNABLE` inputs that a COUNTED action needs."""
         self.runnable_before = 0
         """Number of runnable `MIN_RUNNABLE` inputs found so far."""
         self.cancels: str | None = None
         """The task that a `cancel` action cancels."""
+
         self.before: list[OrderLink] = []
         """The links in which this action is *then*, oldest first."""
         self.after: list[OrderLink] = []

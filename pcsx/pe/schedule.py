@@ -75,10 +75,14 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     awaiting_removal = _prepare(work)
     reprobe_targets = reprobes.due_reprobes(work)
     unfinished = list(unfinished_migrations.find(work))
+
+    # Choose the nodes.
     migration_recovery.keep_in_place(work, _place)
     assign_all(work)
     migration_recovery.close_failed_migrations(work)
     retry_failed_starts(work, _place)
+
+    # Create the actions, and order them.
     changes.check_deferred(work)
     probes.create_probes(work)
     changes.clear_removed_failures(work)
@@ -89,6 +93,8 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     fencing_orders.fence_and_shut_down(work)
     apply.apply_orderings(work)
     removals.order_restarts(work)
+
+    # Determine what has to wait for a later transition.
     waiting = (
         *busy,
         *reprobes.as_busy(work, reprobe_targets),
@@ -101,6 +107,8 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     running = {name for name, _ in busy}
     migration_probes = migration_recovery.due_probes(work, running)
     running.update(rsc.id for rsc, _ in migration_probes)
+
+    # Build the transition, and add the probes and stops that are planned outside the working set.
     transition = graph.build(work, _wait_predicate(work, waiting, awaiting_removal))
     if stuck := removals.stuck_resources(work, awaiting_removal):
         transition = replace(transition, blocked=(*transition.blocked, *stuck))

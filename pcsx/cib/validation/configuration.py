@@ -536,12 +536,8 @@ def _check_bundle(name: str, resource: etree._Element) -> Iterator[Finding]:
         )
     elif (inner := resource.find("primitive")) is not None:
         network = resource.find("network")
-        addresses = (
-            ()
-            if network is None
-            else (network.get(attribute) for attribute in _BUNDLE_ACCESS_ATTRIBUTES)
-        )
-        if not any(addresses):
+        is_reachable = network is not None and any(map(network.get, _BUNDLE_ACCESS_ATTRIBUTES))
+        if not is_reachable:
             yield Finding.warning(
                 "bundle-unreachable",
                 name,

@@ -19,6 +19,7 @@ def cyclic_components(graph: Mapping[_N, Iterable[_N]]) -> list[list[_N]]:
     lowlink: dict[_N, int] = {}
     """For nodes not yet in a component: the lowest index in `stack` that they can reach."""
     stack: list[_N] = []
+
     for start in graph:
         path = [] if start in index else [(start, iter(graph[start]))]
         while path:
@@ -26,6 +27,7 @@ def cyclic_components(graph: Mapping[_N, Iterable[_N]]) -> list[list[_N]]:
             if node not in index:
                 index[node] = lowlink[node] = len(stack)
                 stack.append(node)
+
             for successor in successors:
                 if successor not in index:
                     path.append((successor, iter(graph.get(successor, ()))))
@@ -36,12 +38,16 @@ def cyclic_components(graph: Mapping[_N, Iterable[_N]]) -> list[list[_N]]:
                 if lowlink[node] < index[node]:
                     lowlink[path[-1][0]] = min(lowlink[path[-1][0]], lowlink[node])
                     continue
+
+                # The node is the root of a component, which consists of it and the nodes above it
+                # on the stack.
                 component = stack[index[node] :]
                 del stack[index[node] :]
                 for member in component:
                     del lowlink[member]
                 if len(component) > 1 or node in graph.get(node, ()):
                     components.append(component)
+
     return components
 
 

@@ -105,12 +105,14 @@ def _find_loops(waits: list[_Wait], resources: _EdgeBuilder, harm: LoopHarm) -> 
         for step in wait.first:
             successors.setdefault((*step, "end"), []).append(vertex)
         successors[vertex] = [(*step, "begin") for step in wait.then]
+
     names = (name for wait in waits for name, _ in (*wait.first, *wait.then))
     for top in map(resources.by_id.__getitem__, dict.fromkeys(map(resources.top, names))):
         for first, then in resources.sequences(top):
             restarts_clone = top.tag in _CLONED and (first[1], then[1]) == ("stop", "start")
             if harm is LoopHarm.RARE or not restarts_clone:
                 successors.setdefault(first, []).append(then)
+
     loops: dict[frozenset[str], OrderLoop] = {}
     for component in cyclic_components(successors):
         component.sort(key=lambda vertex: (vertex[2] != "order", vertex[1]))
@@ -119,6 +121,7 @@ def _find_loops(waits: list[_Wait], resources: _EdgeBuilder, harm: LoopHarm) -> 
         steps = tuple(dict.fromkeys(vertex[:2] for vertex in loop if vertex[2] != "order"))
         entangled = frozenset(_orders_in(component))
         loops.setdefault(entangled, OrderLoop(steps, _orders_in(loop), entangled, harm))
+
     return list(loops.values())
 
 
@@ -141,6 +144,7 @@ def _waits_on_possible_loops(waits: list[_Wait], resources: _EdgeBuilder) -> lis
             if action not in _STARTING_ACTIONS:
                 top = resources.top(name)
                 successors.setdefault((top, False), []).append((top, True))
+
     numbers = (
         node
         for component in cyclic_components(successors)

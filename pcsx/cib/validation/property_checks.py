@@ -13,11 +13,13 @@ def check_settings(settings: list[Setting]) -> Iterator[Finding]:
     """Yield an error for each rule that an option cannot have, and warn about overrides."""
     effective = prevailing(candidate for candidate in settings if candidate.rule is None)
     yield from _check_ignored_quorum(options_from(effective))
+
     for setting in settings:
         option = setting.option
         id = str(setting.block.get("id"))
         if option is None:
             continue
+
         # `clockless` options are read by the daemon, which does not evaluate rules. Those that
         # `follows_clock` may have a rule anyway, which only the scheduler evaluates.
         if setting.rule is not None and option.follows_clock:
@@ -37,6 +39,7 @@ def check_settings(settings: list[Setting]) -> Iterator[Finding]:
                 hint=f"Set it without a rule: pcsx property set {setting.name}=VALUE",
                 force="option-rule",
             )
+
         winner = effective.get(option.name)
         if setting.rule is not None or winner is None or not option.default:
             continue

@@ -186,8 +186,10 @@ class Explainer:
         primitives = list(
             dict.fromkeys(primitive for rsc in matches for primitive in rsc.primitives())
         )
+
         if any(isinstance(rsc.topmost, Bundle) for rsc in matches):
             return primitives
+
         used = [
             primitive
             for primitive in primitives
@@ -196,6 +198,7 @@ class Explainer:
         spare = [primitive for primitive in primitives if primitive not in used]
         if used and all(self._is_anonymous_instance(primitive) for primitive in spare):
             return used
+
         anonymous = [primitive for primitive in spare if primitive.anonymous_clone is not None]
         return [
             primitive
@@ -241,6 +244,7 @@ class Explainer:
         names = " and ".join(node.name for node in rsc.active)
         role = "is promoted" if rsc.role == Role.PROMOTED else "is running"
         state = f"{rsc.id} {role} on {names}" if names else f"{rsc.id} is stopped"
+
         start = start_of(rsc)
         target = rsc.assigned
         if unknown := unknown_on(rsc, self._unobserved):
@@ -250,6 +254,7 @@ class Explainer:
         if any(node.is_lost or node in self._unobserved for node in rsc.active):
             hosts = " or ".join(node.name for node in rsc.active)
             return f"{rsc.id} might still be running on {hosts}."
+
         if not rsc.managed or rsc.blocked:
             return f"{state}. The cluster will leave it alone."
         if target is None or rsc.next_role in (Role.STOPPED, Role.UNKNOWN):
@@ -261,12 +266,14 @@ class Explainer:
             if rsc.removed or rsc.target_role == Role.STOPPED:
                 return f"{state}, as expected."
             return f"{state}. It should be running, but no node can run it."
+
         is_blocked = is_start_blocked(rsc)
         if target not in rsc.active:
             if is_blocked:
                 return f"{state}. It should be running on {target.name}, but cannot start yet."
             verb = "will move" if names else "will start"
             return f"{state}, and {verb} {'to' if names else 'on'} {target.name}."
+
         if start is not None and not start.flags & OPTIONAL:
             return f"{state}, and {'should' if is_blocked else 'will'} be restarted there."
         if rsc.next_role > rsc.role and rsc.next_role == Role.PROMOTED:
@@ -291,19 +298,23 @@ class Explainer:
             elif reason.why in _CHANGE_REASONS:
                 yield Statement(reason.sentence, _code_of(reason))
         yield from self._describe_retry(rsc)
+
         if not rsc.managed and rsc not in work.failed_migrations:
             yield Statement(self._explain_unmanaged(rsc))
         if not work.quorate and work.options.no_quorum_policy != "ignore":
             policy = work.options.no_quorum_policy.value
             yield Statement(f"This partition has no quorum, and no-quorum-policy is {policy}.")
+
         start = start_of(rsc)
         if start is not None and (is_start_blocked(rsc) or not start.flags & OPTIONAL):
             yield from self._describe_waits(rsc, start)
             if rsc.assigned in rsc.active:
                 yield from map(Statement, self._describe_restarts(rsc))
+
         stop = last_action(rsc, "stop")
         if rsc.active and stop is not None and not stop.flags & OPTIONAL and stop.reason:
             yield Statement(f"It is being stopped ({intended_stop(rsc) or stop.reason}).")
+
         is_chosen = rsc.managed and rsc.kept_on is None
         if rsc.assigned is not None and is_chosen and rsc.next_role > Role.STOPPED:
             yield from self._explain_placement(rsc, rsc.assigned)
@@ -390,6 +401,7 @@ class Explainer:
                 continue
             if reason.why in (Why.BELONGS, Why.COLOCATED):
                 yield Statement(reason.sentence)
+
         best = rsc.assigned_score
         others = sorted(
             (
@@ -528,6 +540,7 @@ class Explainer:
             return "it is suspended"
         if any(reason.why is Why.STOPPED for reason in self._reasons_for(rsc)):
             return "an operation with on-fail=stop failed"
+
         if (node.is_remote or node.is_guest) and (rsc.is_connection or rsc.is_fence_device):
             return "fence devices and connections run only on cluster nodes"
         if not self.work.options.symmetric and node not in rsc.allowed:
@@ -541,6 +554,7 @@ class Explainer:
                 f"location constraint {names} restricts it to other nodes "
                 "(resource-discovery=exclusive)"
             )
+
         if rsc.next_role <= Role.STOPPED and (ticket := _missing_ticket(rsc)):
             return f"ticket {ticket} does not allow it to run"
         if occupant := self._occupant_of(rsc, node):
@@ -590,6 +604,7 @@ class Explainer:
     ) -> Iterator[tuple[str, int]]:
         is_this_node = reason.node == node.name
         facts = reason.facts
+
         match reason.why:
             case Why.LOCATION | Why.LOCATION_RULE if is_this_node:
                 yield self._describe_location(reason)

@@ -64,14 +64,17 @@ def join_related(
 ) -> None:
     """Join the cells of all members that are linked in *work*, except those in *idle*."""
     pairs: dict[tuple[Member, Member], None] = {}
+
     for rsc, top in tops.items():
         cells.root(top)
         for colocation in rsc.this_with:
             pairs[top, tops[colocation.primary]] = None
         if rsc.launcher is not None:
             pairs[top, tops[rsc.launcher]] = None
+
     for colocation in work.colocations:
         pairs[tops[colocation.dependent], tops[colocation.primary]] = None
+
     for ordering in work.orderings:
         ends = []
         for explicit_action, resource in (
@@ -84,11 +87,13 @@ def join_related(
                 ends.append(member_of(explicit_action, tops))
         if len(ends) == 2:
             pairs[ends[0], ends[1]] = None
+
     for action in work.actions:
         if action.after:
             first = member_of(action, tops)
             for link in action.after:
                 pairs[first, member_of(link.then, tops)] = None
+
     for left, right in pairs:
         if left != right and left not in idle and right not in idle:
             cells.join(left, right)

@@ -81,7 +81,9 @@ class LossPlans(Generic[PlanT]):
             return False
         (change,) = self._changes
         fenced = replace(loss.state, expected="down", attributes=())
-        return isinstance(change, NodeChanged) and change.state == fenced and bool(change.gone)
+        return (
+            isinstance(change, NodeChanged) and change.state == fenced and bool(change.deleted_ids)
+        )
 
     def store_plan(
         self,

@@ -124,8 +124,10 @@ class Replanner:
         cache = self._cache
         self.was_incremental = False
         self._parsed = self._cache = None  # so that an exception leaves no stale cache
+
         if parsed is None or changed is None or upgraded(cib) is not cib:
             return self._plan_all(cib, wall, _parse_cib(cib), busy)
+
         new, touched = _parse_changes(parsed, cib, changed)
         if cache is not None and wall >= cache.wall:
             try:
@@ -139,6 +141,7 @@ class Replanner:
                 self._cache = cache
                 self.was_incremental = True
                 return transition
+
         return self._plan_all(cib, wall, new, busy)
 
     def _plan_all(
@@ -195,6 +198,7 @@ def _parse_changes(
     states: dict[str, NodeState] = {}
     known: dict[str, dict[str, ResourceOperations]] = {}
     touched: set[tuple[str, str]] = set()
+
     for state in document.states:
         uname = state.uname or ""
         before = old.histories.get(uname)
@@ -202,6 +206,7 @@ def _parse_changes(
             states[uname] = old.states[uname]
             known[uname] = before
             continue
+
         histories = []
         for history in state.histories:
             last = before.get(history.id) if before is not None else None
@@ -210,13 +215,16 @@ def _parse_changes(
             elif same_tree:
                 history = last
             histories.append(history)
+
         known[uname] = {history.id: history for history in histories}
         if len(known[uname]) != len(histories):
             touched.add((uname, ""))
         touched |= {(uname, name) for name in (before or {}) if name not in known[uname]}
+
         if state.lrm is not None:
             state = replace(state, lrm=state.lrm.choosing(tuple(histories)))
         states[uname] = state
+
     document = document.narrowed(
         states=tuple(states.values()),
         resources=old.document.resources,
@@ -233,6 +241,7 @@ def _changed_fail_counts(
         new.states
     ):
         raise _NotLocalError
+
     changed: set[tuple[str, str]] = set()
     for uname, state in new.states.items():
         last = old.states[uname]
@@ -240,6 +249,7 @@ def _changed_fail_counts(
             continue
         if replace(last, transient=(), lrm=None) != replace(state, transient=(), lrm=None):
             raise _NotLocalError
+
         old_values = _transient_values(last)
         new_values = _transient_values(state)
         for name in old_values.keys() | new_values.keys():
@@ -248,6 +258,7 @@ def _changed_fail_counts(
                 if match is None:
                     raise _NotLocalError
                 changed.add((uname, match[1] or match[2]))
+
     return changed
 
 
@@ -285,9 +296,11 @@ def _plan_part(
     chosen = _cells_of(cache, touched)
     if len(chosen) > _PARTIAL_SHARE_MAX * len(cache.placed_counts):
         raise _NotLocalError
+
     work = read(_reduce_document(cache, parsed, chosen), wall, devices=cache.devices)
     if work.failed_migrations or work.sized_guests:
         raise _NotLocalError
+
     work.omitted_counts = _omitted_counts(cache, chosen)
     transition = decide(work, busy)
     counts = work.placed_counts
@@ -302,6 +315,7 @@ def _plan_part(
         or held_scopes(work) != held_scopes_among(work, cache.state_unmanaged)
     ):
         raise _NotLocalError
+
     cache.wall = wall
     _update_cache(cache, work, transition, chosen)
     return replace(transition, reasons=_reasons_of(cache))
@@ -379,6 +393,8 @@ def _cache_run(
     """Return what the next run needs, or None if the cells cannot be scheduled separately."""
     if not _has_independent_cells(work, parsed):
         return None
+
+    # Cells are independent only if the cluster itself, without any resource, needs no action.
     without_resources = parsed.document.narrowed(
         states=tuple(
             replace(state, lrm=state.lrm.choosing(())) if state.lrm is not None else state
@@ -391,9 +407,11 @@ def _cache_run(
     cluster_state = _cluster_state_of(empty, decide(empty))
     if empty.actions or cluster_state != _cluster_state_of(work, transition):
         return None
+
     cache = _CachedRun(
         wall, work.fencing_available, cluster_state, dict(work.placed_counts), held_scopes(work)
     )
+
     tops = top_level_ids(work)
     cache.constraint_members = [
         (constraint, referenced_members(work, constraint, tops))
@@ -403,6 +421,7 @@ def _cache_run(
         first, *others = members or ("",)
         for other in others:
             cache.cells.join(first, other)
+
     _update_cache(cache, work, transition, set(cache.placed_counts))
     for name in {name: None for known in parsed.histories.values() for name in known}:
         _register_history(cache, name)

@@ -82,21 +82,27 @@ def _children(action: GraphAction) -> str:
     if action.kind is not ActionKind.PSEUDO and action.resource and action.agent:
         standard, provider, kind = action.agent
         pairs = [("id", action.resource)]
-        pairs += [("long-id", action.instance)] if action.instance else []
-        pairs += [("class", standard)]
-        pairs += [("provider", provider)] if provider else []
-        pairs += [("type", kind)]
+        if action.instance:
+            pairs.append(("long-id", action.instance))
+        pairs.append(("class", standard))
+        if provider:
+            pairs.append(("provider", provider))
+        pairs.append(("type", kind))
         lines.append(f"        <primitive{_attributes(pairs)}/>\n")
+
     lines.append(_parameters(action))
+
     if action.downed:
         nodes = "".join(f'          <node id="{escaped(node)}"/>\n' for node in action.downed)
         lines.append(f"        <downed>\n{nodes}        </downed>\n")
+
     if action.maintenance:
         nodes = "".join(
             f'          <node id="{escaped(node)}" node_in_maintenance="{int(state)}"/>\n'
             for node, state in action.maintenance
         )
         lines.append(f"        <maintenance>\n{nodes}        </maintenance>\n")
+
     return "".join(lines)
 
 

@@ -96,6 +96,7 @@ class StatusReport:
             "RemoteOFFLINE": [],
             "GuestOnline": [],
         }
+
         for node in self.work.nodes:
             health = health_of(self.work, node)
             if node.unclean or node.pending or node.standby or node.in_maintenance or health:
@@ -111,6 +112,7 @@ class StatusReport:
                 prefix = "Remote" if node.is_pcmk_remote else ""
                 state = "Online" if node.online else "OFFLINE"
                 names_by_state[prefix + state].append(node.name)
+
         for title, names in names_by_state.items():
             if names:
                 self.add_item(2, f"{title}: [ {' '.join(names)} ]")
@@ -173,6 +175,7 @@ class StatusReport:
             if any(rsc.removed or rsc.failed or not rsc.managed for rsc in instance.walk()):
                 self.resource(instance, depth)
                 continue
+
             nodes = _active_nodes(instance)
             lost = len(nodes) == 1 and not nodes[0].online and nodes[0].unclean
             if not is_active(instance, partly=False) or len(nodes) != 1 or lost:
@@ -188,13 +191,16 @@ class StatusReport:
     ) -> None:
         """Write the nodes with normal instances, and those without an instance."""
         self.node_list(depth, "Promoted", promoted)
+
         role = configured_role(clone)
         title = "Started"
         if clone.promotable:
             title = "Unpromoted (target-role)" if role == Role.UNPROMOTED else "Unpromoted"
         self.node_list(depth, title, started)
+
         if clone.clone_max <= len(promoted) + len(started):
             return
+
         occupied = {node for rsc in clone.primitives() for node in rsc.active}
         is_primitive_clone = isinstance(clone.children[0], Primitive)
         by_text: dict[str, set[Node]] = {}
@@ -210,6 +216,7 @@ class StatusReport:
             elif role == Role.STOPPED:
                 text = "Stopped (disabled)"
             by_text.setdefault(text, set()).add(node)
+
         for text in sorted(by_text):
             self.node_list(depth, text, by_text[text])
 
@@ -268,11 +275,13 @@ class StatusReport:
                 node = rsc.pending_node or rsc.lock_node
         if len(rsc.active) > 1:
             node = None
+
         standard, provider, kind = rsc.agent
         agent = f"{standard}:{provider}:{kind}" if standard == "ocf" else f"{standard}:{kind}"
         text = f"{name or shown_name(rsc)}\t({agent}):\t"
         if rsc.removed:
             text += " ORPHANED"
+
         role = shown_role(rsc)
         if rsc.failed:
             text += " FAILED"
@@ -283,11 +292,13 @@ class StatusReport:
         else:
             word = PENDING.get(rsc.pending_task or "") if self.pending else None
             text += f" {word or role.label}"
+
         if node is not None:
             text += f" {node.name}"
         if rsc.role == Role.STOPPED and (probe := self.failed_probe_result(rsc, node)) is not None:
             text += f" ({probe}) "
         text += _in_parentheses(self.flags(rsc, node))
+
         if len(rsc.active) > 1:
             if description := rsc.meta.get("description"):
                 text += f" ({description})"
@@ -303,17 +314,20 @@ class StatusReport:
             words.append("LOCKED")
         if self.pending and rsc.pending_task == "monitor":
             words.append("Monitoring")
+
         role = role_of(rsc.meta.get("target-role"))
         if role == Role.STOPPED:
             words.append("disabled" if is_disabled(rsc) else "unreachable")
         elif role == Role.UNPROMOTED and rsc.top.promotable:
             words.append(f"target-role:{rsc.meta['target-role']}")
+
         if rsc.blocked:
             words.append("blocked")
         elif rsc.maintenance:
             words += _management_words(rsc)
         elif not rsc.managed:
             words.append("unmanaged")
+
         if rsc.failure_ignored:
             words.append("failure ignored")
         return words

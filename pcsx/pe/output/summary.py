@@ -144,6 +144,7 @@ class _ChangeClassifier:
         """Return the change of a resource that keeps its role."""
         rsc = self.rsc
         migrate = self.find_action("migrate_from", self.assigned)
+
         if self.current is not None and migrate is not None and migrate.flags & RUNNABLE:
             yield self.describe("Migrate", self.current, self.assigned, start, start)
         elif rsc.reload:
@@ -171,6 +172,7 @@ class _ChangeClassifier:
         """Return the changes of a resource that gets another role."""
         rsc = self.rsc
         cannot_start = start is not None and not start.flags & RUNNABLE
+
         if stop is not None and (self.next_role == Role.STOPPED or cannot_start):
             for node in rsc.active:
                 here = self.find_action("stop", node)
@@ -215,6 +217,7 @@ class _ChangeClassifier:
         next_role = self.next_role
         keeps_role = role == next_role
         need_role = role in _ROLES_TO_SHOW or next_role == Role.PROMOTED
+
         if origin is None:
             assert destination is not None
             return (
@@ -222,10 +225,12 @@ class _ChangeClassifier:
                 if need_role
                 else destination.name
             )
+
         if destination is None:
             return f"{role.label} {origin.name}" if need_role else origin.name
         if keeps_role and origin is destination:
             return f"{role.label} {origin.name}" if need_role else origin.name
+
         if keeps_role:
             path = f"{origin.name} -> {destination.name}"
             return f"{path} {role.label}" if need_role else path

@@ -100,20 +100,25 @@ class _Player:
         work = working_set(cib, plan.wall, sanitized=plan.sanitized)
         self.write_time()
         self.write_current(work)
+
         if plan.events:
             cib = self.modify(cib, work)
             work = working_set(cib, plan.wall, sanitized=plan.sanitized)
         result.modified = cib
+
         if not plan.schedule:
             return result
+
         work.show_scores = plan.scores
         work.show_utilization = plan.utilization
         result.transition = decide(work)
         result.work = work
+
         self.write_scores(work)
         self.write("", "Transition Summary:")
         if not plan.quiet:
             self.write(*summary_lines(work))
+
         if plan.carry_out:
             self.carry_out(cib, work)
         return result

@@ -44,9 +44,11 @@ def _changes(transition: Transition, active: Mapping[str, Collection[str]]) -> I
     for action in transition.actions:
         if action.kind is ActionKind.RSC and action.resource is not None:
             actions.setdefault(action.instance or action.resource, {})[action.task] = action
+
     for name, tasks in actions.items():
         nodes = {task: str(step.node) for task, step in tasks.items()}
         start = tasks.get("start")
+
         if "migrate_from" in nodes and "migrate_to" in nodes:
             yield f"migrate {name}: {nodes['migrate_to']} -> {nodes['migrate_from']}"
             nodes.pop("stop", None)
@@ -62,6 +64,7 @@ def _changes(transition: Transition, active: Mapping[str, Collection[str]]) -> I
             elif stopped is None and previous_nodes == [nodes["start"]]:
                 previous_nodes = []  # a start that was already in progress, with an unknown result
             yield _describe_start(name, previous_nodes, nodes.pop("start"))
+
         yield from (f"{task} {name} on {nodes[task]}" for task in _SHOWN_TASKS if task in nodes)
 
 

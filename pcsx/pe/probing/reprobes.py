@@ -132,12 +132,14 @@ def due_reprobes(work: WorkingSet) -> list[ProbeTarget]:
     due = set(attributes.get(scopes.DUE, "").split())
     if not due:
         return []
+
     done = set(attributes.get(scopes.DONE, "").split())
     # During the maintenance of a node, any service may have been moved to it or away from it.
     is_everything = not all(map(scopes.is_resource_scope, due))
     resources = set(map(scopes.resource_of, due))
     if down := {scopes.resource_of(scope) for scope in due if scopes.is_down_scope(scope)}:
         resources |= _stopped_relatives(work, down)
+
     return [
         ProbeTarget(rsc, node)
         for rsc, node in probe_targets(work)

@@ -143,6 +143,7 @@ def _add_orders(
     """
     if not firsts:
         return transition
+
     inputs = {action.id: action.inputs for action in transition.actions}
     prerequisites: set[int] = set()
     stack = [action.id for action in firsts]
@@ -150,6 +151,7 @@ def _add_orders(
         new = [id for id in inputs.get(stack.pop(), ()) if id not in prerequisites]
         prerequisites.update(new)
         stack += new
+
     awaited: dict[Hashable, list[int]] = {}
     for first in firsts:
         awaited.setdefault(key(first), []).append(first.id)
@@ -158,6 +160,7 @@ def _add_orders(
         for action in later
         if action.id not in prerequisites and key(action) in awaited
     }
+
     actions = tuple(
         replace(action, inputs=changed[action.id]) if action.id in changed else action
         for action in transition.actions

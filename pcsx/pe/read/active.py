@@ -104,11 +104,13 @@ def update_remote_online_status(node: Node) -> None:
     if connection is None:
         node.online = False
         return
+
     launcher = connection.launcher
     if connection.role == Role.STARTED:
         node.online = True
         if connection.next_role == Role.STOPPED:
             node.shutting_down = True
+
     if launcher is not None and launcher.failed:
         node.online = False
         node.to_be_reset = True

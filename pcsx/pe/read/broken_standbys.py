@@ -80,6 +80,8 @@ def _is_in_use(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
 
 def read_standby(work: WorkingSet, rsc: Primitive, node: Node, history: ResourceOperations) -> None:
     """Record the failures in *history* without counting *rsc* as active on *node*."""
+
+    # Reading a history changes the resource, whose state must remain that of the healthy instance.
     healthy_state = rsc.role, rsc.next_role, rsc.pending_task, rsc.pending_node
     was_managed = rsc.managed, rsc.blocked
     rsc.role = Role.UNKNOWN
@@ -89,12 +91,15 @@ def read_standby(work: WorkingSet, rsc: Primitive, node: Node, history: Resource
     is_stopped = rsc.role == Role.STOPPED
     rsc.role, rsc.next_role, rsc.pending_task, rsc.pending_node = healthy_state
     rsc.managed, rsc.blocked = was_managed
+
     if is_stopped:
         mark_known(rsc, node)
         return
+
     for instance in _instances(work, rsc):
         ban(instance, node)
     note(work, Why.FAILED_HERE, rsc, node, "its probe", "its state on that node is unknown")
+
     has_stop_failed = any(
         entry.task == "stop" and entry.status >= DONE and entry.exit_code for entry in entries
     )

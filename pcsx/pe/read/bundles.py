@@ -70,6 +70,7 @@ def unpack_bundle(work: WorkingSet, bundle: Bundle, unpack: Unpack) -> bool:
     engine = config.docker or config.podman
     if engine is None:
         return False
+
     counts = {
         name: value
         for name, value in (
@@ -87,16 +88,19 @@ def unpack_bundle(work: WorkingSet, bundle: Bundle, unpack: Unpack) -> bool:
     bundle.launcher_type = engine.tag
     bundle.image = engine.image or ""
     bundle.interleave = truth_of(bundle.meta.get("interleave"))
+
     network = config.network or objects.Network()
     has_service = config.primitive is not None
     if has_service and not (network.ip_range_start or network.control_port):
         return False
     if has_service and not network.ip_range_start:
         bundle.replicas_per_host = 1  # but it remains `globally_unique`
+
     if has_service:
         bundle.inner = _inner_clone(work, bundle, replicas, unpack)
         if bundle.inner is None:
             return False
+
     spec = _BundleSpec(
         bundle,
         config,
@@ -107,9 +111,11 @@ def unpack_bundle(work: WorkingSet, bundle: Bundle, unpack: Unpack) -> bool:
         control_port=network.control_port or _CONTROL_PORT,
         unpack=unpack,
     )
+
     for number in range(replicas):
         if not _add_replica(work, spec, number):
             return False
+
     if bundle.inner is not None:
         bundle.children.append(bundle.inner)
     return True
@@ -119,6 +125,7 @@ def _inner_clone(work: WorkingSet, bundle: Bundle, replicas: int, unpack: Unpack
     config = bundle.config
     assert isinstance(config, objects.BundleDefinition) and config.primitive is not None
     promotable = bundle.promoted_max > 0
+
     meta = {
         "ordered": "true",
         "clone-max": str(replicas),
@@ -127,6 +134,7 @@ def _inner_clone(work: WorkingSet, bundle: Bundle, replicas: int, unpack: Unpack
         "promotable": "true" if promotable else None,
         "promoted-max": str(bundle.promoted_max) if promotable else None,
     }
+
     clone = unpack(
         work,
         objects.CloneDefinition(
@@ -138,6 +146,7 @@ def _inner_clone(work: WorkingSet, bundle: Bundle, replicas: int, unpack: Unpack
     )
     if clone is None:
         return None
+
     assert isinstance(clone, Clone)
     clone.internal = True
     if any(instance.notify for instance in clone.children):
@@ -206,11 +215,13 @@ def _add_replica(work: WorkingSet, spec: _BundleSpec, number: int) -> bool:
     )
     if container is None:
         return False
+
     container.globally_unique = False
     container.instance = number
     replica = BundleReplica(number, container)
     bundle.replicas.append(replica)
     bundle.children.append(container)
+
     replica.address = spec.addresses[number]
     if replica.address is not None:
         replica.ip = _create_part(
@@ -227,6 +238,7 @@ def _add_replica(work: WorkingSet, spec: _BundleSpec, number: int) -> bool:
         if replica.ip is None:
             return False
         bundle.children.append(replica.ip)
+
     return bundle.inner is None or _add_connection(work, spec, replica)
 
 
@@ -236,6 +248,7 @@ def _add_connection(work: WorkingSet, spec: _BundleSpec, replica: BundleReplica)
     child = bundle.inner.children[replica.number]
     assert isinstance(child, Primitive)
     replica.child = child
+
     name = _xml_id(f"{bundle.id}-{replica.number}")
     if name in work.by_id:
         name = _xml_id(f"pcmk-internal-{child.id}-remote-{replica.number}")
@@ -247,10 +260,12 @@ def _add_connection(work: WorkingSet, spec: _BundleSpec, replica: BundleReplica)
         for part in bundle.children:
             if node in part.allowed:
                 part.discovery[node] = ResourceDiscovery.ALWAYS
+
     node.is_bundle = True
     node.base_score = -INFINITY
     node.never_probe = True
     replica.node = node
+
     connection = spec.unpack(
         work,
         connection_config(
@@ -264,6 +279,7 @@ def _add_connection(work: WorkingSet, spec: _BundleSpec, replica: BundleReplica)
     )
     if connection is None:
         return False
+
     assert isinstance(connection, Primitive)
     replica.connection = connection
     for host in connection.allowed:
@@ -272,11 +288,13 @@ def _add_connection(work: WorkingSet, spec: _BundleSpec, replica: BundleReplica)
     connection.launcher = replica.container
     replica.container.launched.append(connection)
     bundle.children.append(connection)
+
     child.allowed = {node: _INNER_SCORE}
     child.discovery = {node: ResourceDiscovery.EXCLUSIVE}
     child.exclusive_discovery = True
     child.bundle_node = node
     add_to(bundle.inner.allowed, node, -INFINITY)
+
     replica.container.utilization.update(child.utilization)
     child.utilization = {}
     if replica.address is not None:
@@ -329,6 +347,7 @@ def _mounts_of(spec: _BundleSpec, number: int) -> tuple[list[str], list[str]]:
                     source_dir_root="/var/log/pacemaker/bundles", target_dir="/var/log"
                 )
             )
+
     options = []
     private_dirs = []
     for mapping in mappings:

@@ -42,14 +42,17 @@ def apply_history_results(reader: HistoryReader) -> None:
     rsc = reader.rsc
     node = reader.node
     is_active = rsc.role > Role.STOPPED
+
     if rsc.role != Role.UNKNOWN:
         mark_known(rsc, node)
     if is_active and rsc.managed and not node.online and not node.in_maintenance:
         _fence_lost(work, rsc, node)
+
     severity = OnFail.IGNORE if node.unclean else reader.severity
     _ON_FAIL_HANDLERS[severity](work, rsc, node)
     if rsc.is_connection and rsc.failed and rsc.connects is not None and rsc.connects.unclean:
         rsc.connects.seen = True
+
     if is_active:
         add_active(work, rsc, node, failed=reader.severity != OnFail.IGNORE)
         if severity in (OnFail.DEMOTE, OnFail.BLOCK):

@@ -115,9 +115,11 @@ class HistoryReader:
             )
         )
         masked = maskable and not rsc.in_bundle
+
         status, code = self.remap_result(entry, masked=masked, expired=expired)
         if expired and self.should_skip_expired(entry, code, masked=masked):
             return
+
         if masked:
             self.process_masked_probe(entry)
         elif status == PENDING:
@@ -143,6 +145,7 @@ class HistoryReader:
             status = _ERROR_HARD
         if status not in (DONE, ERROR):
             return status, code
+
         rsc = self.rsc
         expected = entry.expected
         is_probe = entry.task == "monitor" and entry.interval_ms == 0
@@ -216,6 +219,7 @@ class HistoryReader:
         """Process an operation that is running, or was when the node last reported it."""
         last = self.last_failure
         rsc = self.rsc
+
         # The operation has already failed, and the pending entry is only left over.
         if (
             last is not None
@@ -224,6 +228,7 @@ class HistoryReader:
             and last.changed_s >= entry.changed_s
         ):
             return
+
         if entry.task == "monitor" and exit_fact(entry.get("exit-reason")) is ExitFact.UNPROBED:
             self.work.unprobed.append((rsc, self.node))
         elif entry.task == "start":
@@ -235,6 +240,7 @@ class HistoryReader:
             target = self.work.node_of(entry.get("migrate_target"))
             if target is not None:
                 ensure_action(self.work, rsc, "stop", target, required=True)
+
         if rsc.pending_task is None and (entry.task != "monitor" or entry.interval_ms):
             rsc.pending_task = entry.task
             rsc.pending_node = self.node
@@ -244,6 +250,7 @@ class HistoryReader:
         rsc = self.rsc
         task = entry.task
         clears_failure = True
+
         if code == _RC_NOT_INSTALLED or stopped:
             rsc.role = Role.STOPPED
             clears_failure = False
@@ -275,6 +282,7 @@ class HistoryReader:
             if rsc.role < Role.STARTED:
                 self.make_active()
             clears_failure = False
+
         if clears_failure:
             self.clear_failure_reaction()
 
@@ -290,12 +298,14 @@ class HistoryReader:
         """Process a failed operation."""
         work = self.work
         rsc = self.rsc
+
         result = on_fail(work, rsc, entry.task, entry.interval_ms)
         if result == OnFail.FENCE and reason_to_spare(rsc, self.node):
             result = OnFail.BLOCK
         if self.is_never_started:
             status = _ERROR_HARD if status == _ERROR_FATAL else status
             result = OnFail.RESTART if result == OnFail.STOP else result
+
         if status == _NOT_INSTALLED:
             if result == OnFail.IGNORE:
                 result = OnFail.BAN
@@ -303,10 +313,12 @@ class HistoryReader:
             note(work, Why.NOT_INSTALLED, rsc, self.node, "it is not installed")
             self.fail(entry, code, result)
             return
+
         if status == _NOT_CONNECTED and self.node.is_pcmk_remote:
             connection = self.node.connection
             if connection is not None and connection.managed:
                 connection.failed = connection.must_stop = True
+
         if result == OnFail.IGNORE or (result == OnFail.RESTART_CONTAINER and entry.task == "stop"):
             self.process_success(entry, entry.expected)
             rsc.failure_ignored = True
@@ -314,6 +326,7 @@ class HistoryReader:
             if result == OnFail.RESTART_CONTAINER and self.severity <= OnFail.RESTART:
                 self.severity = result
             return
+
         self.fail(entry, code, result)
         facts = (entry.task, _EXIT_CODE_TEXTS.get(code, f"exit code {code}"))
         # A hard error bans the resource from this node, a fatal error from all nodes.
@@ -333,6 +346,7 @@ class HistoryReader:
         if work.options.symmetric or code != _RC_NOT_INSTALLED:
             self.record(entry)
         self.severity = max(self.severity, result)
+
         if task == "stop":
             ban(rsc, self.node)
             note(work, Why.FAILED_STOP, rsc, self.node)
@@ -348,10 +362,12 @@ class HistoryReader:
             rsc.role = Role.PROMOTED
         elif task == "demote":
             self.fail_demote(code, result)
+
         if task == "monitor" and entry.interval_ms == 0 and code == _RC_NOT_INSTALLED:
             rsc.role = Role.STOPPED
         elif rsc.role < Role.STARTED:
             self.make_active()
+
         highest_role = role_after_failure(rsc, task, result)
         if highest_role != Role.STARTED and rsc.next_role < highest_role:
             rsc.next_role = highest_role

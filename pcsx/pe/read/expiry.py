@@ -31,9 +31,11 @@ def is_expired(
     # Without this entry, a resource that may be running would count as stopped, and start twice.
     if _is_unfinished(entry):
         return False
+
     is_last_failure = entry.id.endswith("_last_failure_0")
     expired = rsc.failure_timeout_ms > 0 and _has_timed_out(work, rsc, node, entry)
     reason = ""
+
     if expired and failures_of(rsc, node).count > 0:
         # The entry is kept if a newer failure on the node has not expired yet.
         has_newer_failure = fail_count(work, rsc, node, operation=entry) != 0
@@ -43,6 +45,7 @@ def is_expired(
             reason = "it expired"
     elif expired and is_last_failure and rsc.reconnect_ms:
         reason = "reconnect interval is set"
+
     if (
         not expired
         and is_last_failure
@@ -50,8 +53,10 @@ def is_expired(
         and parameters_changed(work, rsc, node, entry)
     ):
         reason = "resource parameters have changed"
+
     if reason:
         clear_failures(work, rsc, node, reason)
+
     # A probe that found out the resource's state stays valid.
     if expired and entry.task == "monitor" and entry.interval_ms == 0:
         return entry.exit_code not in _VALID_PROBE_CODES

@@ -124,17 +124,20 @@ def _evaluate(
     last_operations = {end: last_operation(work, rsc, end) for end in ends}
     probes = {end: last for end, last in last_operations.items() if last and _is_verification(last)}
     migration = FailedMigration(node, failure, ends, probes, MigrationOutcome.UNPROBED)
+
     # The other node may still have the probe that followed an earlier failure. Only a probe from
     # the same transition as this node's is certainly newer than this failure.
     if len(probes) < len(ends) or len({probe.transition for probe in probes.values()}) != 1:
         is_waiting = any(end.is_lost for end in ends)  # perhaps for an administrator
         migration.outcome = MigrationOutcome.UNKNOWN if is_waiting else MigrationOutcome.UNPROBED
         return migration
+
     running = [end for end in ends if _has_result(probes[end], _RUNNING)]
     stopped = [end for end in ends if _has_result(probes[end], (_STOPPED,))]
     if failure.exit_code in _AGENT_CANNOT_WORK and node in stopped:
         # Without its XML file, VirtualDomain answers "not running" for a guest that runs.
         stopped.remove(node)
+
     if len(running) > 1 or len(running) + len(stopped) < len(ends):
         must_stop = rsc.target_role == Role.STOPPED or any(end.shutting_down for end in ends)
         migration.outcome = MigrationOutcome.ABANDONED if must_stop else MigrationOutcome.UNKNOWN

@@ -39,6 +39,7 @@ def failures_of(rsc: Resource, node: Node) -> Failures:
     """Return all failures of *rsc* that *node* has recorded, including expired ones."""
     if not has_fail_counts(node):
         return _NO_FAILURES
+
     name = rsc.history_name or rsc.id
     suffix = ""
     if not rsc.globally_unique:
@@ -47,6 +48,7 @@ def failures_of(rsc: Resource, node: Node) -> Failures:
     pattern = re.compile(
         f"({_FAIL_COUNT_PREFIX}|{_LAST_FAILURE_PREFIX}){name}{suffix}#.+_[0-9]+", re.IGNORECASE
     )
+
     count = last_s = 0
     for attribute, value in node.attrs.items():
         match = pattern.fullmatch(attribute) if "#" in attribute else None
@@ -56,6 +58,7 @@ def failures_of(rsc: Resource, node: Node) -> Failures:
             count = add_scores(count, score_of(value))
         else:
             last_s = max(last_s, integer_of(value) or 0)
+
     return Failures(count, last_s)
 
 

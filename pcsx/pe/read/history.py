@@ -40,6 +40,9 @@ def read_histories(work: WorkingSet, context: RuleContext) -> None:
     """Read the histories of all nodes, and apply what follows from them together."""
     work.history = HistoryIndex(work.cib)
     failed_migrations.find_failed_migrations(work)
+
+    # A remote node's histories can be read only after that of its connection, so repeat the pass
+    # until it reads no further node.
     waiting = [state for state in work.cib.states if state.id and state.uname]
     orphans: list[Primitive] = []
     made_progress = True
@@ -53,17 +56,21 @@ def read_histories(work: WorkingSet, context: RuleContext) -> None:
                 _read_node(work, node, state, context, orphans)
         made_progress = len(deferred) < len(waiting)
         waiting = deferred
+
     for state in waiting:
         node = work.nodes_by_name.get((state.uname or "").lower())
         # The nodes that are left are offline. What their histories show matters only if they can be
         # fenced, or were marked as lost.
         if node is not None and (work.options.fencing_enabled or _is_marked_lost(state)):
             _read_node(work, node, state, context, orphans)
+
     _read_failed_probes(work, orphans)
     failed_migrations.apply_failed_migrations(work)
+
     for container in dict.fromkeys(work.containers_to_stop):
         if container.active:
             ensure_action(work, container, "stop", container.active[0], required=True)
+
     for node in work.nodes:
         if not node.is_pcmk_remote:
             continue
@@ -139,6 +146,7 @@ def _read_remote_state(
     if not node.to_be_reset:
         node.unclean = False
         node.seen = True
+
     add_transient(work, node, state, context)
     connection = node.connection
     if node.attrs.get("shutdown", "0") != "0":
@@ -149,6 +157,7 @@ def _read_remote_state(
         connection is not None and not connection.managed
     ):
         node.in_maintenance = True
+
     discovery = node.attrs.get("resource-discovery-enabled")
     if (
         discovery is not None
@@ -168,24 +177,28 @@ def _read_history(
     is_plain_probe = not uses_locks and history.is_plain_probe
     if not is_plain_probe and not uses_locks and history.is_empty:
         return
+
     rsc = find_resource(work, node, history.id)
     may_expire = rsc is not None and rsc.failure_timeout_ms and has_fail_counts(node)
     # Fast path for the most common history: a single probe that found nothing.
     if is_plain_probe and rsc is not None and not rsc.removed and not may_expire:
         _read_plain_probe(rsc, node)
         return
+
     if rsc is None:
         if not history.operations:
             return
         rsc = _create_removed_clone(work, node, history) or _create_removed_resource(work, history)
         if rsc is None:
             return
+
     if rsc.removed and rsc.meta.get("container") and rsc.launcher is None:
         orphans.append(rsc)
     if work.options.shutdown_lock:
         _read_lock(work, rsc, node, history)
     if not history.operations:
         return
+
     previous_role = rsc.role
     rsc.role = Role.UNKNOWN
     entries = in_order(history.operations)
@@ -197,11 +210,13 @@ def _read_history(
         reader.read(entries)
     add_running_operations(reader, entries)
     apply_history_results(reader)
+
     target_role = rsc.target_role
     if target_role != Role.UNKNOWN and (
         rsc.next_role == Role.UNKNOWN or rsc.next_role > target_role
     ):
         rsc.next_role = target_role
+
     # The resource keeps the highest role that it has on any node.
     if rsc.role < previous_role:
         rsc.role = previous_role
@@ -260,6 +275,7 @@ def find_resource(work: WorkingSet, node: Node, name: str) -> Primitive | None:
     first = work.by_id.get(name)
     if isinstance(first, Primitive) and first.globally_unique:
         return first  # the name is unambiguous
+
     resource = _by_name(work, name)
     if resource is None:
         match = _NUMBERED.fullmatch(name)
@@ -268,6 +284,7 @@ def find_resource(work: WorkingSet, node: Node, name: str) -> Primitive | None:
             resource = None
     if not isinstance(resource, Primitive):
         return None
+
     chosen: Primitive | None = resource
     clone = resource.anonymous_clone
     if isinstance(clone, Clone):
@@ -280,6 +297,7 @@ def find_resource(work: WorkingSet, node: Node, name: str) -> Primitive | None:
             )
         else:
             chosen = _instance_for(work, clone, node, base)
+
     if chosen is not None and name not in (chosen.id, chosen.history_name):
         chosen.history_name = name
         work.by_history_name.setdefault(name, []).append(chosen)
@@ -307,6 +325,7 @@ def _instance_for(work: WorkingSet, clone: Clone, node: Node, base: str) -> Prim
     unused: Primitive | None = None
     chosen: Primitive | None = None
     already_active = False
+
     for instance in clone.children:
         current_node = None  # where it is active, or has a pending operation other than a probe
         for part in instance.children or (instance,):
@@ -323,8 +342,10 @@ def _instance_for(work: WorkingSet, clone: Clone, node: Node, base: str) -> Prim
             member = _member(instance, base)
             if member is not None and member.pending_node in (None, node):
                 unused = member
+
     if chosen is None and not already_active:
         chosen = unused
+
     # A resource that does not require fencing may start elsewhere at once, so its copy on a lost
     # node must not use up an instance.
     if (
@@ -335,6 +356,7 @@ def _instance_for(work: WorkingSet, clone: Clone, node: Node, base: str) -> Prim
         and clone.clone_max != len(work.nodes)
     ):
         chosen = None
+
     if chosen is None:
         new_instance = add_instance(work, clone)
         assert new_instance is not None
@@ -367,6 +389,7 @@ def _create_removed_resource(
         for name, value in history.attributes.items()
         if name not in ("id", "class", "provider", "type")
     )
+
     definition = work.cib.removed_resources.get(history.id)
     if not isinstance(definition, objects.PrimitiveDefinition):
         definition = objects.PrimitiveDefinition(id=history.id)
@@ -376,9 +399,11 @@ def _create_removed_resource(
         type=history.get("type"),
         extra=objects.Extra(extra_attributes, ()),
     )
+
     orphan = unpack(work, recorded, None)
     if not isinstance(orphan, Primitive):
         return None
+
     _add_removed(work, orphan)
     if orphan.is_connection:
         node = remote_node(work, orphan.id)

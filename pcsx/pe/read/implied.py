@@ -26,16 +26,19 @@ def read_implied(work: WorkingSet) -> list[objects.PrimitiveDefinition]:
             candidates = config.members
         else:
             continue
+
         for candidate in candidates:
             agent = (candidate.class_ or "", candidate.provider or "", candidate.type or "")
             # Pacemaker overlooks a connection in a group, and with it the node's resources.
             if tuple(word.lower() for word in agent) == CONNECTION:
                 remote_node(work, candidate.id)
                 continue
+
             connection = _guest_of(candidate)
             if connection is not None:
                 remote_node(work, connection.id)
                 implied.append(connection)
+
     return implied
 
 
@@ -76,6 +79,7 @@ def connection_config(
         "allow-migrate": allow_migrate,
         "is-managed": managed,
     }
+
     ops = [
         objects.Operation(
             id=f"{name}-monitor-interval-30s", name="monitor", interval="30s", timeout="30s"
@@ -87,6 +91,7 @@ def connection_config(
                 id=f"{name}-start-interval-0", name="start", interval="0", timeout=start_timeout
             )
         )
+
     return objects.PrimitiveDefinition(
         id=name,
         class_="ocf",

@@ -71,15 +71,18 @@ def apply_meta(work: WorkingSet, rsc: Resource) -> None:
     rsc.priority = score_of(meta.get("priority"))
     rsc.critical = truth_of(meta.get("critical"), default=True)
     rsc.notify = truth_of(meta.get("notify"))
+
     allow = meta.get("allow-migrate")
     if allow is None:
         rsc.allow_migrate = rsc.is_connection and "container" not in meta
     else:
         rsc.allow_migrate = truth_of(allow)
+
     rsc.managed = truth_of(meta.get("is-managed"), default=True)
     rsc.maintenance = truth_of(meta.get("maintenance")) or work.options.maintenance_mode
     if rsc.maintenance:
         rsc.managed = False
+
     rsc.multiple_active = _MULTIPLE.get(
         meta.get("multiple-active", "").lower(), MultipleActive.STOP_START
     )
@@ -90,6 +93,7 @@ def apply_meta(work: WorkingSet, rsc: Resource) -> None:
     rsc.failure_timeout_ms = period_ms_of(meta.get("failure-timeout"))
     rsc.container_attribute_target = meta.get("container-attribute-target", "")
     rsc.allow_unhealthy_nodes = truth_of(meta.get("allow-unhealthy-nodes"))
+
     _apply_target_role(work, rsc)
     if rsc.is_connection and "container" not in meta:
         rsc.reconnect_ms = duration_ms_of(params_of(work, rsc, None).get("reconnect_interval"))

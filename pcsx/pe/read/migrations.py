@@ -64,29 +64,34 @@ def process_migrate_to(
     endpoints = _source_and_target(entry)
     if endpoints is None or endpoints[0].lower() != node.name.lower():
         return
+
     source, target = endpoints
     index = _index(work)
     source_moved = index.moved_since(source, rsc.id, entry)
     from_entry = index.find(target, rsc.id, "migrate_from", peer=("migrate_source", source))
     if from_entry is not None and _is_of_earlier_migration(work, rsc, target, from_entry):
         from_entry = None
+
     # Later operations have made this migration obsolete.
     if source_moved and (
         from_entry is not None
         or _changed_since(work, rsc, target, source=source, to_entry=entry, from_entry=None)
     ):
         return
+
     # Dangling: both steps succeeded, and only the stop on the source is missing.
     if from_entry is not None and from_entry.exit_code == 0 and from_entry.status == 0:
         rsc.role = Role.STOPPED
         rsc.dangling.insert(0, node)
         return
+
     rsc.role = Role.STARTED
     target_node = work.nodes_by_name.get(target.lower())
     is_target_online = _is_online(work, target_node, entry)
     active_on_target = is_target_online and not _changed_since(
         work, rsc, target, source=source, to_entry=entry, from_entry=from_entry
     )
+
     # `migrate_from` has finished without success.
     if from_entry is not None and from_entry.status != -1:
         if active_on_target and target_node is not None:
@@ -94,11 +99,13 @@ def process_migrate_to(
         else:
             _mark_failed(rsc)
         return
+
     # Nothing is known about the target until it has been probed, so Pacemaker takes the resource to
     # be on the source. A monitor would fail there, and restart it. That must not happen to a guest.
     is_unprobed = is_target_online and index.is_unknown(target, rsc.id)
     if is_unprobed and rsc not in work.protected:
         return
+
     # Partial: `migrate_from` has yet to finish.
     if active_on_target and target_node is not None:
         add_active(work, rsc, target_node, failed=False)

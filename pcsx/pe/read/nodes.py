@@ -68,18 +68,22 @@ def read_nodes(work: WorkingSet, context: RuleContext) -> None:
         if kind is None:
             work.notices.append(f"Node {configured.uname} has an unknown type ({configured.type})")
             break
+
         name = configured.uname or configured.id
         if not name:
             continue
+
         node = new_node(work, configured.id or name, name, kind)
         node.base_score = score_of(configured.score)
         if kind == "cluster":
             mark_unseen(work, node)
+
         for name, value in fill({}, configured.attributes, context, document).items():
             node.attrs[name] = value
             node.permanent[name] = value
         if site := node.permanent.get("site-name"):
             node.attrs["#site-name"] = site
+
         for name, value in fill({}, configured.utilization, context, document).items():
             node.utilization[name] = integer_of(value) or 0
 

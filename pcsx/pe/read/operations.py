@@ -68,23 +68,28 @@ def op_options(
     context = rule_context(work, rsc=rsc, operation=(task, interval_ms))
     options: dict[str, str] = {}
     is_probe = task == "monitor" and interval_ms == 0
+
     if op is not None:
         options = op.options()
         if op.meta:
             fill(options, op.meta, context, work.cib)
         options.pop("id", None)
+
     if is_probe and "timeout" not in options and (timeout := _probe_timeout(rsc)) is not None:
         options["timeout"] = timeout
     if work.cib.op_defaults:
         fill(options, work.cib.op_defaults, context, work.cib)
+
     if interval_ms > 0:
         options["interval"] = str(interval_ms)
     else:
         options.pop("interval", None)
+
     if rsc.is_fence_device and (task == "start" or is_probe):
         device_timeout = params_of(work, rsc, None).get("pcmk_monitor_timeout")
         if device_timeout is not None:
             options["timeout"] = device_timeout
+
     options["timeout"] = str(timeout_ms_of(options.get("timeout")))
     _check_on_fail(rsc, task, interval_ms, options)
     _apply_delay(work, options, interval_ms)

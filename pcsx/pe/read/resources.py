@@ -73,6 +73,7 @@ def unpack(
         if merged is None:
             return None
         config = merged
+
     rsc_id = config.id if number is None else f"{config.id}:{number}"
     kind = _KINDS[type(config)]
     rsc = kind(rsc_id, config, parent)
@@ -81,11 +82,13 @@ def unpack(
     if meta is not None:
         rsc.meta = meta
     rsc.exclusive_discovery = exclusive
+
     if isinstance(config, objects.PrimitiveDefinition):
         rsc.agent = (config.class_ or "", config.provider or "", config.type or "")
         rsc.is_connection = tuple(word.lower() for word in rsc.agent) == CONNECTION
         if config.operations is not None:
             rsc.ops = config.operations.ops
+
     fill_meta(work, rsc)
     rsc.internal = truth_of(rsc.meta.get("internal_rsc"))
     if parent is None or kind in (Bundle, Clone):
@@ -94,8 +97,10 @@ def unpack(
         rsc.promotable = parent.promotable and not isinstance(parent, Bundle)
     _apply_uniqueness(rsc)
     apply_meta(work, rsc)
+
     if not _unpack_contents(work, rsc):
         return None
+
     _register(work, rsc)
     allow_everywhere(work, rsc)
     _read_utilization(work, rsc)
@@ -188,11 +193,13 @@ def _unpack_clone(work: WorkingSet, rsc: Clone) -> bool:
     assert isinstance(config, objects.CloneDefinition)
     if not config.contents:
         return False
+
     meta = rsc.meta
     rsc.inner = config.contents[0]
     if rsc.promotable:
         rsc.promoted_max = first_count(meta, ("promoted-max", "master-max"), 1)
         rsc.promoted_node_max = first_count(meta, ("promoted-node-max", "master-node-max"), 1)
+
     rsc.clone_node_max = first_count(meta, ("clone-node-max",), 1)
     wanted = first_count(meta, ("clone-max",), max(1, len(work.nodes)))
     rsc.clone_max = limited_instances(work, rsc, wanted, INSTANCES_MAX)
@@ -201,8 +208,10 @@ def _unpack_clone(work: WorkingSet, rsc: Clone) -> bool:
     rsc.interleave = truth_of(meta.get("interleave"))
     if not rsc.globally_unique and rsc.clone_node_max > 1:
         rsc.clone_node_max = 1
+
     meta.setdefault("resource-stickiness", "1")
     meta["globally-unique"] = "true" if rsc.globally_unique else "false"
+
     for number in range(max(1, rsc.clone_max)):
         if number and number >= rsc.clone_max:
             break
@@ -285,6 +294,7 @@ def expand_template(
         if own is config.operations:
             return config
         return config.replaced(operations=own)
+
     template = next(
         (
             item
@@ -295,9 +305,11 @@ def expand_template(
     )
     if template is None:
         return None
+
     users = work.templates.setdefault(template.id, [])
     if config.id not in users:
         users.append(config.id)
+
     return config.replaced(
         class_=template.class_,
         provider=template.provider,

@@ -52,20 +52,24 @@ def read_states(work: WorkingSet, context: RuleContext) -> None:
         if node.is_pcmk_remote:
             node.remote_fenced = bool(integer_of(state.node_fenced))
             continue
+
         add_transient(work, node, state, context)
         if truth_of(node.attrs.get("standby")):
             node.standby = True
         if truth_of(node.attrs.get("maintenance")):
             node.in_maintenance = True
+
         node.unclean = False
         node.seen = True
         if node.attrs.get("shutdown", "0") != "0":
             node.shutting_down = True
         elif state.expected == "member":
             node.expected_up = True
+
         _determine_online_status(work, node, state)
         if not node.online or node.shutting_down:
             node.base_score = -INFINITY
+
         if node.online and not work.quorate and work.options.no_quorum_policy == QuorumPolicy.FENCE:
             fencing.request(work, node, "cluster does not have quorum")
 
@@ -110,6 +114,7 @@ def _determine_online_status(work: WorkingSet, node: Node, state: NodeState) -> 
     if node.shutting_down:
         node.online = online_since_s > 0
         return
+
     node.online = member_since_s > 0
     terminate = node.attrs.get("terminate")
     if member_since_s < 0:

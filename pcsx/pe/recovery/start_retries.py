@@ -54,6 +54,7 @@ def retry_failed_starts(work: WorkingSet, place: PlaceResources) -> None:
     # A failover comes first, and the trials would delay it.
     if not work.retries_starts or any(node.unclean for node in work.nodes):
         return
+
     due: list[_Retry] = []
     for retry in sorted(_possible_retries(work), key=lambda retry: retry.due_s):
         work.time_dependent[retry.rsc] = None
@@ -66,6 +67,7 @@ def retry_failed_starts(work: WorkingSet, place: PlaceResources) -> None:
         else:
             work.recheck_by(due_s, retry.rsc)
             note(work, Why.RETRY_PLANNED, retry.rsc, None, due_s)
+
     for retries in islice(_combinations(due), TRIALS_MAX):
         if _would_start_harmlessly(work, retries, place):
             for rsc, nodes, _ in retries:
@@ -178,6 +180,7 @@ def _without_failed_starts(state: NodeState, retries: list[_Retry]) -> NodeState
     }
     if not names or state.lrm is None:
         return state
+
     counts = tuple(f"fail-count-{name}#" for name in names)
     transient = tuple(
         replace(
@@ -194,6 +197,7 @@ def _without_failed_starts(state: NodeState, retries: list[_Retry]) -> NodeState
         )
         for holder in state.transient
     )
+
     histories = tuple(history for history in state.histories if history.id not in names)
     return replace(state, transient=transient, lrm=state.lrm.choosing(histories))
 

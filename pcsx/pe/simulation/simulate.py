@@ -334,6 +334,7 @@ def _entry_attributes(
     compared = compared_parameters(
         dict(action.params), interval_ms=action.interval_ms, timeout_ms=action.timeout_ms
     )
+
     entry = {
         "operation": task,
         "operation_key": f"{action.resource}_{task}_{action.interval_ms}",
@@ -349,6 +350,7 @@ def _entry_attributes(
         "queue-time": "0",
         "op-digest": digest_of(compared),
     }
+
     for name in ("migrate_source", "migrate_target"):
         if value := action.meta_value(name):
             entry[name] = value

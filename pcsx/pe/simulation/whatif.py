@@ -165,6 +165,7 @@ class _Editor:
         if events.watchdog is not None:
             self.write(f"Setting watchdog: {events.watchdog}")
             self.set_option("have-watchdog", events.watchdog)
+
         for name in events.nodes_up:
             self.write(f"Bringing node {name} online")
             self.add_node(name)
@@ -179,6 +180,7 @@ class _Editor:
         for name in events.nodes_failed:
             self.write(f"Failing node {name}")
             self.set_state(name, (*_UP_NODE_STATE, ("in_ccm", "false")))
+
         for names, template, attribute, value in (
             (events.tickets_granted, "Granting ticket {}", "granted", "true"),
             (events.tickets_revoked, "Revoking ticket {}", "granted", "false"),
@@ -189,6 +191,7 @@ class _Editor:
                 self.write(template.format(name))
                 child(child(self.status, "tickets"), "ticket_state", id=name).set(attribute, value)
                 self.updates += 1
+
         for text in events.attributes:
             self.set_attribute(text)
         for text in events.cleaned:
@@ -276,6 +279,7 @@ class _Editor:
         if agent is None:
             self.changed.errors.append(f"Invalid resource name: {operation.resource}")
             return
+
         state = self.state_of(operation.node)
         code = operation.exit_code
         task = operation.task
@@ -284,6 +288,7 @@ class _Editor:
             fatal = task == "stop" or (task == "start" and self.start_is_fatal)
             name = f"{operation.resource}#{task}_{interval_ms}"
             self.changed.lines += count_failure(state, name, fatal=fatal, wall=self.wall)
+
         params = dict(self.compared(operation))
         timeout_ms = int(params.pop("CRM_meta_timeout", "0"))
         action = GraphAction(
@@ -298,6 +303,7 @@ class _Editor:
             params=tuple(params.items()),
             timeout_ms=timeout_ms,
         )
+
         record_operation(state, action, name=operation.resource, result=code, wall=self.wall)
         self.updates += 1
 

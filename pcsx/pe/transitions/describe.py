@@ -45,15 +45,18 @@ class StepDescriber:
         node = action.node
         kind = _kind_of(action)
         meta = self._meta(action)
+
         shown_node = node if kind is not ActionKind.PSEUDO or action.task == "stonith" else None
         if shown_node is not None:
             meta["on_node"] = shown_node.name
             meta["on_node_uuid"] = shown_node.id
         router = router_of(action) if shown_node is not None else None
+
         shown_id, instance = _names_of(rsc)
         key = _shown_key(action)
         target = meta.get("op_target_rc")
         priority = max(action.priority, rsc.priority if rsc is not None else 0)
+
         return Step(
             id=number,
             kind=kind,
@@ -114,11 +117,13 @@ class StepDescriber:
         rsc = action.rsc
         if not isinstance(rsc, Primitive):
             return ()
+
         shared = params_of(self.work, rsc, action.node)
         operation_params = op_params(
             self.work, rsc, find_op(rsc, action.task, action.interval_ms), action.node
         )
         external_ip = rsc.meta.get("external-ip")
+
         if operation_params or external_ip is not None or shared.get("addr") == "#uname":
             params = {**shared, **operation_params}
             if external_ip is not None:
@@ -129,6 +134,7 @@ class StepDescriber:
             ):
                 params["addr"] = host.name
             return tuple(sorted(params.items()))
+
         pairs = self._params.get(id(shared))
         if pairs is None:
             pairs = self._params[id(shared)] = tuple(sorted(shared.items()))
@@ -180,6 +186,7 @@ def inherited_meta(rsc: Resource) -> dict[str, str]:
             while outermost.launcher is not None:
                 outermost = outermost.launcher
             meta["container"] = outermost.id
+
     ancestor: Resource | None = rsc
     while ancestor is not None:
         if isinstance(ancestor, Clone):
@@ -254,6 +261,7 @@ def _downed_nodes(action: Action, work: WorkingSet) -> tuple[str, ...]:
         return ()
     if action.task == "do_shutdown":
         return (node.id,)
+
     if action.task == "stonith" and action.meta.get("stonith_action") != "on":
         guests = [
             connection.connects.id
@@ -262,6 +270,7 @@ def _downed_nodes(action: Action, work: WorkingSet) -> tuple[str, ...]:
             if connection.connects is not None
         ]
         return (node.id, *guests)
+
     rsc = action.rsc
     if (
         action.task == "stop"

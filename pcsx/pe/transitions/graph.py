@@ -45,6 +45,7 @@ def build(work: WorkingSet, must_wait: Callable[[Action], bool] | None = None) -
         for action in _ordered_actions(work)
         if not (must_wait and must_wait(action)) and _try_enter(action)
     ]
+
     stuck: tuple[tuple[str, str], ...] = ()
     if not _all_can_run(entered):
         inputs = drop_blocking_optional_orders(work, {action.id: ids for action, ids in entered})
@@ -53,11 +54,13 @@ def build(work: WorkingSet, must_wait: Callable[[Action], bool] | None = None) -
         stuck = tuple(
             dict.fromkeys(_stuck_resources(entered if must_wait else all_entered, entered))
         )
+
     steps = _steps(work, entered)
-    for (
-        change_s
-    ) in work.rule_changes_s:  # otherwise a rule would apply only at the next periodic recheck
+
+    # Otherwise a rule would apply only at the next periodic recheck.
+    for change_s in work.rule_changes_s:
         work.recheck_by(change_s)
+
     return Transition(
         actions=steps,
         cluster_delay_ms=work.options.cluster_delay_ms,
@@ -256,6 +259,7 @@ def is_input(action: Action, link: OrderLink) -> bool:
     first = link.first
     if not kind:
         return False
+
     flags = first.flags
     if not flags & RUNNABLE and (
         not kind & ~_ORDERING_ONLY or kind & (MIN_RUNNABLE | MIGRATION_CHAIN)
@@ -265,6 +269,7 @@ def is_input(action: Action, link: OrderLink) -> bool:
         kind & UNLESS_FIRST_MIGRATES or (kind == ORDERED and first.key.endswith("_stop_0"))
     ):
         return False
+
     if kind == FREES_CAPACITY:
         return _frees_capacity(action, link)
     if kind == ANTI_COLOCATION:
@@ -274,6 +279,7 @@ def is_input(action: Action, link: OrderLink) -> bool:
         if are_on_different_nodes or flags & OPTIONAL:
             link.kind = 0
         return link.kind != 0
+
     if (
         first.rsc is not None
         and first.rsc is not action.rsc
@@ -284,6 +290,7 @@ def is_input(action: Action, link: OrderLink) -> bool:
         and action.rsc.kind == ResourceKind.CLONE
     ):
         return False
+
     return bool(not flags & OPTIONAL or flags & (FORCED_IN | IN_GRAPH) or enters(first))
 
 

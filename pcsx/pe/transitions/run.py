@@ -129,6 +129,7 @@ class TransitionRun:
         self.transition = transition
         self._load = load or ClusterLoad()
         self.actions = {action.id: action for action in transition.actions}
+
         self._missing_inputs = {action.id: len(set(action.inputs)) for action in transition.actions}
         self._followers: dict[int, list[int]] = {id: [] for id in self.actions}
         for action in transition.actions:
@@ -136,11 +137,13 @@ class TransitionRun:
                 # An action with an input that is not in the transition never runs, which is safe.
                 if input in self._followers:
                     self._followers[input].append(action.id)
+
         self._ready: list[_QueuePosition] = []
         """A heap of the actions that can start."""
         self._queued_migrations: list[_QueuePosition] = []
         """The migrations that are waiting because one of their nodes is at its limit."""
         self._migrations_ended = self._load.migrations_ended
+
         self.open = set(self.actions)
         """The actions that are running or can still start."""
         self.busy = Counter(pair for action in transition.actions for pair in busy_with(action))
@@ -150,6 +153,7 @@ class TransitionRun:
         """The time (ms) at which each running action times out, by action id."""
         self._deadlines: list[tuple[int, int]] = []
         """A heap of these times. It may still contain actions that have returned."""
+
         self.total_count = sum(
             1 for action in transition.actions if action.kind is not ActionKind.PSEUDO
         )
@@ -158,6 +162,7 @@ class TransitionRun:
         """The number of these that are done."""
         self.done: set[int] = set()
         self.failed: dict[int, str] = {}
+
         self.aborted = ""
         self.over = False
 
@@ -201,6 +206,7 @@ class TransitionRun:
             case Tick():
                 while (deadline_ms := self.deadline_ms) is not None and deadline_ms <= now.ms:
                     self._fail(self._deadlines[0][1], "timed out")
+
         while self.aborted and self.postponed:
             self._mark_returned(action := min(self.postponed))
             self._give_up([action])

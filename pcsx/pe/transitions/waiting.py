@@ -31,14 +31,17 @@ def build_wait_predicate(work: WorkingSet, busy: Collection[Busy]) -> Callable[[
     tops = top_level_ids(work)
     cells = ResourcePartition()
     actions = [action for action in work.actions if enters(action)]
+
     unrecorded = list(_unrecorded(work, busy))
     names = {name for name, _ in busy} | _former_relatives(work, unrecorded)
     waiting = {tops[rsc] for name in names for rsc in _primitives(work, name) if rsc in tops}
     waiting.update(member_of(action, tops) for action in _held_by_nodes(work, actions, busy))
     changing, unchanged = _connections(work, tops, actions, busy)
     waiting |= changing
+
     shared = {member_of(action, tops) for action in work.actions if _is_shared(action)}
     join_related(cells, work, tops, idle=shared | (unchanged - waiting))
+
     # Without these, a resource would be stopped for a move although it cannot start yet.
     links = [
         (cells.root(member_of(link.first, tops)), cells.root(member_of(action, tops)))
@@ -48,6 +51,7 @@ def build_wait_predicate(work: WorkingSet, busy: Collection[Busy]) -> Callable[[
         and enters(link.first)
         and is_input(action, link)
     ]
+
     roots = set(map(cells.root, waiting))
     roots |= reachable(roots, links)
     return lambda action: cells.root(member_of(action, tops)) in roots
@@ -74,6 +78,7 @@ def _held_by_nodes(
     fenced = {node for name, node in busy if name == FENCING}
     unfenceable = {node for name, node in busy if not name}
     claimed = {node for name, node in busy if _takes_unplanned_capacity(work, name, node)}
+
     for action in actions:
         if (node := action.node) is None:
             continue
@@ -88,6 +93,7 @@ def _held_by_nodes(
             is_held = node.name in nodes or any(rsc.id in names for rsc in node.running)
         else:
             is_held = False
+
         # A node that is about to lose its power gets no work, and is not fenced a second time.
         if is_held or node.name in fenced:
             yield action
