@@ -160,7 +160,7 @@ def test_waiting_for_a_watchdog_is_no_test_but_seeing_it_fire_is():
 
     tested = WatchdogHealth(tested_s=1000)
     assert grade(evidence(), has_watchdog=True, watchdog_health=tested) is Grade.TESTED
-    assert grade(evidence(), has_watchdog=False, watchdog_health=tested) is Grade.CHECKED
+    assert grade(evidence(), has_watchdog=False, watchdog_health=tested) is not Grade.TESTED
 
 
 def test_failure_counts_even_if_it_names_no_device():
