@@ -41,17 +41,21 @@ def run_locked(command: Sequence[str], env: Mapping[str, str], is_lost: IsLost) 
     existing_children = set(_descendants())
     parent = os.getpid()
     reader, writer = os.pipe()
+
     with _as_subreaper(), _catch_signals() as signals, open(reader, "rb", buffering=0) as reports:
         if not (keeper := os.fork()):
             _run_keeper(command, env, is_lost, signals, parent=parent, report=writer)
         os.close(writer)
+
         while not os.waitpid(keeper, os.WNOHANG)[0]:
             if signals:
                 os.kill(keeper, signal.SIGTERM)
             time.sleep(0.01)
+
         outcome, _, detail = reports.read(4096).decode(errors="replace").partition(" ")
         if not outcome:  # the keeper was killed
             _terminate_all(is_lost, spared=existing_children)
+
     match outcome:
         case "status":
             return int(detail)

@@ -223,7 +223,8 @@ def private_names(run: CommandContext, old: Cib, new: Cib) -> frozenset[str]:
         agents = agents or Agents(run)
         name = parse_agent(agent)
         metadata = agents.metadata(name) if name is not None else None
-        private |= set(metadata.secrets) if metadata is not None else set()
+        if metadata is not None:
+            private |= set(metadata.secrets)
     return frozenset(private)
 
 

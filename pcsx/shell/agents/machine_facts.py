@@ -42,7 +42,17 @@ def _call_daemon(request: RunAgent) -> AgentReply:
 
 def _run_query(call: Callable[[RunAgent], AgentReply], node: str, question: str, about: str) -> Any:
     params = (("question", question), ("about", about), ("compress", "true"))
-    result = call(RunAgent(_AGENT, "ask", "facts", params, (), _TIMEOUT_S * 1000, node))
+    result = call(
+        RunAgent(
+            agent=_AGENT,
+            task="ask",
+            resource="facts",
+            params=params,
+            meta=(),
+            timeout_ms=_TIMEOUT_S * 1000,
+            node=node,
+        )
+    )
     if result["rc"] == _RC_UNKNOWN_QUERY:
         raise Failed("its pcsx version is too old for this check")
     if result["rc"] or result["status"]:

@@ -48,7 +48,14 @@ def run_without_daemon(request: RunAgent) -> AgentReply:
         invocation = fence_invocation(name.type, task, dict(params), host, timeout_ms=timeout_ms)
     else:
         call = Call(
-            name.key, task, request.resource, params, request.meta, 0, timeout_ms, request.traced
+            agent=name.key,
+            task=task,
+            resource=request.resource,
+            params=params,
+            meta=request.meta,
+            interval_ms=0,
+            timeout_ms=timeout_ms,
+            traced=request.traced,
         )
         invocation = invocation_of(call, host)
     exit = Exit() if isinstance(invocation, Outcome) else run_here(invocation)

@@ -109,9 +109,8 @@ class Shortfalls:
         for name in pending:
             element = self._elements.get(name)
             if element is None:
-                primitives += (
-                    [name] if primitives_of(self._state_now, name) else []
-                )  # deleted, but active
+                if primitives_of(self._state_now, name):  # deleted, but active
+                    primitives.append(name)
             elif element.tag in RESOURCES:
                 primitives += [
                     str(primitive.get("id")) for primitive in element.iter("primitive")

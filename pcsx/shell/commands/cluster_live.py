@@ -145,7 +145,8 @@ def _stop_nodes(run: Run, names: list[str], me: str, limit_s: float, *, shows_na
             answer = client.call(NodeStop("" if name == me else name), timeout_s=limit_s)
             if not answer.get("already"):
                 run.mark_changed()
-                stopping += [name] if name != me else []
+                if name != me:
+                    stopping.append(name)
     for name in stopping:
         with _collect_failure(failures):
             _wait_stopped(client, name, limit_s)

@@ -164,7 +164,8 @@ def _scope(plan: DrillPlan) -> str:
 def _show_outages(run: Run, rows: Sequence[DrillRow]) -> None:
     table = [("step", "service", "from", "outage", "measured by", "result")]
     for row in rows:
-        step = f"{row['action']}{' to' * (row['action'] != 'fence')} {row['node']}"
+        action = "fence" if row["action"] == "fence" else f"{row['action']} to"
+        step = f"{action} {row['node']}"
         outage = f"at most {row['took_s']:.2f} s"
         by = "duration of the step"
         if row["outage_s"] is not None:

@@ -63,6 +63,7 @@ def write(run: Run, words: list[str]) -> None:
     path = name if is_directory or name.endswith((SUFFIX, ".tgz")) else name + SUFFIX
     if os.path.exists(path) and not run.force:
         raise Failed(f"{path} already exists", "Choose another file name, or use --force.")
+
     secrets = _secrets(run)
     missing = []
     parts = {}
@@ -73,10 +74,13 @@ def write(run: Run, words: list[str]) -> None:
         except PcsxError as error:
             missing.append(f"{name}: {error}")
     parts["README.txt"] = _readme(run, parts, missing)
+
     written = run.acts(f"write {path}")
     if written:
-        (_write_directory if is_directory else _write_archive)(path, parts)
+        write_parts = _write_directory if is_directory else _write_archive
+        write_parts(path, parts)
     run.mark_changed()
+
     run.give({"file": path, "parts": sorted(parts), "missing": missing})
     for text in missing:
         run.warn(f"omitted from the report: {text}", code="left-out")

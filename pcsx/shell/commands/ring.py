@@ -142,6 +142,7 @@ def links(run: Run, words: list[str]) -> None:
         for number, link in enumerate(peer["links"])
     ]
     run.give([{"node": node, "link": number, **link} for node, number, link in rows])
+
     for node, number, row in rows:
         silent = row["silent_ms"]
         heartbeat = "no heartbeat received" if silent is None else f"last heartbeat {silent} ms ago"
@@ -151,6 +152,7 @@ def links(run: Run, words: list[str]) -> None:
         rtt = "-" if row["rtt_ms"] is None else f"{row['rtt_ms']:.1f} ms"
         host, _, port = row["address"].partition(" ")
         address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
         run.print(
             f"{node} link {number} ({address}): {heartbeat}, {direction}, "
             f"round trip {rtt}, loss {row['loss_percent']} %, packets up to {row['size']}"

@@ -141,12 +141,11 @@ def next_(run: Run, words: list[str]) -> None:
                 "turns": changes_at.isoformat() if changes_at is not None else None,
             }
         )
+
         lead = f"{node}: " if node else ""
         state = "true" if is_true else "false"
-        until = (
-            f"until {changes_at:%Y-%m-%d %H:%M:%S %z}"
-            if changes_at is not None
-            else "and will never change"
-        )
+        until = "and will never change"
+        if changes_at is not None:
+            until = f"until {changes_at:%Y-%m-%d %H:%M:%S %z}"
         run.print(f"{lead}{state} {until}")
     run.give(results)

@@ -156,6 +156,7 @@ def command(**options: Any) -> None:
     if gc.isenabled():
         gc.disable()  # nearly all objects are needed until the command ends
         context.call_on_close(gc.enable)
+
     run = context.obj
     invocation = run if isinstance(run, Run) else Run([])
     if options["as_json"]:
@@ -164,6 +165,7 @@ def command(**options: Any) -> None:
         invocation.is_read_only or is_directory_or_packed(options["xml_file"] or "")
     ):
         raise Usage("--in-place needs an uncompressed CIB file; use --save-output FILE instead")
+
     cib = _read_cib(invocation, options)
     # A saved CIB keeps its secrets, and what is only printed does not.
     is_saved = options["save_input"] or options["save_output"] or options["in_place"]
@@ -173,9 +175,12 @@ def command(**options: Any) -> None:
         print(f"Warning: Pacemaker might act differently, because {doubt}", file=sys.stderr)
     if is_pacemaker and not is_saved:
         cib = for_predictions(cib)
+
     is_file = options["xml_pipe"] or options["xml_file"] is not None or invocation.file is not None
     plan = plan_of(cib, options, is_file=is_file)
     result = play(cib, plan)
+
+    # The warnings come before the report, and the other errors after it.
     warning_count = len(plan.warnings)
     for line in result.errors[:warning_count]:
         print(line, file=sys.stderr, flush=True)
@@ -184,6 +189,7 @@ def command(**options: Any) -> None:
         sys.stdout.flush()
     for line in result.errors[warning_count:]:
         print(line, file=sys.stderr)
+
     _save_outputs(invocation, options, result)
     if invocation.as_json:
         invocation.give(_as_json(result))
@@ -232,6 +238,7 @@ def plan_of(cib: Cib, options: dict[str, Any], *, is_file: bool) -> ReplayPlan:
     elif recorded is not None:
         wall = datetime.fromtimestamp(recorded, UTC)
         time_line = f"Using the original execution date of: {wall:%Y-%m-%d %H:%M:%SZ}"
+
     tickets = _group_tickets(options["ticket"])
     injected = InjectedEvents(
         quorum=options["quorum"] and _BOOLEANS.get(options["quorum"].lower(), options["quorum"]),
@@ -247,18 +254,11 @@ def plan_of(cib: Cib, options: dict[str, Any], *, is_file: bool) -> ReplayPlan:
         attributes=options["attribute"],
         cleaned=options["cleanup"],
     )
+
     carry_out = bool(options["simulate"] or options["in_place"] or options["op_fail"])
-    decide = carry_out or any(
-        options[name]
-        for name in (
-            "run_",
-            "show_scores",
-            "show_utilization",
-            "save_graph",
-            "save_dotfile",
-            "graph",
-        )
-    )
+    needs_plan = ("run_", "show_scores", "show_utilization", "save_graph", "save_dotfile", "graph")
+    decide = carry_out or any(options[name] for name in needs_plan)
+
     warnings = (_NO_SCHEMA,) if cib.tree.get("validate-with") == "none" else ()
     return ReplayPlan(
         wall=wall,
@@ -347,12 +347,10 @@ def _dot_graph(options: dict[str, Any], result: ReplayResult) -> bytes:
 
 def _as_json(result: ReplayResult) -> dict[str, Any]:
     actions = result.transition.actions if result.transition is not None else ()
+    reasons = result.transition.reasons if result.transition is not None else ()
     return {
         "text": "\n".join(result.text),
         "actions": [action_json(action) for action in actions],
-        "reasons": [
-            reason.to_json()
-            for reason in (result.transition.reasons if result.transition is not None else ())
-        ],
+        "reasons": [reason.to_json() for reason in reasons],
         "complete": result.complete,
     }

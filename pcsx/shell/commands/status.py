@@ -205,6 +205,7 @@ def nodes(run: Run, words: list[str]) -> None:
     """
     value, _ = read_state(run)
     run.give(value["nodes"])
+
     if words in (["corosync"], ["both"]):
         _print_members(run, value)
     if words == ["config"]:
@@ -212,9 +213,11 @@ def nodes(run: Run, words: list[str]) -> None:
         run.print(f" {' '.join(node['name'] for node in value['nodes'])}".rstrip())
     if words and words != ["both"]:
         return
+
     if is_called("pcs"):
         run.print("\n".join(_pcs_node_lines(value["nodes"])))
         return
+
     groups: dict[str, list[str]] = {
         "Online": [],
         "Standby": [],
@@ -232,6 +235,7 @@ def nodes(run: Run, words: list[str]) -> None:
         else:
             word = "Maintenance" if node["maintenance"] else "Online"
         groups[word].append(node["name"])
+
     run.print("Pacemaker Nodes:")
     for word, names in groups.items():
         run.print(f" {word}: {' '.join(names)}".rstrip())

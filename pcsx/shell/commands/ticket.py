@@ -101,7 +101,9 @@ def _describe_users(cib: Cib, ticket: str, *, is_standby: bool, only_stuck: bool
         if any(node.is_lost or not node.online for node in rsc.active):
             sentences.append(f"{rsc.base_id} might still be running on the lost node {nodes}")
         elif not rsc.managed:
-            why = "blocked" if rsc.blocked else "in maintenance" if rsc.maintenance else "unmanaged"
+            why = "in maintenance" if rsc.maintenance else "unmanaged"
+            if rsc.blocked:
+                why = "blocked"
             sentences.append(f"{rsc.base_id} keeps running on {nodes}, because it is {why}")
         elif not only_stuck:
             sentences.append(f"{rsc.base_id} is still running on {nodes}")
@@ -115,24 +117,25 @@ def _risks(cib: Cib, change: tickets.TicketChange) -> list[Finding]:
     state = known.get(name, {})
     new = change.applied(state, 0) or {}
     dependents = tickets.dependents_of(cib).get(name, [])
+
     findings = []
     if name not in known and not dependents and not change.forgotten:
         text = f"No constraint refers to the ticket {name}"
         findings.append(Finding.warning("ticket-unused", name, text))
+
     if tickets.is_granted(new) and not tickets.is_granted(state):
         text = (
             f"Make sure that no other site holds the ticket {name}. If two sites hold it, they "
-            "can run "
+            "can run the same service twice and corrupt its data"
         )
-        text += "the same service twice and corrupt its data"
         findings.append(Finding.error("ticket-elsewhere", name, text, force="ticket-elsewhere"))
+
     lost = tickets.is_granted(state) and not tickets.is_granted(new)
     if lost and dependents and not tickets.is_standby(state):
         text = (
             f"If this site loses the ticket {name}, its loss-policy applies immediately "
-            "(constraint "
+            f"(constraint {', '.join(dependents)})"
         )
-        text += f"{', '.join(dependents)})"
         hint = (
             f"To stop the affected resources cleanly first, run pcsx ticket standby {name} --wait."
         )

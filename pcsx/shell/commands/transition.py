@@ -89,11 +89,13 @@ def show(run: Run, words: list[str]) -> None:
         run.give({"number": past.number, "outcome": past.outcome})
         run.print(f"The scheduler failed in transition {past.number}: {past.outcome}")
         return
+
     work = working_set(past.cib, past.wall)
     decide(work)
     lines = list(dict.fromkeys(line.strip() for line in summary_lines(work) if line.strip()))
     real_actions = [action for action in transition.actions if action.kind is not ActionKind.PSEUDO]
     reasons = _reasons(transition, everything=run.flag("full"))
+
     run.print(f"Transition {past.number}, {past.wall:%Y-%m-%d %H:%M:%S}: {past.outcome}")
     for title, texts in (
         ("Summary", lines),
@@ -103,6 +105,7 @@ def show(run: Run, words: list[str]) -> None:
         run.print(f"{title}:")
         for text in texts or ["nothing"]:
             run.print(f"  {text}")
+
     run.give(
         {
             "number": past.number,

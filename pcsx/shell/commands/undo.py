@@ -25,10 +25,12 @@ def undo_or_redo(run: Run, words: list[str], *, back: bool) -> None:
         record = history.of_command(_find_change(run, history, words[0]))[-1]
     else:
         record = history.to_undo() if back else history.to_redo()
+    # The history must record which change this was.
     # the history must record which change this was
     run.record_as(["undo" if back else "redo", record.name])
     command = redacted_command(record.change.command)
     run.give(to_json(record, option_names(run)))
+
     effect = history.effect(run.cib(), record)
     if not effect:
         _undo_or_redo_transient(run, history, record, back=back)
@@ -37,15 +39,14 @@ def undo_or_redo(run: Run, words: list[str], *, back: bool) -> None:
     changed = run.change(
         lambda present: history.turned(present, record, effect), origin=Origin.HISTORY
     )
-    verb = "Undid" if back else "Repeated"
-    if not run.flag("dry-run"):
-        text = f"{verb} {record.name}: {command}"
+
+    if run.flag("dry-run"):
+        return
+    if changed:
+        run.note(f"{'Undid' if back else 'Repeated'} {record.name}: {command}")
+    else:
         run.note(
-            text
-            if changed
-            else (
-                f"Nothing changed, because {record.name} has already been reverted or overwritten."
-            )
+            f"Nothing changed, because {record.name} has already been reverted or overwritten."
         )
 
 

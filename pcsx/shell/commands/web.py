@@ -68,7 +68,12 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
     if not wall:
         Client().close()  # fail here, rather than in the browser, if no daemon answers
     options = WebOptions(
-        socket_path(), directory("web"), listen, read_only or wall, ("web", ON_PAPER), wall
+        socket=socket_path(),
+        state=directory("web"),
+        listen=listen,
+        read_only=read_only or wall,
+        helper=("web", ON_PAPER),
+        is_wall=wall,
     )
 
     def report(event: str, text: str, **facts: str) -> None:

@@ -194,13 +194,16 @@ class LocalHost:
     def repeat(self, page: Callable[[], str], path: str, every_ms: int, pid_file: str) -> None:
         """Fork a background process that writes *page* to *path* every *every_ms*."""
         temporary = f"{path}.new"
-        # create them now, so that errors reach the caller
+        # Create the files now, so that errors reach the caller.
         for file in filter(None, (temporary, pid_file)):
             self.write(file, "")
+
         if pid := os.fork():
             if pid_file:
                 self.write(pid_file, f"{pid}\n")
             return
+
+        # The child must never return into the caller's code.
         try:
             os.setsid()
             signal.signal(signal.SIGTERM, signal.SIG_DFL)

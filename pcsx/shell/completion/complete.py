@@ -236,7 +236,8 @@ class LineAdviser:
             for action in metadata.actions:
                 if action.name not in ("meta-data", "metadata", "validate-all"):
                     advised = [f"timeout {action.timeout}"] if action.timeout else []
-                    advised += [f"every {action.interval}"] if action.interval else []
+                    if action.interval:
+                        advised.append(f"every {action.interval}")
                     yield Suggestion(action.name, ", ".join(advised))
         if metadata is None:
             for name in ("monitor", "start", "stop", "promote", "demote"):

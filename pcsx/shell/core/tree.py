@@ -73,7 +73,8 @@ class Tree:
         summary_of = getattr(level, "summary_of", None)
         for name in level.list_commands(self._context):
             if summary_of is not None:
-                entries += [(name, summary_of(name))] if summary_of(name) else []
+                if summary_of(name):
+                    entries.append((name, summary_of(name)))
                 continue
             command = level.get_command(self._context, name)
             if command is not None and not command.hidden:

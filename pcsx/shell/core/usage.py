@@ -160,7 +160,8 @@ def required_usage(usage: str) -> str:
     before = " "
     for char in usage:
         depth += char == "[" and (depth > 0 or before in " (")
-        kept += "" if depth else char
+        if not depth:
+            kept += char
         depth -= char == "]" and depth > 0
         before = char
     return " ".join(word for word in kept.split() if word != "...")

@@ -44,14 +44,14 @@ def at_line(finding: Finding, number: int) -> LineFinding:
     """Return *finding* as one about the line *number*, instead of any line that it had."""
     detail = finding.detail if isinstance(finding, LineFinding) else finding.text
     return LineFinding(
-        finding.severity,
-        finding.code,
-        finding.subject,
-        f"line {number}: {detail}",
-        finding.hint,
-        finding.force,
-        number,
-        detail,
+        severity=finding.severity,
+        code=finding.code,
+        subject=finding.subject,
+        text=f"line {number}: {detail}",
+        hint=finding.hint,
+        force=finding.force,
+        number=number,
+        detail=detail,
     )
 
 

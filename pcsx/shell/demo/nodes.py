@@ -140,6 +140,7 @@ class Nodes:
         node.place.mkdir(exist_ok=True)
         node.run_dir.mkdir(exist_ok=True)
         node.switch.write_text(f"run={node.run_dir}\npower=on\n")
+
         environment = {
             name: value for name, value in os.environ.items() if not name.startswith("PCSX_")
         }
@@ -147,27 +148,21 @@ class Nodes:
         environment |= self.daemon_variables
         # The daemon must find pcsx where this process did, installed or not.
         environment["PYTHONPATH"] = os.pathsep.join(filter(None, sys.path))
-        words = [
-            *python_command(),
-            "-m",
-            "pcsx",
-            "daemon",
-            "--config",
-            os.devnull,
-            "--name",
-            node.name,
-            "--state-dir",
-            str(node.place / "state"),
-            "--address",
-            node.address,
-            "--port",
-            str(PORT),
-            "--bootstrap-key",
-            str(self._key),
-            "--discovery",
-            "no",
-            *self.daemon_options,
-        ]
+
+        settings = {
+            "--config": os.devnull,
+            "--name": node.name,
+            "--state-dir": str(node.place / "state"),
+            "--address": node.address,
+            "--port": str(PORT),
+            "--bootstrap-key": str(self._key),
+            "--discovery": "no",
+        }
+        words = [*python_command(), "-m", "pcsx", "daemon"]
+        for option, value in settings.items():
+            words += [option, value]
+        words += self.daemon_options
+
         with node.log.open("ab") as log:
             node.daemon = subprocess.Popen(
                 words,

@@ -90,6 +90,7 @@ class DemoRun:
             "daemons",
             f"started daemons for {names} on loopback; they are waiting to join a cluster",
         )
+
         founder = self.nodes.nodes[0]
         for node in self.nodes.nodes:
             self._wait_until(lambda node=node: os.path.exists(node.socket), f"{node.name}'s daemon")
@@ -101,6 +102,7 @@ class DemoRun:
         )
         with Client(founder.socket) as client:
             client.call(request, self._print_setup_progress, timeout_s=40)
+
         self._wait_until(lambda: self._count_online() == self.options.nodes, "all nodes online")
         self._results["formation_s"] = round(time.monotonic() - began, 2)
         self.timeline.print("formed", f"{names} are online and have quorum")
@@ -143,9 +145,11 @@ class DemoRun:
         victim = self.nodes.named(self._node_running("web"))
         for node in self.nodes.nodes:
             node.new_lines()
+
         killed_at = time.monotonic()
         self.nodes.strike(victim)
         self.timeline.print("kill", f"sent SIGKILL to all processes on {victim.name}", at=killed_at)
+
         stage_times: dict[str, float] = {}
         deadline = killed_at + LIMIT_S
         while time.monotonic() < deadline and not (
@@ -156,11 +160,13 @@ class DemoRun:
             self._report_stages(victim, killed_at, stage_times)
             self._sleep(0.01)
         self._report_stages(victim, killed_at, stage_times)
+
         answered = self.probe.first_after(stage_times.get("started", killed_at + 0.05) - 0.5)
         if answered is None or "fenced" not in stage_times:
             raise Failed(
                 f"the cluster did not recover from the loss of {victim.name} within {LIMIT_S:.0f} s"
             )
+
         self.timeline.print("answer", "the client is getting responses again", at=answered)
         self._results |= {
             "detected_s": _seconds_since(stage_times.get("silence"), killed_at),

@@ -602,7 +602,8 @@ class Session:
                         accepted |= {name_of(option_set) for option_set in section.children}
                 case "tag" if value:
                     tag = self.workspace.find(value)
-                    accepted |= {r.id for r in tag.children} if tag else set()
+                    if tag:
+                        accepted |= {r.id for r in tag.children}
                 case "related" if value:
                     accepted |= self.related(value)
                 case "changed" if not value:

@@ -123,22 +123,27 @@ def _command_entry(records: Sequence[Record]) -> TimelineEntry:
     who = record.author
     text = redacted_command(change.command)
     return TimelineEntry(
-        _parse_time(change.wall), EventKind.CHANGE, text, record.name, who, frozenset(names)
+        at=_parse_time(change.wall),
+        kind=EventKind.CHANGE,
+        text=text,
+        id=record.name,
+        who=who,
+        about=frozenset(names),
     )
 
 
 def _event_entry(event: EventJson) -> TimelineEntry:
     id = str(event["id"]) if event["kind"] == EventKind.DECISION and event["resource"] else ""
     return TimelineEntry(
-        time_of(event["at_ms"]),
-        event["kind"],
-        event["text"],
-        id,
-        event["who"],
-        frozenset(event["about"]),
-        event["remark"],
-        event["away_ms"],
-        event["times"],
+        at=time_of(event["at_ms"]),
+        kind=event["kind"],
+        text=event["text"],
+        id=id,
+        who=event["who"],
+        about=frozenset(event["about"]),
+        remark=event["remark"],
+        away_ms=event["away_ms"],
+        times=event["times"],
     )
 
 
@@ -165,7 +170,14 @@ def _fencing_entries(run: Run) -> Iterator[TimelineEntry]:
             text = f"fencing of {node}: {fencing['reason'] or fencing['verdict'] or 'in progress'}"
         at = datetime.fromtimestamp(fencing["ended_s"] or fencing["began_s"], UTC)
         about = frozenset((node, device))
-        yield TimelineEntry(at, EventKind.FENCING, redacted(text), "", fencing["origin"], about)
+        yield TimelineEntry(
+            at,
+            kind=EventKind.FENCING,
+            text=redacted(text),
+            id="",
+            who=fencing["origin"],
+            about=about,
+        )
 
 
 def _parse_time(wall: str) -> datetime:
@@ -222,7 +234,14 @@ def _decision_entries(
 
 def action_entry(wall: datetime, number: int, line: str) -> TimelineEntry:
     """Return the entry for one *line* of the decision *number*."""
-    return TimelineEntry(wall, EventKind.DECISION, redacted(line), str(number), "", names_in(line))
+    return TimelineEntry(
+        at=wall,
+        kind=EventKind.DECISION,
+        text=redacted(line),
+        id=str(number),
+        who="",
+        about=names_in(line),
+    )
 
 
 def names_in(text: str) -> frozenset[str]:

@@ -113,10 +113,12 @@ def install(files: list[File], root: Path, command: list[str]) -> list[Path]:
         data = file.source.read_bytes()
         if target.suffix == ".service":
             data = unit_text(data.decode(), command).encode()
+
         if target.is_char_device():  # the administrator has masked the unit
             continue
         if target.exists() and (file.place == SETTINGS or target.read_bytes() == data):
             continue
+
         target.parent.mkdir(parents=True, exist_ok=True)
         # A full disk must not leave a node with an empty unit.
         staged = target.with_name(f".{target.name}.new")
@@ -124,6 +126,7 @@ def install(files: list[File], root: Path, command: list[str]) -> list[Path]:
         staged.chmod(0o644)
         staged.replace(target)
         changed.append(target)
+
     if len(command) == 1 and command != [PACKAGED]:
         changed += [root / link for link in LINKS if _link(root / link, command[0])]
     return changed

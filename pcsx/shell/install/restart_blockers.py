@@ -209,13 +209,13 @@ def _was_stopped(source: LiveSource, work: WorkingSet, rsc: Primitive, node: Nod
     timeout_ms = max(timeouts, default=0) or _PROBE_TIMEOUT_MS
 
     probe = RunAgent(
-        ":".join(filter(None, rsc.agent)),
-        "monitor",
-        history_name(rsc),
-        tuple(sorted(params_of(work, rsc, node).items())),
-        tuple(sorted(rsc.meta.items())),
-        timeout_ms,
-        node.name,
+        agent=":".join(filter(None, rsc.agent)),
+        task="monitor",
+        resource=history_name(rsc),
+        params=tuple(sorted(params_of(work, rsc, node).items())),
+        meta=tuple(sorted(rsc.meta.items())),
+        timeout_ms=timeout_ms,
+        node=node.name,
     )
 
     if node.connection is None:

@@ -137,6 +137,7 @@ class DaemonRestart:
                 f"Restart the daemon when the cluster has quorum: {RETRY}",
                 is_brief=cluster["votes"] >= cluster["needed_votes"],
             )
+
         work = working_set(cib, datetime.now(UTC))
         if not restarts.has_maintenance(cib, name) and (
             blocker := maintenance_blocker(self._source, work, name)
@@ -144,6 +145,7 @@ class DaemonRestart:
             return blocker
         if _is_remote(status, name):
             return None
+
         # Without fencing, a remote node stops its resources when quorum is lost, in any mode.
         is_frozen = cluster["maintenance"] and (
             cluster["fencing"]["required"]

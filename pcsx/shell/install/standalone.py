@@ -101,9 +101,11 @@ def install(binary: Path, build: str, root: Path) -> list[Path]:
     # The file may belong to another user, who could have replaced it since root started it.
     if hashlib.sha256(content[:-_TRAILER_SIZE]).hexdigest()[:32] != build:
         raise Failed(f"{binary} is damaged, or has changed since it was started", "Copy it again.")
+
     if _is_installed(target, content):
         _unpack(target, root)
         return []
+
     target.parent.mkdir(parents=True, exist_ok=True)
     # The previous binary stays in place until this one is on disk and has been seen to run.
     with tempfile.TemporaryDirectory(prefix=".pcsx-", dir=target.parent) as directory:

@@ -129,7 +129,8 @@ def _body(value: Status, view: ScreenView) -> Iterator[tuple[str, str, bool]]:
 
 def _resource_row(depth: int, resource: StatusResource) -> Row:
     marks = [word for word in ("failed", "blocked") if resource.get(word)]
-    marks += [] if resource["managed"] else ["unmanaged"]
+    if not resource["managed"]:
+        marks.append("unmanaged")
     tail = f"  ({', '.join(marks)})" if marks else ""
     if "children" in resource:
         return "", f"  {'  ' * depth}{resource['id']} ({resource['kind']}){tail}"

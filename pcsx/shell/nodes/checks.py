@@ -53,7 +53,8 @@ def try_each(
         targets = (
             n.name for n in online if entry.check.is_of_network or instances_on(work, entry, n)
         )
-        results += [try_on_node(run, entry, name) for name in ([node] if node else targets)]
+        nodes = [node] if node else targets
+        results += [try_on_node(run, entry, name) for name in nodes]
     return results
 
 
@@ -62,7 +63,15 @@ def try_on_node(run: CommandContext, entry: ConfiguredCheck, node: str) -> Check
     check = entry.check
     limit_ms = entry.check.timeout_ms + STARTUP_MS
     params = (("check", check.text),)
-    request = RunAgent(":".join(CHECKER_AGENT), "try", CHECKER, params, (), limit_ms, node)
+    request = RunAgent(
+        agent=":".join(CHECKER_AGENT),
+        task="try",
+        resource=CHECKER,
+        params=params,
+        meta=(),
+        timeout_ms=limit_ms,
+        node=node,
+    )
     try:
         response = run.source.call(request, (limit_ms + STARTUP_MS) / 1000)
     except (Failed, NotAuthorised, Refused) as error:

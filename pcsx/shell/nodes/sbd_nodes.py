@@ -29,7 +29,13 @@ def on_nodes(task: str, variables: Mapping[str, Mapping[str, str]]) -> dict[str,
     """
     requests = [
         RunAgent(
-            _AGENT, task, "sbd", tuple(node_variables.items()), (), _TASK_TIMEOUT_S * 1000, node
+            agent=_AGENT,
+            task=task,
+            resource="sbd",
+            params=tuple(node_variables.items()),
+            meta=(),
+            timeout_ms=_TASK_TIMEOUT_S * 1000,
+            node=node,
         )
         for node, node_variables in variables.items()
     ]

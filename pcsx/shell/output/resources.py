@@ -154,9 +154,12 @@ def _block_lines(title: str, block: NvBlock) -> list[str]:
 
 def _primitive_lines(primitive: PrimitiveDefinition) -> list[str]:
     parts = [f"class={primitive.class_}"] if primitive.class_ else []
-    parts += [f"provider={primitive.provider}"] if primitive.provider else []
-    parts += [f"type={primitive.type}"] if primitive.type else []
-    parts += [f"template={primitive.template}"] if primitive.template else []
+    if primitive.provider:
+        parts.append(f"provider={primitive.provider}")
+    if primitive.type:
+        parts.append(f"type={primitive.type}")
+    if primitive.template:
+        parts.append(f"template={primitive.template}")
     lines = [f"Description: {primitive.description}"] if primitive.description else []
     lines += _blocks_lines("Attributes", primitive.params)
     lines += _blocks_lines("Meta Attributes", primitive.meta)

@@ -74,7 +74,8 @@ def condition_words(condition: Condition) -> list[str]:
         return condition_text(condition).split()
     words: list[str] = []
     for inner in condition.conditions:
-        words += [condition.boolean_op or "and"] if words else []
+        if words:
+            words.append(condition.boolean_op or "and")
         inner_words = condition_words(inner)
         words += ["(", *inner_words, ")"] if isinstance(inner, Rule) else inner_words
     return words
@@ -110,7 +111,8 @@ def _date_words(condition: DateExpression) -> list[str]:
     words = ["date", condition.operation or ""]
     if condition.operation != "in_range":
         return [*words, condition.start or condition.end or ""]
-    words += [condition.start] if condition.start else []
+    if condition.start:
+        words.append(condition.start)
     return [*words, "to", "duration" if condition.duration is not None else condition.end or ""]
 
 

@@ -68,16 +68,19 @@ def find_readiness_problem(status: ProcedureStatus) -> Blocker | None:
     # The state "whole" means that every service would fail over; "lost" means that some might not.
     if (blocker := find_critical_problem(status)) or readiness["state"] == "whole":
         return blocker
+
     for node in readiness["nodes"]:
         if node["survives"] is False:
             why = f"the cluster is not ready for a failover. If {node['name']} fails, {node['why']}"
             commands = [node["next"] or "pcsx status"]
-            commands += [
-                f"If {id} is meant to run only on that node, run: pcsx resource meta {id} "
-                "pcsx-reserve=false"
-                for id in node["down"][:1]
-            ]
+            if node["down"]:
+                id = node["down"][0]
+                commands.append(
+                    f"If {id} is meant to run only on that node, run: pcsx resource meta {id} "
+                    "pcsx-reserve=false"
+                )
             return Blocker(why, "\n".join(commands))
+
     if readiness["state"] == "lost":
         for node in readiness["nodes"]:
             if node["why"]:

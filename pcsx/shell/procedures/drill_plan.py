@@ -47,7 +47,8 @@ class DrillStep(NamedTuple):
         if self.action == FENCE:
             return f"fence {self.node}"
         first, *others = self.services
-        return f"{self.action} {first}{f' with {listed(others)}' * bool(others)} to {self.node}"
+        companions = f" with {listed(others)}" if others else ""
+        return f"{self.action} {first}{companions} to {self.node}"
 
 
 class DrillPlan(NamedTuple):
@@ -115,6 +116,7 @@ def plan_drill(
     places = places_of(cib, wall)
     homes = {id: nodes[0] for id, nodes in places.items() if len(nodes) == 1}
     topmost_by_id = {part.base_id: top for top in work.resources for part in top.walk()}
+
     for id in named:
         if id not in topmost_by_id:
             raise Failed(*unknown("resource", id, topmost_by_id))
@@ -124,12 +126,15 @@ def plan_drill(
                 "node",
                 f"pcsx why {id}",
             )
+
     exempt = [id for id in places if not requires_failover(topmost_by_id[id])]
     chosen = [topmost_by_id[id].id for id in named] or [id for id in places if id not in exempt]
     nodes = [node.name for node in work.nodes if node.online and not node.is_bundle]
     steps: list[DrillStep] = []
     reasons: dict[tuple[str, str], str] = {}
     left_out = [] if named or not moves else [f"{id} has pcsx-reserve=false" for id in exempt]
+
+    # A move takes colocated services along, which then need no move of their own to that node.
     covered = set(homes.items())
     if moves:
         for id in dict.fromkeys(chosen):
@@ -146,6 +151,7 @@ def plan_drill(
                 steps.append(DrillStep(MOVE, node, tuple(dict.fromkeys([id, *moved]))))
                 covered.update((service, target) for service in moved for target in after[service])
     left_out += [text for key, text in reasons.items() if key not in covered]
+
     for node in fenced:
         steps.append(DrillStep(FENCE, node, tuple(id for id in homes if homes[id] == node)))
     return DrillPlan(homes, steps, left_out)

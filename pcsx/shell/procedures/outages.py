@@ -26,12 +26,14 @@ def downtime_checks(cib: Cib, id: str) -> Iterator[Check]:
     ping that IP.
     """
     service = resource(configuration(cib.tree), id)
+    members = primitives(service) if service is not None else ()
     addresses = [
         address
-        for member in (primitives(service) if service is not None else ())
+        for member in members
         if member.get("type") in ADDRESS_AGENTS
         and (address := value_of(member, "instance_attributes", "ip"))
     ]
+
     for check in (entry.check for entry in configured(cib, id)):
         if check.kind not in ("http", "https", "tcp") or check.is_warning_only:
             continue
@@ -41,10 +43,12 @@ def downtime_checks(cib: Cib, id: str) -> Iterator[Check]:
         if url.hostname not in _LOCAL_HOSTS:
             yield check
             continue
+
         user, at, _ = url.netloc.rpartition("@")
         for host in (f"[{ip}]" if ":" in ip else ip for ip in addresses):
             netloc = f"{user}{at}{host}{f':{url.port}' if url.port else ''}"
             yield replace(check, target=url._replace(netloc=netloc).geturl())
+
     yield from (Check(f"ping:{ip}", options=(("timeout", "100ms"),)) for ip in addresses)
 
 
@@ -74,7 +78,8 @@ class OutageMeter(threading.Thread):
             had_missed = bool(self.last_error)
             self.last_error = attempt()
             if not self.last_error:
-                self._downtime_s += time.monotonic() - self.last_success_s if had_missed else 0
+                if had_missed:
+                    self._downtime_s += time.monotonic() - self.last_success_s
                 self.last_success_s = began_s
 
     def end(self) -> float:

@@ -45,11 +45,13 @@ def next_repair(
     """
     if not failures:
         return None
+
     work = working_set(without_drill_scores(cib), wall)
     decide(work)
     for id in dict.fromkeys(failure["resource"] for failure in failures):
         resource_failures = [failure for failure in failures if failure["resource"] == id]
         instances = [rsc for rsc in work.by_base_id.get(id, ()) if isinstance(rsc, Primitive)]
+
         # After a failed stop the resource may still be active, so starting it elsewhere could run
         # it twice. Fencing or an administrator must resolve that.
         has_failed_stop = any(failure["task"] == "stop" for failure in resource_failures)
@@ -57,6 +59,7 @@ def next_repair(
             continue
         if instances[0] in work.failed_migrations:
             continue  # it may be running, and a cleanup would stop the probes that search for it
+
         top = instances[0].topmost
         home = homes.get(top.id, "")
         failed_on = tuple(dict.fromkeys(failure["node"] for failure in resource_failures))

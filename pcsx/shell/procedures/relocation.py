@@ -84,11 +84,13 @@ class Relocator:
             for id in sorted(watch.scope.resources)
             if len(places.get(id, ())) == 1
         }
+
         try:
             with suppress(Failed, TimedOut):  # a service that keeps failing must still move back
                 session.settle(self._limit_s)
             failures = watch.new_failures()
             self.restart_stranded(watch, homes)
+
             for id, home in homes.items():
                 members = primitive_ids(watch.cib_before, id)
                 nodes = session.places().get(id)

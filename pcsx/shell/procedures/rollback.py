@@ -152,13 +152,16 @@ class Verification:
             for why, _ in map(describe_failure, self.watch.new_failures()[:1]):
                 if why != str(cause):
                     lines.append(f"{why[0].upper()}{why[1:]}.")
+
             for name, undo in reversed(self._unconfirmed.items()):
                 revert(self._run, undo, name)
             lines.append("The change has been rolled back.")
             if not self._only_moves:
                 self._clear_failures()
+
             self._run.source.hold_changes()
             homes = self._restore_services(is_interrupted=isinstance(cause, KeyboardInterrupt))
+
             places = self._session.places()
             for id, home in homes.items():
                 for node in places.get(id, ()):

@@ -247,6 +247,7 @@ class RollingUpdate:
     def _run_phases(self, turn: Turn) -> str:
         handlers = {DRAINING: self._drain, RUNNING: self._run_command, RETURNING: self._bring_back}
         phase: str | None = turn.phase
+
         try:
             while phase is not None:
                 turn = self._enter_phase(turn, phase)
@@ -265,6 +266,7 @@ class RollingUpdate:
             raise self._fail(turn, Failed("the update was interrupted")) from None
         except PcsxError as error:
             raise self._fail(turn, error) from None
+
         machine.resume_at_boot(wanted=False)
         return "done"
 
@@ -324,6 +326,7 @@ class RollingUpdate:
         if residents := canary.resident_canaries(session.cib(), self._me, datetime.now(UTC)):
             watch.include(residents)
             watch.require_working(WAIT_S, SOAK_S)
+
         try:
             while id := canary.next_canary(session.cib(), self._me, datetime.now(UTC), tried):
                 tried.append(id)
@@ -345,6 +348,7 @@ class RollingUpdate:
             return
         finally:
             relocator.remove_scores()
+
         if tried:  # a service without stickiness moves back, and must be healthy for the next turn
             watch.require_working(WAIT_S)
         self._change(lambda cib: canary.with_update_proven(cib, self._me, datetime.now(UTC)))

@@ -52,7 +52,9 @@ def rolling(run: Run, words: list[str]) -> None:
     session = ProcedureSession(run)
     machine.check_prerequisites(words, reboots=reboots)
     steps = [f"move the services off {session.me}", *(f"run {program}" for program in words[:1])]
-    if not run.acts(", ".join([*steps, *["reboot"] * reboots]) + " and bring the node back online"):
+    if reboots:
+        steps.append("reboot")
+    if not run.acts(f"{', '.join(steps)} and bring the node back online"):
         status = session.status()
         require(lambda: rolling_plan.refusal_reason(status, session.me))
         if blocker := rolling_plan.wait_reason(status, session.me):

@@ -90,12 +90,14 @@ def new_failures(before: Cib, now: Cib) -> list[str]:
     from pcsx.status.build import status_object
 
     operations = status_object(now, None, datetime.now(UTC))[0]["failures"]
-    return [
-        f"{failure['resource']}: {failure['task']} failed on {failure['node']}"
-        f"{': ' * bool(failure['reason'])}{failure['reason']} (why --failed {failure['resource']})"
-        for failure in operations
-        if failure["resource"] in failed
-    ]
+    lines = []
+    for failure in operations:
+        if (id := failure["resource"]) in failed:
+            reason = f": {failure['reason']}" if failure["reason"] else ""
+            lines.append(
+                f"{id}: {failure['task']} failed on {failure['node']}{reason} (why --failed {id})"
+            )
+    return lines
 
 
 def _is_in_maintenance(document: Cib) -> bool:

@@ -89,5 +89,14 @@ def _change(before: Cib, after: Cib, command: str, client: str) -> Change:
     wall = datetime.now().astimezone().isoformat(timespec="seconds")
     patch = diff(before, after).to_bytes()
     return Change(
-        patch, before.digest, after.version, after.digest, user, command, wall, client, 0, ""
+        patch,
+        base_digest=before.digest,
+        version=after.version,
+        digest=after.digest,
+        user=user,
+        command=command,
+        wall=wall,
+        client_id=client,
+        seq=0,
+        origin="",
     )

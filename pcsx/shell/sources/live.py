@@ -210,12 +210,12 @@ class LiveSource:
         version = before.version
         response = self.call(
             Commit(
-                (version.admin_epoch, version.epoch, version.num_updates),
-                before.digest,
-                change.to_bytes().decode(),
-                command,
-                self._name,
-                self._seq,
+                base=(version.admin_epoch, version.epoch, version.num_updates),
+                base_digest=before.digest,
+                patch=change.to_bytes().decode(),
+                command=command,
+                client=self._name,
+                seq=self._seq,
                 force=force,
                 confirm_ms=int((confirm_s or 0) * 1000),
                 exact=exact,

@@ -34,7 +34,9 @@ def _trouble_of(node: Node) -> str:
     """Return `unclean`, `pending` (only Corosync is running) or `offline`; empty if online."""
     if node.unclean:
         return "unclean"
-    return "pending" if node.pending else "" if node.online else "offline"
+    if node.pending:
+        return "pending"
+    return "" if node.online else "offline"
 
 
 def resource_locations(cib: Cib, among: Collection[str] | None = None) -> Locations:
@@ -97,15 +99,17 @@ def _check_remote_nodes(work: WorkingSet, cib: Cib) -> Iterator[Finding]:
                 continue
             bundles.add(node.resource)
             text = f"{node.resource} runs services in containers that include Pacemaker's daemon"
-            hint = f"Stop it until the takeover is complete: crm_resource -r {node.resource} -m "
-            hint += (
+            hint = (
+                f"Stop it until the takeover is complete: crm_resource -r {node.resource} -m "
                 f"-p target-role -v Stopped. Afterwards, run: pcsx resource enable {node.resource}"
             )
         elif node.kind is NodeKind.GUEST:
             text = f"{name} is a guest node, which cannot be taken over automatically"
-            hint = f"Before the takeover, run: pcs cluster node delete-guest {name}. "
-            hint += f"Afterwards, run: pcsx cluster node add-guest {name} {node.resource} "
-            hint += f"remote-addr={address}"
+            hint = (
+                f"Before the takeover, run: pcs cluster node delete-guest {name}. "
+                f"Afterwards, run: pcsx cluster node add-guest {name} {node.resource} "
+                f"remote-addr={address}"
+            )
         else:
             text = f"{name} is a remote node, which cannot be taken over automatically"
             hint = (
@@ -115,6 +119,7 @@ def _check_remote_nodes(work: WorkingSet, cib: Cib) -> Iterator[Finding]:
             hint += f"Afterwards, run: pcsx cluster node add-remote {name} {address}"
             if interval := node.params.get("reconnect_interval"):
                 hint += f" reconnect_interval={interval}"
+
         yield Finding.error("takeover-remote", node.resource, text, hint=hint)
 
 

@@ -80,7 +80,15 @@ class Context:
     def request(self, task: str, service: str, node: str = "") -> RunAgent:
         """Return the request that runs *task* of the agent for *service* on *node*."""
         params = (("service", service), ("sbd", "disks" if self.progress.has_sbd else ""))
-        return RunAgent(AGENT, task, "takeover", params, (), int(SERVICE_TIMEOUT_S * 1000), node)
+        return RunAgent(
+            agent=AGENT,
+            task=task,
+            resource="takeover",
+            params=params,
+            meta=(),
+            timeout_ms=int(SERVICE_TIMEOUT_S * 1000),
+            node=node,
+        )
 
     def try_on_nodes(self, nodes: Iterable[str], task: str, service: str) -> dict[str, str]:
         """Run *task* for *service* on all *nodes* at once; return the reason of each failure."""

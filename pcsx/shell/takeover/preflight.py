@@ -49,12 +49,14 @@ def check_cluster(
     converted, rows = takeover.take_over(old)
     runs_sbd = pacemaker.runs_sbd()
     context.progress.has_sbd = runs_sbd and bool(sbd_devices(converted))
+
     lost = [
         *fencing.lost_devices(converted, installed),
         *fencing.running_sbd(converted, runs_here=runs_sbd),
         *fencing.lost_quorum_device(ring, is_running=True),
     ]
     lost = [*{finding.subject: finding for finding in lost}.values()]
+
     context.run.judge(
         [
             *compare.check_pacemaker_ready(old),
@@ -65,6 +67,8 @@ def check_cluster(
             *_check_import(context, converted),
         ]
     )
+
+    # Only an import without errors can be simulated.
     predicted = as_probed(converted, old, unusable=takeover.unsupported_resources(converted))
     before = compare.resource_locations(old)
     after = compare.resource_locations(predicted)

@@ -77,7 +77,15 @@ def check_this_node(cib: Cib, manager: Manager) -> Iterator[Finding]:
 
 def _request(managed: Collection[str], manager: Manager, node: str) -> RunAgent:
     params = (("managed", " ".join(managed)), ("stopped", " ".join(manager.units)))
-    return RunAgent(AGENT, "show-units", "takeover", params, (), int(SERVICE_TIMEOUT_S * 1e3), node)
+    return RunAgent(
+        agent=AGENT,
+        task="show-units",
+        resource="takeover",
+        params=params,
+        meta=(),
+        timeout_ms=int(SERVICE_TIMEOUT_S * 1e3),
+        node=node,
+    )
 
 
 def _unreadable(node: str, reason: str) -> Finding:

@@ -120,15 +120,18 @@ def _start_pacemaker(context: Context) -> None:
         if context.has_cluster():
             context.run_on_nodes(context.reachable(), "start", "tools")
         return
+
     _freeze_pcsx(context)
     cib = context.cib()
     names = context.reachable()
+
     # Pacemaker's agents must report to Pacemaker.
     context.run_on_nodes(names, "start", "tools")
     if context.progress.has_sbd:
         sbd_nodes.on_nodes("give-back", {name: {} for name in names})
     if _has_new_configuration(context, cib):
         pacemaker.load(_exported(cib))
+
     context.run_on_nodes(names, "start", "corosync")
     # This node has the newest CIB. Without it, the others could act on their old one.
     context.run_on_nodes([context.client.call(NodeInfo())["name"]], "start", "pacemaker")

@@ -240,7 +240,8 @@ def _parameter_lines(parameter: Parameter) -> list[str]:
     if parameter.unique_group:
         alone = parameter.unique and parameter.unique_group == parameter.name
         marks.append("unique" if alone else f"unique group: {parameter.unique_group}")
-    marks += ["deprecated"] if parameter.deprecated else []
+    if parameter.deprecated:
+        marks.append("deprecated")
     head = f"  {parameter.name}" + "".join(f" ({mark})" for mark in marks)
     text = " ".join((parameter.longdesc or parameter.shortdesc).split())
     lines = [f"{head}: {text}"]

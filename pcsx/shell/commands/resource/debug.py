@@ -80,7 +80,14 @@ def _run_manually(run: Run, words: list[str], task: str) -> None:
                 ]
             )
     request = RunAgent(
-        str(agent), task, id, params, meta, timeout_ms, node, traced=run.flag("full")
+        agent=str(agent),
+        task=task,
+        resource=id,
+        params=params,
+        meta=meta,
+        timeout_ms=timeout_ms,
+        node=node,
+        traced=run.flag("full"),
     )
     _print_result(run, id, task, run.source.call(request, timeout_s=timeout_ms / 1000 + 30))
 

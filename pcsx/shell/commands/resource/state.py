@@ -161,7 +161,8 @@ def _with_members(cib: Cib, words: list[str]) -> set[str]:
     """Return the ids in *words*, with tags expanded and all nested resources added."""
     ids = set(words)
     for tag in cib.tree.iter("tag"):
-        ids |= {str(reference.get("id")) for reference in tag} if tag.get("id") in ids else set()
+        if tag.get("id") in ids:
+            ids |= {str(reference.get("id")) for reference in tag}
     for tag_name in ("bundle", "clone", "master", "group", "primitive"):
         for element in cib.tree.iter(tag_name):
             if element.get("id") in ids:

@@ -38,6 +38,7 @@ def register(level: CommandGroup) -> None:
         intent=Intent.CONFIG,
         options={"agent-validation": "Have the agent validate the parameters."},
     )(update)
+
     level.verb(
         "config",
         "show",
@@ -58,6 +59,7 @@ def register(level: CommandGroup) -> None:
             "full": IGNORED,
         },
     )(status)
+
     level.verb(
         "list", usage="[FILTER]", intent=Intent.READS, options={"nodesc": "Omit descriptions."}
     )(list_agents)
@@ -85,6 +87,7 @@ def create(run: Run, words: list[str]) -> None:
             f"Invalid stonith agent name '{agent}'. Agent name cannot contain the ':' character. "
             "List of agents can be obtained by using command 'pcsx stonith list'."
         )
+
     parts = args.sections(rest, ("op", "meta"), once=("op",))
     params = args.pairs(args.flat(parts[""]))
     meta = args.pairs(args.flat(parts.get("meta")))

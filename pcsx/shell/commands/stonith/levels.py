@@ -29,6 +29,7 @@ def register(level: CommandGroup) -> None:
         default="config",
         intent=Intent.CONFIG,
     )
+
     group.verb(
         "config",
         "show",
@@ -45,6 +46,7 @@ def register(level: CommandGroup) -> None:
         clear
     )
     group.verb("verify")(verify)
+
     level.add_command(group)
 
 
@@ -135,6 +137,7 @@ def _useless_devices(cib: Cib, target: LevelTarget, ids: Sequence[str]) -> Itera
     configured = replace(devices_of(cib), levels=(level,))
     names = read.node_names(cib)
     targets = [name for name in names if configured.levels_for(name)]
+
     for id in dict.fromkeys(id for id in ids if id in read.fence_devices(cib)):
         device = configured.get(id)
         if device is None:
@@ -146,6 +149,7 @@ def _useless_devices(cib: Cib, target: LevelTarget, ids: Sequence[str]) -> Itera
             usable_from = {*names} - {*device.banned}
             unfenceable = [name for name in targets if device.banned and usable_from <= {name}]
             why = "is banned from all other nodes"
+
         if unfenceable:
             text = (
                 f"This level cannot fence {', '.join(unfenceable)}, because the device {id} {why}"

@@ -39,6 +39,7 @@ def register(level: CommandGroup) -> None:
     sbd.verb("status", options={"full": "Also show the disk headers."}, intent=Intent.READS)(status)
     sbd.verb("config", intent=Intent.READS)(config)
     sbd_disks.register_disks(sbd)
+
     watchdog = CommandGroup(
         "watchdog", "Show the watchdog devices on this machine.", default="list"
     )
@@ -125,21 +126,20 @@ def _variables_by_node(words: list[str], nodes: list[str]) -> dict[str, dict[str
         if not path.startswith("/") or set(path) & set(",;\n"):
             raise args.wrong_words(f"{name} must be a single absolute path, not '{path}'")
         paths.setdefault((_PATH_VARIABLES[name], node), []).append(path)
+
     options = args.filled(others)
     for name, value in options.items():
         if name not in _VARIABLES or not value.isprintable():
             allowed = ", ".join((*_PATH_VARIABLES, *_VARIABLES))
             raise args.wrong_words(f"invalid SBD option '{name}', allowed options are: {allowed}")
-    return {
-        node: options
-        | {
-            name: ";".join(values)
-            for scope in ("", node)
-            for (name, owner), values in paths.items()
-            if owner == scope
-        }
-        for node in nodes
-    }
+
+    variables = {node: dict(options) for node in nodes}
+    for node in nodes:
+        for scope in ("", node):
+            for (name, owner), values in paths.items():
+                if owner == scope:
+                    variables[node][name] = ";".join(values)
+    return variables
 
 
 def _read_stored_variables(nodes: list[str]) -> dict[str, dict[str, str]]:

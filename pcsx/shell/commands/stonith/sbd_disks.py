@@ -145,7 +145,8 @@ def show(run: Run) -> None:
     try:
         for disk in parse_settings(read_variables()).disks:
             run.print(f"\nMessages list on device '{disk}':")
-            for task in ("list", "dump") if run.flag("full") else ("list",):
+            tasks = ("list", "dump") if run.flag("full") else ("list",)
+            for task in tasks:
                 run.print(run_sbd([disk], task).rstrip())
     except Failed as error:
         run.warn(str(error))

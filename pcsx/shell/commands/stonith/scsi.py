@@ -36,24 +36,22 @@ def update(run: Run, words: list[str]) -> None:
     removed = [*by_keyword.get("delete", []), *by_keyword.get("remove", [])]
     if not words or by_keyword.get("") or bool(replacement) == bool(added or removed):
         raise args.misused(run.usage)
+
     id = words[0]
     agent = read.agent_of(run.cib(), id)
     if agent is None or agent[0] != "stonith" or agent[2] not in AGENTS:
         text = f"'{id}' is not a storage fence device; its agent must be {' or '.join(AGENTS)}"
         raise Refused([Finding.error("not-scsi", id, text)])
+
     present = [
         disk for disk in read.parameters(run.cib(), id).get("devices", "").split(",") if disk
     ]
     missing = [disk for disk in removed if disk not in present]
     if missing:
         text = f"the fence device '{id}' does not use {', '.join(missing)}"
-        raise Refused(
-            [
-                Finding.error(
-                    "not-there", id, text, hint=(f"It uses these disks: {', '.join(present)}")
-                )
-            ]
-        )
+        hint = f"It uses these disks: {', '.join(present)}"
+        raise Refused([Finding.error("not-there", id, text, hint=hint)])
+
     disks = replacement or [disk for disk in present if disk not in removed]
     disks = list(dict.fromkeys([*disks, *added]))
     if not disks:

@@ -16,6 +16,7 @@ def register(level: CommandGroup) -> None:
     level.verb("meta", usage="ID NAME=VALUE...", intent=Intent.CONFIG)(update.meta)
     level.verb("enable", usage="ID...", intent=Intent.CONFIG)(state.enable)
     level.verb("disable", usage="ID...", intent=Intent.CONFIG)(state.disable)
+
     level.verb(
         "cleanup",
         usage=state.CLEANUP,

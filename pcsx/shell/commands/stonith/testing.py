@@ -53,7 +53,8 @@ def test(run: Run, words: list[str]) -> None:
     known = run.source.call(GetStatus())["nodes"]
     online = [str(node["name"]) for node in known if node["online"]]
     results: list[tuple[str, DeviceProbe]] = []
-    for name in [options["node"]] if "node" in options else online:
+    askers = [options["node"]] if "node" in options else online
+    for name in askers:
         try:
             answer = run.source.call(ProbeDevices(name, device), timeout_s=LIMIT_S)
         except NoCluster:
@@ -118,6 +119,8 @@ def _evaluate_results(run: Run, results: list[tuple[str, DeviceProbe]], targets:
             )
         if not result["ok"]:
             run.set_exit_status(1)
+
+    # A node cannot be relied on to fence itself.
     for target in targets:
         if not any(
             entry["ok"] and entry["target"] == target and node != target for node, entry in results
