@@ -37,7 +37,7 @@ LAYERS = {
     "pcsx.text.saved_text": 1,
     "pcsx.text.split_brain": 1,
     "pcsx.text.typed_json": 1,
-    "pcsx.common.applications": 1,
+    "pcsx.services.app.config": 1,
     "pcsx.common.health": 1,
     "pcsx.common.problem_kinds": 1,
     "pcsx.common.problems": 1,
@@ -452,8 +452,8 @@ def test_only_procedures_commit_unreviewed_steps():
     users = count_by_module(re.compile(r"\bcommit_step\b"))
     assert {name for name in users if not name.startswith("pcsx.shell.procedures")} == {
         "pcsx.shell.change.temporary",
-        "pcsx.shell.crm.recipes.adoption",  # reviewed as a whole before its first step
-        "pcsx.shell.crm.recipes.release",  # leaves the servers running, which the review refuses
+        "pcsx.services.databases.adoption",  # reviewed as a whole before its first step
+        "pcsx.services.databases.release",  # leaves the servers running, which the review refuses
     }
 
 

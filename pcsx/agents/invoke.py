@@ -28,9 +28,9 @@ from pcsx.agents.types import (
     StartRecord,
     UnitTask,
 )
-from pcsx.common.applications import APP_AGENT, Application, unit_name
 from pcsx.common.fence_kinds import is_plugin, is_sbd
 from pcsx.common.lean import dataclass
+from pcsx.services.app.config import APP_AGENT, Application, unit_name
 from pcsx.text.redact import secrets_in
 
 Pairs = tuple[tuple[str, str], ...]

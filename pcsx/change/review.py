@@ -11,9 +11,7 @@ from pcsx.change.preserve import preserve
 from pcsx.change.rules import (
     deletions,
     duplicates,
-    exports,
     fence_devices,
-    guests,
     maintenance,
     mistakes,
     regrouping,
@@ -24,6 +22,8 @@ from pcsx.cib.changes.change_reach import may_affect_services
 from pcsx.cib.document import Cib
 from pcsx.cib.nodes import members
 from pcsx.errors import Finding, Severity
+from pcsx.services.nfs import rules as exports
+from pcsx.services.vm import rules as guests
 
 if TYPE_CHECKING:
     from pcsx.change.impact.guard import GuardResult

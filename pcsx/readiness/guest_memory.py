@@ -9,8 +9,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime
 
-from pcsx.agents.bundled.vm.definition import memory_mib
-from pcsx.agents.bundled.vm.parameters import GuestError
 from pcsx.cib.document import Cib
 from pcsx.pe.model import Primitive, Role, WorkingSet
 from pcsx.pe.read.guest_memory import REPORTED
@@ -23,6 +21,8 @@ from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.pe.simulation.simulate import carry_out
 from pcsx.pe.simulation.whatif import inject_events
 from pcsx.readiness.forecast import forecast
+from pcsx.services.vm.agent.definition import memory_mib
+from pcsx.services.vm.agent.parameters import GuestError
 from pcsx.text.listing import listed
 
 

@@ -43,6 +43,7 @@ from pcsx.pe.output.status_reading import read_for_status
 from pcsx.pe.output.unobserved import unknown_on, unobserved_nodes
 from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.verdict import assess_readiness
+from pcsx.services.pgsql.problems import add_replica_health
 from pcsx.status.agent_health import add_health
 from pcsx.status.check_status import check_objects
 from pcsx.status.fencing_limits import limits_object
@@ -66,7 +67,6 @@ from pcsx.status.model import (
     leaves,
 )
 from pcsx.status.pacemaker_problems import find_ignored_resources
-from pcsx.status.pgsql_health import add_replica_health
 from pcsx.status.problems import problems
 from pcsx.status.promotion_waits import promotion_wait
 from pcsx.status.ticket_status import ticket_objects

@@ -8,8 +8,8 @@ from typing import Final
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
 from pcsx.pe.transition import MOVES, REPORTED
+from pcsx.services.pgsql.problems import with_safe_advice
 from pcsx.status.model import Status, StatusFailure, StatusPrimitive, leaves
-from pcsx.status.pgsql_health import with_safe_advice
 from pcsx.text.listing import listed
 
 _NOT_RUNNING: Final = 7

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.change.rules.guest_images import changed_definitions, check_images
 from pcsx.cib.changes import kept_records, running_state
 from pcsx.cib.changes.authors import is_agent
 from pcsx.cib.changes.patch import diff
@@ -30,6 +29,7 @@ from pcsx.cib.security.change_rights import forbidden_places
 from pcsx.cib.security.subject import Subject
 from pcsx.cib.validation.change_check import check_change
 from pcsx.errors import NotAuthorised, Refused, Severity
+from pcsx.services.vm.image_rules import changed_definitions, check_images
 from pcsx.tools.arguments import Arguments
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.exits import (

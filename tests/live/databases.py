@@ -16,10 +16,10 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.agents.bundled.postgresql_node import ACCESS, BINDIR
-from tests.agents.bundled.redis_nodes import PROGRAM
 from tests.live.cluster import PCSX, SERVICE, Cluster
 from tests.live.lab import Lab, Machine, Ran, until
+from tests.services.postgresql.agent.real_node import ACCESS, BINDIR
+from tests.services.redis.agent.real_nodes import PROGRAM
 
 PATIENCE_S = 240
 PASSWORD = "lab-secret"

@@ -12,12 +12,12 @@ from contextlib import nullcontext
 
 import pytest
 
-from tests.agents.bundled.postgresql_node import ACCESS
-from tests.agents.bundled.redis_nodes import PROGRAM
 from tests.bench.postgresql import PLACE, TIMERS, Patroni
 from tests.live.cluster import PCSX, SERVICE
 from tests.live.databases import PASSWORD, PATIENCE_S, LabDatabase, LabPostgresql, LabRedis, append
 from tests.live.lab import Lab, Machine, until
+from tests.services.postgresql.agent.real_node import ACCESS
+from tests.services.redis.agent.real_nodes import PROGRAM
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.live
 
 REFUSE = """
 import types
-from pcsx.agents.bundled.postgresql import refusal
+from pcsx.services.postgresql.agent import refusal
 refusal.REFUSE_S = 600
 refusal.refuse_moved_addresses(types.SimpleNamespace(run_file='/run/{}'.format), '5432')
 """

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents.bundled.postgresql.hba import ACCESS
+from pcsx.services.postgresql.agent.hba import ACCESS
 from pcsx.status.model import leaves
 from tests.machines.cluster import Cluster
 from tests.machines.pages import PATIENCE_S, fenced_cluster

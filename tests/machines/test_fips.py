@@ -39,7 +39,7 @@ END
 chmod 644 /etc/ssl/fipsmodule.cnf
 """
 SCRAM_VERIFIER = (
-    "cd /usr/lib/python3/dist-packages && python3 -c 'from pcsx.agents.bundled.postgresql.role "
+    "cd /usr/lib/python3/dist-packages && python3 -c 'from pcsx.services.postgresql.agent.role "
     'import scram_verifier; print(scram_verifier("short", bytes(16)))\''
 )
 

@@ -26,13 +26,13 @@ TARGETS: Final = {
         "tests/pe/assign/test_promotable.py",
         "tests/pe/assign/test_promotion.py",
     ),
-    "pcsx/agents/bundled/postgresql/election.py": (
-        "tests/agents/bundled/test_postgresql_election.py",
+    "pcsx/services/postgresql/agent/election.py": (
+        "tests/services/postgresql/agent/test_election.py",
     ),
-    "pcsx/agents/bundled/postgresql/divergence.py": (
-        "tests/agents/bundled/test_postgresql_election.py",
+    "pcsx/services/postgresql/agent/divergence.py": (
+        "tests/services/postgresql/agent/test_election.py",
     ),
-    "pcsx/agents/bundled/postgresql/rules.py": ("tests/agents/bundled/test_postgresql_rules.py",),
+    "pcsx/services/postgresql/agent/rules.py": ("tests/services/postgresql/agent/test_rules.py",),
     # Readiness ratings
     "pcsx/readiness/fence_readiness.py": ("tests/readiness/test_fence_readiness.py",),
     "pcsx/readiness/obstacles.py": ("tests/readiness/test_obstacles.py",),

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from pcsx.readiness.machine.units import UnitNeeds
-from pcsx.shell.crm.recipes.app import RECIPE
-from pcsx.shell.crm.recipes.survey import NodeSurvey
-from tests.shell.commands.test_disk_recipes import machine
+from pcsx.services.app.recipe import RECIPE
+from pcsx.services.recipes.survey import NodeSurvey
+from tests.services.recipes.test_disk_recipes import machine
 
 
 def survey(settings: str):

@@ -8,12 +8,12 @@ from xml.sax.saxutils import quoteattr
 import pytest
 
 from pcsx.change.facts import PendingChange
-from pcsx.change.rules.guests import check_guests
 from pcsx.cib.edit import checks, resources
 from pcsx.cib.resources.health_checks import configured, from_words
 from pcsx.cib.sections import section_bytes
 from pcsx.pe.health.checks import HOLD_PREFIX, steady_since
 from pcsx.pe.read.working_set import working_set
+from pcsx.services.vm.rules import check_guests
 from pcsx.tools.call import ToolCall, answer
 from pcsx.tools.exits import OK, UNSAFE
 from pcsx.tools.port import ToolFacts

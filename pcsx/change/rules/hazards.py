@@ -9,8 +9,8 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import every_parameter, node_names
 from pcsx.cib.resources.agents import ADDRESS_AGENTS
 from pcsx.cib.resources.resource_structure import promotables
-from pcsx.common.applications import STOP_TIMEOUT
 from pcsx.errors import Finding
+from pcsx.services.app.config import STOP_TIMEOUT
 from pcsx.values import parse_bool, parse_duration_ms
 
 if TYPE_CHECKING:

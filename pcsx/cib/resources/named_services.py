@@ -8,7 +8,7 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.cib.state.history_names import bundle_replica_ids
-from pcsx.common.applications import APP_AGENT
+from pcsx.services.app.config import APP_AGENT
 
 _HEARTBEAT_AGENTS: Final = {
     "AoEtarget": "pid", "anything": "pidfile", "azure-lb": "", "docker": "name", "gcp-ilb": "",

@@ -14,7 +14,7 @@ from lxml import etree
 
 from pcsx.cib.changes.agent_records import RecordOwners
 from pcsx.cib.elements import RESOURCES
-from pcsx.common.applications import APP_AGENT
+from pcsx.services.app.config import APP_AGENT
 
 OWN_PREFIX: Final = "pcsx-"
 """Prefix of the names and set ids in which pcsx keeps its own state."""

@@ -4,6 +4,6 @@ A daemon keeps running while an upgrade replaces its files. If it imported one o
 after that, it would get the module of another release.
 """
 
-import pcsx.agents.bundled.vm.disks
 import pcsx.cib.schema
 import pcsx.common.blake2_fallback  # noqa: F401
+import pcsx.services.vm.agent.disks

@@ -35,7 +35,6 @@ from pcsx.agents.invoke import hidden_values
 from pcsx.agents.locales import untranslated
 from pcsx.agents.outcome import INSTALLED
 from pcsx.cib.resources.agents import ADDRESS_AGENTS
-from pcsx.common.applications import APP_AGENT, Application
 from pcsx.common.checksums import fast_checksum_of
 from pcsx.daemon.io.children import with_secrets
 from pcsx.daemon.io.service_setup import check_key_pair, ctime_s, has_expired, is_run_directory_full
@@ -51,7 +50,7 @@ from pcsx.readiness.check_results import (
     excused_result,
     output_of,
 )
-from pcsx.readiness.machine import agents, database_unit, needs
+from pcsx.readiness.machine import agents, needs
 from pcsx.readiness.machine.agents import StartCommand
 from pcsx.readiness.machine.excuses import ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
@@ -71,6 +70,8 @@ from pcsx.readiness.start_checks import (
     RoundResult,
     StartCheck,
 )
+from pcsx.services.app.config import APP_AGENT, Application
+from pcsx.services.drbd import database_unit
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import without_values
 from pcsx.tools.local.local_facts import facts_of_host

@@ -22,7 +22,6 @@ from typing import Any, Final
 
 from pcsx.agents.outcome import GENERIC, INSTALLED, NOT_RUNNING, OK, UNIMPLEMENTED
 from pcsx.agents.types import Exit, Invocation, UnitTask
-from pcsx.common.applications import UNIT_PREFIX
 from pcsx.daemon.events import UnitChanged
 from pcsx.daemon.io import started
 from pcsx.daemon.io.dbus import (
@@ -36,6 +35,7 @@ from pcsx.daemon.io.dbus import (
     Message,
     connect,
 )
+from pcsx.services.app.config import UNIT_PREFIX
 
 UNIT: Final = "org.freedesktop.systemd1.Unit"
 SERVICE: Final = "org.freedesktop.systemd1.Service"

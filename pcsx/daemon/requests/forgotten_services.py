@@ -6,13 +6,13 @@ from collections.abc import Collection, Iterator
 
 from pcsx.cib.resources.left_alone import nodes_left_alone
 from pcsx.cib.resources.named_services import NAMING_AGENTS, find_replacements, service_ids
-from pcsx.common.applications import APP_AGENT
 from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.node_states import failed
 from pcsx.daemon.state.records import OpRecord
 from pcsx.errors import Finding, Refused
 from pcsx.protocol import Cleanup
+from pcsx.services.app.config import APP_AGENT
 from pcsx.values import parse_bool
 
 

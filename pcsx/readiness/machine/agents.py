@@ -13,22 +13,20 @@ from typing import Final, NamedTuple
 
 from pcsx.cib.resources.agents import ADDRESS_AGENTS, REDIS_AGENT, VIRTUAL_DOMAIN, virtual_ip_in
 from pcsx.pe.transition import GUEST_AGENTS
-from pcsx.readiness.machine import (
-    applications,
-    drbd,
-    galera,
-    needs,
-    pgsql,
-    redis,
-    shared_storage,
-    virtual_machines,
-)
-from pcsx.readiness.machine.domain_xml import GuestDomain
+from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import RED_HAT, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.servers import APACHE_CONFIGS, apache_default_config
-from pcsx.readiness.machine.virtual_machines import LOCAL_URI, REMOTE_URI
 from pcsx.readiness.start_checks import StartCheck
+from pcsx.services.app import readiness as applications
+from pcsx.services.drbd import readiness as drbd
+from pcsx.services.galera import readiness as galera
+from pcsx.services.nfs import readiness as shared_storage
+from pcsx.services.pgsql import readiness as pgsql
+from pcsx.services.redis import readiness as redis
+from pcsx.services.vm import readiness as virtual_machines
+from pcsx.services.vm.domain_xml import GuestDomain
+from pcsx.services.vm.readiness import LOCAL_URI, REMOTE_URI
 from pcsx.values import parse_bool
 
 _Params = Mapping[str, str]

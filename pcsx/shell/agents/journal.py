@@ -6,10 +6,10 @@ from typing import TypedDict
 
 from pcsx.agents.invoke import unit_of_resource
 from pcsx.cib.security.secrets import secrets_of
-from pcsx.common.applications import APP_AGENT
 from pcsx.errors import Failed
 from pcsx.pe.model import Primitive
 from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.services.app.config import APP_AGENT
 from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.context import CommandContext
 from pcsx.text.plain_text import one_line

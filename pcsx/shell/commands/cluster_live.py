@@ -227,7 +227,7 @@ def destroy(run: Run, words: list[str]) -> None:
 
 def _warn_of_databases(run: Run) -> None:
     from pcsx.cib.edit import read
-    from pcsx.shell.crm.recipes.release import find_databases
+    from pcsx.services.databases.release import find_databases
 
     try:
         cib = run.source.cib()

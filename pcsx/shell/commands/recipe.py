@@ -1,6 +1,6 @@
 """`pcsx recipe`: create the resources of a common service from a few parameters, as one change.
 
-A recipe (`shell/crm/recipes/`) is a template in crm syntax. Before it is loaded, a `NodeSurvey`
+A recipe (`services/recipes/`) is a template in crm syntax. Before it is loaded, a `NodeSurvey`
 queries the nodes for default values and checks the recipe's prerequisites.
 """
 
@@ -17,17 +17,17 @@ from pcsx.cib.changes.equivalence import completed, is_like, replaced
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
 from pcsx.errors import Failed, Finding, Refused, Severity
+from pcsx.services.recipes.catalog import EXPERIMENTAL, RECIPES, recipe_named
+from pcsx.services.recipes.recipe import Recipe, Values, defined_in, nodes_in
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.crm.recipes.catalog import EXPERIMENTAL, RECIPES, recipe_named
-from pcsx.shell.crm.recipes.recipe import Recipe, Values, defined_in, nodes_in
-from pcsx.shell.crm.recipes.virtual_ip import choose_agents
+from pcsx.services.virtual_ip.recipe import choose_agents
 from pcsx.shell.crm.workspace import Workspace
 
 if TYPE_CHECKING:
-    from pcsx.shell.crm.recipes.adoption import ExistingServers
-    from pcsx.shell.crm.recipes.survey import NodeSurvey
+    from pcsx.services.databases.adoption import ExistingServers
+    from pcsx.services.recipes.survey import NodeSurvey
 
 _PLAN: Final = {"plan": "Show what would be done, without changing anything."}
 
@@ -83,7 +83,7 @@ def show(run: Run, words: list[str]) -> None:
     recipe = recipe_named(words[0])
     if words[1:]:
         from pcsx.shell.agents.machine_facts import local_facts
-        from pcsx.shell.crm.recipes.survey import NodeSurvey
+        from pcsx.services.recipes.survey import NodeSurvey
 
         survey = NodeSurvey(recipe, [local_facts()])
         values, _ = survey.defaults(_parse_arguments(words[1:]))
@@ -155,8 +155,8 @@ def run_recipe(run: Run, words: list[str]) -> None:
         pcsx recipe run web id=shop ip=192.0.2.80
     """
     from pcsx.readiness.check_results import PORT_IN_USE
-    from pcsx.shell.crm.recipes.coming_up import ComingUp
-    from pcsx.shell.crm.recipes.renames import check_renamed_groups
+    from pcsx.services.recipes.coming_up import ComingUp
+    from pcsx.services.recipes.renames import check_renamed_groups
     from pcsx.shell.editing.session import Session
     from pcsx.shell.nodes.readiness import check_start_readiness
 
@@ -234,7 +234,7 @@ def run_recipe(run: Run, words: list[str]) -> None:
     is_awaited = is_live_service and run.wait_s is not None and not run.flag("dry-run")
     is_adoption = servers is not None and bool(servers.primary)
     if servers and is_adoption and not run.flag("dry-run"):
-        from pcsx.shell.crm.recipes.adoption import DatabaseAdoption
+        from pcsx.services.databases.adoption import DatabaseAdoption
 
         DatabaseAdoption(run, servers, values).commit(session)
     else:
@@ -271,7 +271,7 @@ def release(run: Run, words: list[str]) -> None:
     Example:
         pcsx recipe release db
     """
-    from pcsx.shell.crm.recipes.release import DatabaseRelease
+    from pcsx.services.databases.release import DatabaseRelease
 
     DatabaseRelease(run, words[0]).carry_out()
 
@@ -282,8 +282,8 @@ def _find_servers(
     """Return the servers that the nodes have, if the recipe creates a database that can adopt."""
     if not (run.is_live and recipe.inspected and (parameters := recipe.inspected(values, given))):
         return None
-    from pcsx.shell.crm.recipes.adoption import find_servers
-    from pcsx.shell.crm.recipes.handover import AgentCaller
+    from pcsx.services.databases.adoption import find_servers
+    from pcsx.services.databases.handover import AgentCaller
 
     caller = AgentCaller(f"ocf:pcsx:{recipe.name}", f"{values['id']}-server", parameters)
     servers = find_servers(caller, survey.node_names, given.get("first", ""), run.cib())
@@ -298,8 +298,8 @@ def _check_added_nodes(
     """Return the errors for nodes that `nodes=` adds to a database, and that have their own."""
     if not (nodes_in(values) and recipe.inspected and (params := recipe.inspected(values, given))):
         return []
-    from pcsx.shell.crm.recipes.adoption import check_added_nodes
-    from pcsx.shell.crm.recipes.handover import AgentCaller
+    from pcsx.services.databases.adoption import check_added_nodes
+    from pcsx.services.databases.handover import AgentCaller
 
     caller = AgentCaller(f"ocf:pcsx:{recipe.name}", f"{values['id']}-server", params)
     added = [node for node in survey.node_names if node.lower() not in map(str.lower, serving)]
@@ -319,7 +319,7 @@ def _make_survey(run: Run, recipe: Recipe, arguments: Values) -> NodeSurvey:
     When working on a file, this machine stands in for the nodes.
     """
     from pcsx.shell.agents.machine_facts import facts_of, local_facts
-    from pcsx.shell.crm.recipes.survey import NodeSurvey
+    from pcsx.services.recipes.survey import NodeSurvey
     from pcsx.shell.output.running import read_now
 
     known = [node.name for node in read_now(run.cib()).nodes if not node.is_bundle]
@@ -347,8 +347,8 @@ def _merge_with_existing(
 
     Raise `Different` if the recipe would change one of them, unless `--update` is given.
     """
+    from pcsx.services.recipes.tuning import keep_tuning
     from pcsx.shell.change.idempotence import require_update
-    from pcsx.shell.crm.recipes.tuning import keep_tuning
 
     present = run.cib()
     kept = recipe.without_values(values, present) if recipe.without_values else present

@@ -10,11 +10,11 @@ import pytest
 
 from pcsx.agents.invoke import Call, Host, invocation_of
 from pcsx.agents.types import Exit, Invocation, UnitTask
-from pcsx.common.applications import APP_AGENT
 from pcsx.daemon.events import UnitChanged
 from pcsx.daemon.io.children import boottime_ms
 from pcsx.daemon.io.units import Units
 from pcsx.daemon.remote.inside import call_inside
+from pcsx.services.app.config import APP_AGENT
 from tests.daemon.io.fake_systemd import FakeManager
 from tests.waiting import TimedOut
 

@@ -1,0 +1,98 @@
+"""The actions of the application agent.
+
+The daemon starts, stops and monitors the unit itself, over D-Bus (`daemon/io/units.py`). These
+actions run where it cannot, and delegate to the script that it uses for any other unit then.
+"""
+
+from __future__ import annotations
+
+import os
+import pwd
+import subprocess
+import sys
+from pathlib import Path
+
+from pcsx.services.app.config import PARAMETERS, Application, unit_name
+
+OK = 0
+GENERIC = 1
+UNIMPLEMENTED = 3
+PERMISSION = 4
+INSTALLED = 5
+CONFIGURED = 6
+
+_HERE = Path(__file__).parent
+
+
+def _fail(code: int, reason: str) -> int:
+    print(f"ocf-exit-reason:{reason}", file=sys.stderr)
+    return code
+
+
+def _control_unit(file: Path, action: str) -> int:
+    return subprocess.call(["/bin/sh", _HERE.parent / "systemd_unit.sh", file.name, action])
+
+
+def _start(file: Path, application: Application) -> int:
+    file.write_bytes(application.unit_file.encode())
+    if subprocess.call(["systemctl", "daemon-reload"]):
+        return _fail(GENERIC, "systemd is not responding")
+    return _control_unit(file, "start")
+
+
+def _stop(file: Path) -> int:
+    code = _control_unit(file, "stop")
+    if code == OK:
+        file.unlink(missing_ok=True)
+    return code
+
+
+def _check_permissions(application: Application) -> int:
+    """Become the application's user, and check the paths that exist. Readiness reports the rest."""
+    user = application.user
+    candidates = (application.argv[0], application.directory)
+    if not user or os.geteuid() != 0:
+        return OK
+    try:
+        account = pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
+    except KeyError:
+        return OK
+    paths = [path for path in candidates if path.startswith("/") and os.access(path, os.X_OK)]
+    os.initgroups(account.pw_name, account.pw_gid)
+    os.setgid(account.pw_gid)
+    os.setuid(account.pw_uid)
+    for path in paths:
+        if not os.access(path, os.X_OK):
+            return _fail(PERMISSION, f"the user {user} has no permission for {path}")
+    return OK
+
+
+def _run_action(action: str) -> int:
+    units = Path(os.environ.get("PCSX_UNIT_RUN_DIR", "/run/systemd/system"))
+    file = units / unit_name(os.environ.get("OCF_RESOURCE_INSTANCE", ""))
+    # These two ignore the parameters. Invalid ones would make the stop fail, and fence the node.
+    if action == "monitor":
+        return _control_unit(file, action)
+    if action == "stop":
+        return _stop(file)
+    params = {name: os.environ.get(f"OCF_RESKEY_{name}", "") for name in PARAMETERS}
+    try:
+        application = Application.parse(params)
+    except ValueError as error:
+        return _fail(CONFIGURED, str(error))
+    if not units.is_dir():
+        return _fail(INSTALLED, "systemd is not running on this machine")
+    return _start(file, application) if action == "start" else _check_permissions(application)
+
+
+def main(action: str) -> int:
+    """Run *action*, and return its exit status."""
+    if action == "meta-data":
+        print((_HERE / "metadata.xml").read_text(), end="")
+        return OK
+    if action not in ("start", "stop", "monitor", "validate-all"):
+        return _fail(UNIMPLEMENTED, f"no such action: '{action}'")
+    try:
+        return _run_action(action)
+    except OSError as error:
+        return _fail(PERMISSION if isinstance(error, PermissionError) else GENERIC, str(error))

@@ -1,0 +1,25 @@
+"""Check whether a node could run the command of an `ocf:pcsx:app` resource."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from pcsx.readiness.machine import needs
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.machine.needs import Unmet
+from pcsx.services.app.config import Application
+
+
+def unmet_by_resource(params: Mapping[str, str], node: MachineFacts) -> Iterator[Unmet]:
+    """Require the program, the user, the directory and the environment file."""
+    try:
+        application = Application.parse(params)
+    except ValueError:
+        return  # the agent's validation reports it
+    yield from needs.process(node, application.argv[:1], application.user, application.directory)
+    if path := application.env_file:
+        yield from needs.path(node, path, "file")
+        if any(line.startswith("export ") for line in node.lines(path)):
+            yield Unmet(f"systemd ignores the lines of {path} that begin with export", is_risk=True)
+        if node.head(path).startswith(("efbbbf", "fffe", "feff")):
+            yield Unmet(f"systemd misreads {path}, which has a byte order mark", is_risk=True)

@@ -1,0 +1,165 @@
+"""The recipe `galera`: multi-primary MariaDB, with a virtual IP on a synced node."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.readiness.machine import needs
+from pcsx.readiness.machine.facts import DEBIAN, MachineFacts
+from pcsx.readiness.machine.needs import Unmet
+from pcsx.services.galera import readiness as galera
+from pcsx.services.recipes.recipe import Recipe, Values, nodes_in, service_values
+from pcsx.text.listing import listed
+
+_VALUES: Final = """nodes: the nodes, separated by commas; the last one bootstraps the cluster
+    ip=: a virtual IP for clients, which runs on a node that is in sync
+    prefix=: the prefix length of the network, such as 24
+    nic=: the interface for the virtual IP
+    data=: the data directory; read from the server's configuration by default
+    socket=: the server's socket, for a new database; read from its configuration by default
+    user=mysql: the user that runs the server
+    monitor_user=: the Unix user, and socket account, that monitors it; `user` by default"""
+
+# The health check (ping) needs no password and no lock, so it passes on a server that is donating
+# its state; it does not run on a joining server, which is not promoted yet. Servers join one at a
+# time (ordered), because a second joiner can break the first one's state transfer, and the agent
+# then waits for its whole timeout. The agent logs in as a Unix user, through the socket, so there
+# is no password to change or to disclose.
+_TEXT: Final = """
+primitive ${id}-server ocf:heartbeat:galera params wsrep_cluster_address="gcomm://$nodes" \\
+?data  datadir=$data \\
+?socket  socket=$socket \\
+  user=$user \\
+?monitor  check_user=$monitor \\
+?monitor  client_binary="setpriv --reuid=$monitor mysql" \\
+  meta pcsx-check-1="interval=5s misses=6 role=Promoted timeout=5s -- mysqladmin ping" \\
+  op start timeout=120s op stop timeout=120s op promote timeout=300s \\
+  op demote timeout=120s op monitor interval=20s timeout=30s \\
+  op monitor interval=10s role=Promoted timeout=30s op monitor interval=30s role=Unpromoted \\
+  timeout=30s
+clone $id ${id}-server meta promotable=true promoted-max=$node_count ordered=true \\
+  interleave=true
+?ip primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip \\
+?ip_options  $ip_options \\
+?ip   meta resource-stickiness=100 op monitor interval=10s timeout=20s
+?ip colocation ${id}-ip-with-server inf: ${id}-ip ${id}:Promoted
+?ip order ${id}-ip-after-promote Mandatory: ${id}:promote ${id}-ip:start
+"""
+
+_DEFAULT_DATA_DIRECTORY: Final = "/var/lib/mysql"
+"""The agent's default data directory, which overrides the one in the server's configuration."""
+_DEBIAN_LOGS: Final = "/var/log/mysql"
+_SYSTEM_DATABASES: Final = ("mysql", "performance_schema", "sys", "test")
+
+
+def _defaults(values: Values, node: MachineFacts) -> Values:
+    options = galera.read_options(node)
+    data = options.get("datadir", _DEFAULT_DATA_DIRECTORY).rstrip("/")
+    # The agent's default socket overrides the server's, but its own client uses the latter.
+    return {
+        "data": "" if data == _DEFAULT_DATA_DIRECTORY else data,
+        "socket": options.get("socket", ""),
+    }
+
+
+def _from_cluster(values: Values, cib: Cib) -> Values:
+    """Keep the login and socket of an existing database, because a change restarts every server."""
+    for primitive in cib.tree.iterfind("configuration/resources//primitive"):
+        if primitive.get("id") == f"{values['id']}-server":
+            return {"keeps_login": "" if values["monitor_user"] else "true", "socket": ""}
+    return {}
+
+
+def _derived(values: Values) -> Values:
+    pairs = {"cidr_netmask": values["prefix"], "nic": values["nic"]} if values["ip"] else {}
+    return {
+        "ip_options": " ".join(f"{name}={value}" for name, value in pairs.items() if value),
+        "monitor": "" if values.get("keeps_login") else values["monitor_user"] or values["user"],
+    }
+
+
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    if missing := list(galera.installation(node)):
+        yield from missing
+        return
+    yield from needs.left_to_cluster(node, "mariadb")
+    yield from needs.names_resolve(node, nodes_in(values))
+    yield from galera.replication_settings(node, values["ip"], values["nodes"])
+    user = values["user"]
+    data = values["data"] or _DEFAULT_DATA_DIRECTORY
+    if node.distribution == DEBIAN:
+        fix = f"install -d -o {user} -g adm {_DEBIAN_LOGS}"
+        yield from needs.path(node, _DEBIAN_LOGS, "directory", fix)
+    fix = f"mysql_install_db --user={user} --datadir={data}"
+    yield from needs.path(node, f"{data}/mysql", "directory", fix)
+    yield from galera.transfer_program(node)
+    if (monitor := values["monitor_user"]) and not node.output("user", monitor):
+        yield Unmet(f"the user {monitor} does not exist", f"useradd --system {monitor}")
+
+
+def _must_match(values: Values, node: MachineFacts) -> Values:
+    return {
+        "wsrep_cluster_name": galera.read_options(node).get(
+            "wsrep_cluster_name", "my_wsrep_cluster"
+        )
+    }
+
+
+def _conflicts(values: Values, nodes: Sequence[MachineFacts]) -> Iterator[str]:
+    """Yield an error for each node whose databases the state transfer would overwrite.
+
+    A server that has been in a Galera cluster bootstraps the new one, or else the last of `nodes`.
+    """
+    data = values["data"] or _DEFAULT_DATA_DIRECTORY
+    histories: dict[str, list[str]] = {}
+    for node in nodes:
+        for uuid in node.settings(f"{data}/grastate.dat", "uuid:"):
+            if uuid.strip("0-"):  # zeros stand for an unknown history
+                histories.setdefault(uuid, []).append(node.name)
+    if len(histories) > 1:
+        places = ", another on ".join(map(listed, histories.values()))
+        yield (
+            f"there is one Galera cluster's data on {places}, and either may overwrite the other. "
+            f"Move {data} aside on the nodes whose data you do not want to serve"
+        )
+    members = [name for names in histories.values() for name in names]
+    members = members or [node.name for node in nodes if node.kind(f"{data}/grastate.dat")]
+    bootstrap_nodes = members or nodes_in(values)[-1:]
+    for node in nodes:
+        folders = (posixpath.dirname(path) for path in node.paths(f"{data}/*/db.opt"))
+        databases = [
+            name for name in map(posixpath.basename, folders) if name not in _SYSTEM_DATABASES
+        ]
+        if databases and node.name not in bootstrap_nodes:
+            fix = "" if members else f"list {node.name} last in nodes=, or "
+            yield (
+                f"{node.name} contains databases ({listed(databases)}) that a state transfer from "
+                f"{listed(bootstrap_nodes, 'or')} would overwrite; {fix}dump and drop those "
+                "databases"
+            )
+
+
+def _advice(values: Values) -> str:
+    return (
+        'On one of the nodes, create a user and a database:\n    sudo mariadb -e "CREATE '
+        "DATABASE app; GRANT ALL ON app.* TO app IDENTIFIED BY 'PASSWORD'\"\nThen connect: "
+        f"mariadb -h {values['ip'] or nodes_in(values)[0]} -u app -p app"
+    )
+
+
+RECIPE: Final = Recipe(
+    "galera",
+    "A MariaDB Galera cluster in which every node accepts writes",
+    service_values(_VALUES),
+    _TEXT,
+    defaults=_defaults,
+    from_cluster=_from_cluster,
+    derived=_derived,
+    needs=_needs,
+    must_match=_must_match,
+    conflicts=_conflicts,
+    advice=_advice,
+)

@@ -1,0 +1,103 @@
+"""The recipe `nfs`: a server whose clients keep their open files and locks when it moves."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import takewhile
+from posixpath import join, normpath
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.errors import Finding, Refused
+from pcsx.readiness.machine import needs
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.machine.needs import Unmet
+from pcsx.services.nfs import readiness as shared_storage
+from pcsx.services.recipes.recipe import Recipe, Values, service_values
+
+_VALUES: Final = """ip: the virtual IP
+    device: the block device
+    directory: the mount point
+    export=: the subdirectory to export; defaults to the whole file system, including .nfsinfo
+    fstype=xfs: the file system type
+    clients=*: the clients that are allowed to mount the export
+    fsid=1: the id of the export, which must be unique"""
+
+# The virtual IP starts after the export, or clients would find their files gone. NFSv3 clients are
+# notified to reclaim their locks last, when they can reach the server.
+_TEXT: Final = """
+primitive ${id}-fs ocf:heartbeat:Filesystem params device=$device directory=$directory \\
+  fstype=$fstype op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
+primitive ${id}-state ocf:pcsx:nfsstate params directory=$state ip=$ip export=$exported \\
+  op start timeout=60s op stop timeout=20s op monitor interval=10s timeout=20s
+primitive ${id}-server ocf:heartbeat:nfsserver params nfs_shared_infodir=$state/nfs \\
+  nfs_server_scope=$scope nfs_no_notify=true \\
+  meta pcsx-check-1="interval=5s timeout=10s -- rpcinfo -a 127.0.0.1.8.1 -T tcp 100003 4" \\
+  op start timeout=120s op stop timeout=120s op monitor interval=30s timeout=60s
+primitive ${id}-export ocf:heartbeat:exportfs params clientspec="$clients" directory=$exported \\
+  fsid=$fsid options="rw,sync" rmtab_backup=none unlock_on_stop=false \\
+  op start timeout=40s op stop timeout=120s op monitor interval=30s timeout=40s
+primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip op monitor interval=10s timeout=20s
+primitive ${id}-notify ocf:heartbeat:nfsnotify meta critical=false \\
+  op start timeout=90s op stop timeout=90s op monitor interval=60s timeout=90s
+group $id ${id}-fs ${id}-state ${id}-server ${id}-export ${id}-ip ${id}-notify
+?apart $apart
+"""
+
+
+def _from_cluster(values: Values, cib: Cib) -> Values:
+    """Return anti-colocations with the existing NFS servers, because a kernel runs only one."""
+    servers = cib.tree.iterfind("configuration/resources//primitive[@type='nfsserver']")
+    id = values["id"]
+    ids = (server.get("id", "") for server in servers)
+    earlier = takewhile(f"{id}-server".__ne__, ids)
+    lines = (f"colocation {id}-apart-from-{other} -inf: {id} {other}" for other in earlier)
+    return {"apart": "\n".join(lines)}
+
+
+def _derived(values: Values) -> Values:
+    directory = normpath(values["directory"])
+    exported = normpath(join(directory, values["export"]))
+    state = join(directory, ".nfsinfo")
+    if not needs.is_within(exported, directory) or needs.is_within(exported, state):
+        fault = f"export={values['export']} must be a directory in {directory}, other than .nfsinfo"
+        raise Refused([Finding.error("recipe-value", "export", fault)])
+    return {
+        "exported": exported,
+        "state": state,
+        "scope": values["ip"].replace(":", "x"),  # it must be a valid host name
+        "apart": values.get("apart", ""),
+    }
+
+
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    yield from shared_storage.nfs_server(node)
+    yield from shared_storage.nfs_notifier(node)
+    if not values["apart"]:  # with a second NFS server, the unit may be running for that one
+        yield from needs.left_to_cluster(node, "nfs-server")
+    yield from needs.file_system(node, values["device"], values["directory"], values["fstype"])
+    yield from shared_storage.not_exported(node, values["directory"])
+    for path in shared_storage.own_exports(node):
+        if not needs.is_within(path, values["directory"]):
+            text = (
+                f"/etc/exports lists {path}, which will be exported only while {values['id']} is "
+                "running on that node"
+            )
+            yield Unmet(text, is_risk=True)
+
+
+def _advice(values: Values) -> str:
+    source = f"{values['host']}:{'/' if values['fsid'] in ('0', 'root') else values['exported']}"
+    return f"On a client: mount -t nfs {source} /mnt"
+
+
+RECIPE: Final = Recipe(
+    "nfs",
+    "An NFS server with its file system, exports and virtual IP",
+    service_values(_VALUES),
+    _TEXT,
+    from_cluster=_from_cluster,
+    derived=_derived,
+    needs=_needs,
+    advice=_advice,
+)

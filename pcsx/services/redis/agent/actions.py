@@ -1,0 +1,572 @@
+"""The OCF actions of the Redis agent."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import sys
+import time
+from typing import Final
+
+from pcsx.common.health import AgentHealth, critical, warning
+from pcsx.services.ocf.handover import (
+    HANDOVER_ACTIONS,
+    VERIFY_S,
+    HandoverMarker,
+    HandoverPhase,
+    await_success,
+)
+from pcsx.services.postgresql.agent import parameters as ocf
+from pcsx.services.postgresql.agent.parameters import ActionFailed, get_parameter
+from pcsx.services.redis.adapter import describe_error, describe_server
+from pcsx.services.redis.config import renamed_commands
+
+from .access import find_lockout
+from .client import Info, LocalClient, NoAnswer, Rejected
+from .cluster import SharedState
+from .election import PEER_WAIT_S, DataCopy, ElectionResult, PrimaryRecord, elect
+from .history import (
+    CopyHistory,
+    claim_data,
+    convert_snapshot,
+    disown_data,
+    forget_note,
+    is_claimed,
+    must_load_aof,
+)
+from .ownership import is_independent
+from .process import NOBODY, YES_NO, ServerProcess, wait
+from .snapshot import save_snapshot
+from .users import compare_users, describe_users
+
+_ACTIONS: Final = ("validate-all", "start", "stop", "monitor", "promote", "demote", "notify")
+_HANG_S: Final = 30
+"""A server that neither responds nor uses the CPU for this long has failed."""
+_ACKNOWLEDGE_S: Final = 3
+"""A replica reports its offset every second."""
+_PRIMARY_SCORE: Final = 1000
+
+
+def _is_listed(task: str, node: str) -> bool:
+    return node in get_parameter(f"CRM_meta_notify_{task}_uname").split()
+
+
+def _is_recurring() -> bool:
+    return get_parameter("CRM_meta_interval", "0") != "0"
+
+
+class RedisAgent:
+    """One call of the agent. Each action returns its exit code, or raises `ActionFailed`."""
+
+    def __init__(self) -> None:
+        self.node = os.environ.get("PCSX_NODE", "")
+        self.cluster = SharedState()
+        self.timeout_s = int(get_parameter("CRM_meta_timeout", "20000")) / 1000
+        self.history = CopyHistory(self.cluster.recall())
+        self.server = ServerProcess(self.history.process)
+        self.client = LocalClient(self.server.settings, self.server.port)
+        self.is_running = self.server.is_running()
+        self.info: Info = {}
+        """What the server has last reported."""
+        self.marker = HandoverMarker(f"{self.server.data}/pcsx-handover-{self.server.port}")
+        self.phase: HandoverPhase = ""
+
+    def _publish(self, copy: DataCopy) -> None:
+        self.history.copy = copy
+        self.cluster.remember(self.history.text())
+        self.cluster.publish_copy(copy)
+
+    def _observe(self) -> Info:
+        """Query the server, and update the history."""
+        if self.server.identity != self.history.process:
+            self.history = CopyHistory("")
+            self.history.process = self.server.identity
+        if (info := self.client.info())["process_id"] != self.server.identity.partition(" ")[0]:
+            raise NoAnswer(f"another server is listening on port {self.server.port}")
+        self.info = info
+        self.history.observe(info, self.server, time.monotonic())
+        return info
+
+    def _is_responding(self) -> bool:
+        try:
+            return bool(self._observe())
+        except (NoAnswer, Rejected) as error:
+            return isinstance(error, Rejected) and error.kind != "BUSY"
+
+    def _is_hung(self) -> bool:
+        is_idle = self.server.cpu_ticks() == self.history.cpu_ticks
+        return is_idle and time.monotonic() - self.history.progress_s > _HANG_S
+
+    def validate(self) -> int:
+        is_notified = get_parameter("CRM_meta_notify").lower() in ("true", "yes", "on", "y", "1")
+        is_single = get_parameter("CRM_meta_promoted_max", "1") == "1"
+        if get_parameter("CRM_meta_clone_max") and not (is_notified and is_single):
+            raise ActionFailed("the clone needs promoted-max=1 and notify=true", ocf.NOT_CONFIGURED)
+        self.server.check_installed()
+        return ocf.OK
+
+    def start(self) -> int:
+        """Start a replica. Loading and synchronizing may take hours, so it does not wait."""
+        self.validate()
+        if not self.is_running:
+            is_aof = must_load_aof(self.server)
+            if self.server.uses_aof and not is_aof:
+                is_aof = convert_snapshot(self.server, self.timeout_s / 3)
+            self.server.start(self._is_responding, self.timeout_s / 2, is_aof=is_aof)
+            with contextlib.suppress(NoAnswer, Rejected):
+                wait(lambda: self._observe()["loading"] == "0", 1)
+            self.history.must_convert = is_aof != self.server.uses_aof
+        return self._check()
+
+    def stop(self) -> int:
+        """Stop the server. This succeeds as soon as its process is gone."""
+        deadline_s = time.monotonic() + self.timeout_s * 0.8
+        with contextlib.suppress(NoAnswer, Rejected):
+            if self.is_running and not self._is_hung():
+                self.history.write_note(self.server, self._observe())
+                # With `save ""`, the data of these servers is only in memory. One that no election
+                # has seen may be the only copy.
+                is_unknown = self.history.copy.keys > 0 and not self.history.copy.term
+                if self._lacks_aof() or (is_unknown and self.info["aof_enabled"] == "0"):
+                    save_snapshot(self.client, self.timeout_s * 0.6)
+                    self.history.progress_s = time.monotonic()
+        self.server.stop(0 if self._is_hung() else deadline_s - time.monotonic())
+        if self.info:
+            self.history.write_note(self.server, self.info, has_exited=True)
+        self.is_running = False
+        self.cluster.withdraw()
+        return ocf.OK
+
+    def monitor(self) -> int:
+        """Return the role, and report score and health. A probe leaves the server as it is."""
+        if not self.is_running:
+            self.cluster.withdraw()
+            return ocf.NOT_RUNNING
+        return self._check(is_probe=not _is_recurring())
+
+    def _check(self, *, is_probe: bool = False) -> int:
+        try:
+            is_primary = self._observe()["role"] == "master"
+            if is_probe and not is_primary:
+                if self.node in self._find_primaries():  # it was demoted by hand
+                    self.cluster.withdraw()
+                return ocf.OK  # it may be a stray server, for which an election must not wait
+            if not is_probe:
+                self._keep_data_on_disk()
+            score, health = self._check_primary(is_probe) if is_primary else self._check_replica()
+            if lockout := find_lockout(self.info, self.client):
+                fault = critical(lockout) if is_primary else warning(lockout)
+                health = health.plus(fault).with_replica({"serves": False})
+            if score and not is_primary and (lockout or self.history.lacking_users):
+                score = 1  # a failover prefers any other replica that has the same data
+            if not is_probe and not self.server.guard_other_starts():
+                text = f"{self.server.config} lacks `replicaof {' '.join(NOBODY)}`"
+                health = health.plus(warning(text))
+            self.history.write_note(self.server, self.info)
+            self.cluster.report(score, health)
+        except (NoAnswer, Rejected) as error:
+            self._check_unavailable(error)
+        except ActionFailed as error:
+            if error.code == ocf.FAILED_PROMOTED:  # otherwise only the daemon does not answer
+                raise
+        return ocf.PROMOTED if self.history.copy.phase == "primary" else ocf.OK
+
+    def _lacks_aof(self) -> bool:
+        return self.server.uses_aof and self.info["aof_enabled"] == self.info["loading"] == "0"
+
+    def _keep_data_on_disk(self) -> None:
+        """Apply the file's `appendonly`. If only a restart can, save snapshots until then."""
+        history = self.history
+        with contextlib.suppress(Rejected):  # the health reports what INFO shows
+            if history.must_convert and self.info["loading"] == "0":
+                self.client.call("CONFIG", "SET", "appendonly", YES_NO[self.server.uses_aof])
+                history.must_convert = False
+                self._observe()
+        # Where CONFIG works, an administrator has turned the AOF off, perhaps to spare the disk.
+        is_renamed = "CONFIG" in renamed_commands(self.server.settings)
+        if self._lacks_aof() and (is_renamed or not self.client.running_settings("appendonly")):
+            pause_s = 10 * max(0.5, int(self.info["rdb_last_bgsave_time_sec"]))
+            is_due = time.monotonic() - history.saved_s > pause_s
+            if is_due and self.info["rdb_changes_since_last_save"] != "0":
+                history.saved_s = time.monotonic()
+                with contextlib.suppress(Rejected):
+                    self.client.call("BGSAVE")
+
+    def _check_unavailable(self, error: NoAnswer | Rejected) -> None:
+        """Keep the role of a server that is busy or rejects the login. Fail if it hangs."""
+        history = self.history
+        ticks = self.server.cpu_ticks()
+        copy = self.history.copy
+        if isinstance(error, Rejected) or ticks != history.cpu_ticks:
+            history.progress_s = time.monotonic()
+            history.cpu_ticks = ticks
+        is_primary = copy.phase == "primary"
+        has_failed = self._is_hung() or not self.server.is_running()
+        with contextlib.suppress(ActionFailed):
+            former = self.cluster.read_copies().get(history.source)
+            if former and former.phase == "detached":  # as in `_detach`
+                copy = copy._replace(is_current=copy.has_same_data(former))
+            self._publish(copy if is_primary else copy._replace(phase="unavailable"))
+            score = _PRIMARY_SCORE if is_primary and not has_failed else None
+            self.cluster.report(score, describe_error(error, self.server.config))
+        if has_failed:
+            raise ActionFailed(str(error), ocf.FAILED_PROMOTED if is_primary else ocf.FAILED)
+
+    def _check_primary(self, is_probe: bool) -> tuple[int | None, AgentHealth]:
+        record, _ = self.cluster.read_record()
+        copy = self.history.copy
+        # Without a record of our own, this is the primary that the stock agent has left running.
+        is_recorded = record.primary == self.node and (copy.is_live or not record.term)
+        is_record_lost = copy.phase == "primary" and copy.term > record.term
+        is_known = is_recorded or is_record_lost or (self.phase == "adopting" and not record.term)
+        if not (is_known or (is_probe and self._is_manual_successor())):
+            # Its writes are not in the cluster's history, so its offset must not win an election.
+            forget_note(self.server)
+            self._publish(DataCopy(replid=copy.replid, keys=copy.keys))
+            self.cluster.report(None, AgentHealth())
+            raise ActionFailed("the cluster has not promoted this primary", ocf.FAILED_PROMOTED)
+        term = max(copy.term, record.term + (not is_known), 1)
+        self.history.copy = copy._replace(phase="primary", term=term, is_live=True, is_current=True)
+        self.history.lacking_users = self.history.extra_users = ()
+        self.cluster.remember(self.history.text())
+        if not is_probe:  # a probe's result may be ignored, so no replica may act on it
+            self._publish(self.history.copy)
+            self._store_record(record, term)
+            self.cluster.clear_choice()  # it would decide the next failover too
+        return _PRIMARY_SCORE, describe_server(self.info, self.client)
+
+    def _is_manual_successor(self) -> bool:
+        """Return whether someone has promoted it in maintenance mode, in place of the primary."""
+        # Without `replicaof` in the file, it may merely have been started, with old data or none.
+        is_deliberate = "replicaof" in self.server.settings
+        return is_deliberate and wait(lambda: self._find_primaries().keys() <= {self.node}, 5)
+
+    def _find_primaries(self) -> dict[str, DataCopy]:
+        return {
+            n: copy for n, copy in self.cluster.read_copies().items() if copy.phase == "primary"
+        }
+
+    def _store_record(self, record: PrimaryRecord, term: int) -> None:
+        known = {node: copy for node, copy in self.cluster.read_copies().items() if copy.replid}
+        durable = record.durable - known.keys() | {n for n in known if known[n].is_durable}
+        if (updated := PrimaryRecord(term, self.node, durable)) != record:
+            self.cluster.store_record(updated)
+
+    def _check_replica(self) -> tuple[int | None, AgentHealth]:
+        """Follow the primary. If there is none, detach and take part in the election."""
+        history = self.history
+        copies = self._read_other_copies()
+        info = self.info
+        score = max(1, 200 - int(info["slave_priority"]))
+        primaries = [node for node, copy in copies.items() if copy.phase == "primary"]
+        # The primary's daemon may only be restarting. If its node is lost, a notification follows.
+        is_fed = info["master_link_status"] == "up" and history.source not in ("", *copies)
+        if primaries and _is_recurring():  # never while clients wait for a promotion
+            compare_users(history, info, self.client)
+        if info["loading"] == "1":
+            self._publish(history.copy._replace(phase="loading", is_current=False))
+        elif primaries:
+            self._follow(primaries[0], copies[primaries[0]])
+        elif is_fed:
+            self._publish(history.copy._replace(phase="following"))
+        else:
+            self._detach()
+            # Replicas that are about to detach are awaited only before the promotion.
+            result = self._elect(waited_min_s=PEER_WAIT_S)
+            return score if result.is_allowed else None, self._explain(result)
+        health = describe_server(self.info, self.client)
+        copy = history.copy
+        if not copy.is_current:
+            health = health.plus(warning("" if health.severity else "is behind its primary"))
+            health = health.with_replica({"is_current": False})
+        health = health.plus(describe_users(history), self._explain_missing_link())
+        return score if copy.is_current and not copy.is_excluded else None, health
+
+    def _explain_missing_link(self) -> AgentHealth:
+        """Point to the likely cause that `describe_server` cannot see without CONFIG."""
+        info = self.info
+        is_down = info["master_link_status"] != "up" and info["master_sync_in_progress"] == "0"
+        is_suspect = is_down and _is_recurring() and "masterauth" in self.server.settings
+        if is_suspect and not self.client.running_settings("masterauth"):
+            return AgentHealth("if masterauth was edited after its start, it needs a restart")
+        return AgentHealth()
+
+    def _read_other_copies(self) -> dict[str, DataCopy]:
+        return {n: copy for n, copy in self.cluster.read_copies().items() if n != self.node}
+
+    def _follow(self, node: str, primary: DataCopy) -> None:
+        self.history.follow(node, primary, time.monotonic())
+        if (self.info["master_host"], self.info["master_port"]) != (node, self.server.port):
+            self._publish(self.history.copy._replace(phase="following"))  # no longer final
+            self.client.call("REPLICAOF", node, self.server.port)
+            wait(lambda: self.client.info()["master_link_status"] == "up", 0.1)
+            self._observe()
+        self.history.compare(primary, self.info, time.monotonic())
+        self._publish(self.history.copy._replace(phase="following"))
+
+    def _detach(self) -> None:
+        """Make the offset final. A primary that was demoted first gets to send the rest."""
+        history = self.history
+        deadline_s = time.monotonic() + self.timeout_s / 2
+        former = self._read_other_copies().get(self.info["master_host"], DataCopy())
+        is_demoted = former.phase == "detached" and former.is_live
+        while is_demoted and history.copy.position < former.position:
+            if time.monotonic() > deadline_s or not self._receives_more():
+                break
+        self.client.call("REPLICAOF", *NOBODY)
+        self._observe()
+        if history.copy.phase != "detached":
+            history.detached_s = time.monotonic()
+            history.source = ""
+        # If the former primary stops now, only this shows that a promotion would lose writes.
+        is_current = history.copy.has_same_data(former) if is_demoted else history.copy.is_current
+        self._publish(history.copy._replace(phase="detached", is_current=is_current))
+
+    def _receives_more(self) -> bool:
+        before = self.history.copy.position
+        return wait(lambda: self._observe() and self.history.copy.position > before, 1)
+
+    def _elect(self, waited_min_s: float = 0) -> ElectionResult:
+        record, chosen = self.cluster.read_record()
+        copies = self.cluster.read_copies()
+        waited_s = max(waited_min_s, time.monotonic() - self.history.detached_s)
+        return elect(record, copies | {self.node: self.history.copy}, self.node, chosen, waited_s)
+
+    def _await_election(self) -> ElectionResult:
+        """Return the result once all final offsets are known. A loser withdraws its score."""
+        wait(lambda: not self._elect().pending, PEER_WAIT_S)
+        if not (result := self._elect()).is_allowed:
+            self.cluster.report(None, self._explain(result))
+        return result
+
+    def _explain(self, result: ElectionResult) -> AgentHealth:
+        if result.is_allowed or not result.best:
+            text = ""
+        elif awaited := result.pending or result.absent:
+            text = f"is waiting for {' and '.join(awaited)}, which may have newer data"
+            if not result.pending:
+                text += (
+                    f". To accept that loss: pcsx property set {self.cluster.choice}={result.best}"
+                )
+        else:
+            text = f"leaves the promotion to {result.best}"
+        health = describe_server(self.info | {"master_link_status": "up"}, self.client)
+        return health.plus(warning(text)).with_replica({"is_current": result.is_allowed})
+
+    def notify(self) -> int:
+        """Follow a new primary, or detach. If the wrong replica is planned, the plan changes."""
+        with contextlib.suppress(ActionFailed):  # the monitor reports a failed server
+            if self.is_running:
+                self._prepare_for_next_primary()
+        return ocf.OK
+
+    def _prepare_for_next_primary(self) -> None:
+        has_primary = bool(self._find_primaries())
+        try:
+            if has_primary or (self._observe()["role"], self.info["loading"]) != ("slave", "0"):
+                self._check()
+                return
+            self._detach()
+            # The other scores stay as they are, because each change would restart the transition.
+            if get_parameter("CRM_meta_notify_type") == "pre" and _is_listed("promote", self.node):
+                self._await_election()
+        except (NoAnswer, Rejected) as error:
+            self._check_unavailable(error)
+
+    def promote(self) -> int:
+        """Become the primary, unless another server has more data."""
+        if self._observe()["role"] != "master":
+            self._detach()
+            if not (result := self._await_election()).is_allowed:
+                raise ActionFailed(f"cannot be promoted ({self._explain(result).text})")
+            record, chosen = self.cluster.read_record()
+            copies = self.cluster.read_copies()
+            term = 1 + max(record.term, self.history.copy.term, *(c.term for c in copies.values()))
+            # Recorded first, or a crash would leave the cluster trusting the previous primary.
+            self._store_record(PrimaryRecord() if chosen else record, term)
+            self.client.call("REPLICAOF", "NO", "ONE")
+            self.history.copy = self.history.copy._replace(phase="primary", term=term, is_live=True)
+            self.cluster.remember(self.history.text())
+        return ocf.OK if self._check() == ocf.PROMOTED else ocf.FAILED
+
+    def demote(self) -> int:
+        """Reject writes from now on. The replicas stay connected, and receive the last ones."""
+        if not self.is_running:
+            return self.stop()  # a failure would hide the crash, which the monitor reports
+        try:
+            wait(lambda: self._is_hung() or self._is_responding(), self.timeout_s / 5)
+            drops_replicas = self.info.get("redis_version", "").startswith("6.")
+            if drops_replicas:
+                self._feed_replicas()
+            self.client.call("REPLICAOF", *NOBODY)
+            self._observe()
+        except (NoAnswer, Rejected):
+            self.timeout_s /= 2
+            self.stop()  # a shutdown needs no login, and also waits for the replicas
+            return ocf.OK if _is_listed("stop", self.node) else self.start()
+        with contextlib.suppress(ActionFailed):  # it is read-only, whatever else fails
+            self._detach()
+            for kind in ("normal", "pubsub"):  # so that they reconnect, to the next primary
+                self.client.call("CLIENT", "KILL", "TYPE", kind)
+        if drops_replicas:
+            with contextlib.suppress(ActionFailed):  # the pause also ends at its timeout
+                self.client.call("CLIENT", "UNPAUSE")
+        return ocf.OK
+
+    def _feed_replicas(self) -> None:
+        """Hold back writes until the replicas have all, or have stopped making progress.
+
+        Redis 6 disconnects them at the demotion, and one that is behind could not be promoted.
+        """
+
+        def read_lags() -> list[int]:
+            info = self._observe()
+            offsets = re.findall(r"state=online,offset=(\d+)", " ".join(info.values()))
+            return [int(info["master_repl_offset"]) - int(offset) for offset in offsets]
+
+        def catches_up() -> bool:
+            lag = sum(read_lags())
+            return lag > 0 and wait(lambda: sum(read_lags()) < lag, _ACKNOWLEDGE_S)
+
+        with contextlib.suppress(Rejected):  # the election still protects the last writes
+            self.client.call("CLIENT", "PAUSE", f"{self.timeout_s * 500:.0f}", "WRITE")
+            wait(lambda: not catches_up(), self.timeout_s / 3)
+
+
+def _hand_over(agent: RedisAgent, action: str) -> int | None:
+    """Run an action of a handover; return None for one that is as usual. Nothing is restarted."""
+    server = agent.server
+    marker = agent.marker
+    match action, agent.phase:
+        case "inspect", _:
+            with ocf.as_caller():  # imported late, because it would slow every monitor
+                from .existing import describe_existing
+
+            server.check_installed()
+            print(json.dumps(describe_existing(server, agent.client)))
+        case "adopt-begin", _:
+            _forget_history(agent)
+            marker.set("adopting")
+        case "adopt-end", _:
+            marker.clear()
+        case "release-check", _:
+            _check_release(agent)
+        case "release", _:
+            marker.set("released")
+            primary = get_parameter("primary")
+            server.remove_guard(
+                "" if primary == agent.node else f"replicaof {primary} {server.port}\n"
+            )
+            _forget_history(agent)
+        case "handover-verify", _:
+            await_success(lambda: _verify_role(agent), min(VERIFY_S, agent.timeout_s / 2))
+        case "demote" | "stop", _:
+            if agent.phase == "adopting":
+                with contextlib.suppress(OSError):  # a failed stop would get the node fenced
+                    server.remove_guard()
+                    marker.set("released")
+                _forget_history(agent)
+                marker.forget_records()
+            agent.cluster.withdraw()
+        case ("start", _) | ("promote", "released"):
+            # With less data than before, it would overwrite the former manager's replicas.
+            raise ActionFailed("the server is not started during a handover", ocf.NOT_INSTALLED)
+        case _, "adopting":
+            return None
+        case "monitor", "released":
+            return ocf.NOT_RUNNING
+    return ocf.OK
+
+
+def _spare_independent_data(agent: RedisAgent, action: str) -> int | None:
+    """Answer for a node whose data is not the cluster's; return None if the action may run."""
+    server = agent.server
+    history = agent.history
+    if is_claimed(server) or not (agent.is_running or action == "start"):
+        return None
+    is_managed = agent.is_running and history.run_id and history.process == server.identity
+    try:
+        is_spared = not is_managed and is_independent(
+            server, agent.client, agent.cluster, agent.node
+        )
+    except ActionFailed:
+        if action != "stop":
+            raise
+        return None  # a failed stop would get the node fenced, and the next start checks again
+    if not is_spared:
+        if action != "monitor" or _is_recurring():  # a probe changes nothing
+            claim_data(server)
+        return None
+    if action in ("start", "promote"):
+        raise ActionFailed(
+            f"{server.data} has data that is not the cluster's. To make this node a replica, stop "
+            "any server there, move the files aside, and run pcsx resource cleanup",
+            ocf.NOT_INSTALLED,
+        )
+    agent.cluster.withdraw()
+    return ocf.NOT_RUNNING if action == "monitor" else ocf.OK
+
+
+def _forget_history(agent: RedisAgent) -> None:
+    """Forget the terms of this cluster, which would outrank those after a later adoption."""
+    disown_data(agent.server)
+    agent.cluster.remember("")
+
+
+def _check_release(agent: RedisAgent) -> None:
+    server = agent.server
+    primary = get_parameter("primary")
+    try:
+        info = agent.client.info()
+    except Rejected as error:
+        raise ActionFailed(f"the server {describe_error(error, server.config).text}") from None
+    if info.get("master_host", agent.node) != primary:
+        raise ActionFailed(f"the server does not have {primary} as its primary")
+    # Without the agent, its next start would load the other kind of file, which is outdated.
+    if (info["aof_enabled"] == "1") != server.uses_aof:
+        raise ActionFailed("the server runs with another appendonly than its file has")
+    if not os.access(server.config, os.W_OK):
+        raise ActionFailed(f"{server.user} cannot write the server's role to {server.config}")
+    # An overriding line would not last, because CONFIG REWRITE removes it from a primary's file.
+    if primary == agent.node and (path := server.find_included_role()):
+        raise ActionFailed(f"the primary would restart as a replica. Remove replicaof from {path}")
+
+
+def _verify_role(agent: RedisAgent) -> None:
+    """Raise `ActionFailed` unless the server does the work of its role without the cluster."""
+    info = agent.client.info()
+    if get_parameter("primary") != agent.node:
+        if info.get("master_link_status") != "up":
+            raise ActionFailed("the replica is not connected to its primary")
+    elif info["role"] != "master":
+        raise ActionFailed("the server is a read-only replica")
+    elif lockout := find_lockout(info, agent.client):
+        raise ActionFailed(f"the server {lockout}")
+    elif not ((health := describe_server(info, agent.client)).replica or {}).get("serves"):
+        raise ActionFailed(f"the server refuses writes ({health.text})")
+
+
+def main(action: str) -> int:
+    """Run *action*, and return the exit code."""
+    if action == "meta-data":
+        print(ocf.read(f"{os.path.dirname(__file__)}/metadata.xml"), end="")
+        return ocf.OK
+    try:
+        if action not in (*_ACTIONS, *HANDOVER_ACTIONS):
+            raise ActionFailed(f"no such action: '{action}'", ocf.UNKNOWN_ACTION)
+        agent = RedisAgent()
+        if action not in ("validate-all", *HANDOVER_ACTIONS):
+            agent.phase = agent.marker.read_phase()
+        code = None
+        if agent.phase or action in HANDOVER_ACTIONS:
+            code = _hand_over(agent, action)
+        elif action != "validate-all":
+            code = _spare_independent_data(agent, action)
+        if code is not None:
+            return code
+        return int(getattr(agent, action.removesuffix("-all"))())
+    except (ActionFailed, OSError) as error:
+        print(f"ocf-exit-reason:{error}", file=sys.stderr)
+        return error.code if isinstance(error, ActionFailed) else ocf.FAILED

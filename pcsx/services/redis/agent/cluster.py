@@ -1,0 +1,89 @@
+"""What the agent stores in the cluster: the record, its copy, its score and its health."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+from typing import Final
+
+from pcsx.services.ocf.tools import call_tool
+from pcsx.services.postgresql.agent.parameters import ActionFailed, as_caller, read, write
+
+from pcsx.common.health import AgentHealth
+
+from ..postgresql.tools import publish_attribute, publish_health, publish_score
+from .election import DataCopy, PrimaryRecord
+from .history import parse_copy
+
+_NO_CHOICE: Final = "automatic"
+
+
+class SharedState:
+    """The cluster, as one call of the agent sees it."""
+
+    def __init__(self) -> None:
+        self._resource = os.environ.get("OCF_RESOURCE_INSTANCE", "redis").partition(":")[0]
+        self.choice = f"{self._resource}_REPL_INFO"
+        """The property by which an administrator chooses a node, or the stock agent its primary."""
+        directory = os.environ.get("PCSX_RUN_DIR") or os.environ.get("HA_RSCTMP", "/run")
+        self._file = f"{directory}/agents/redis-{self._resource}.history"
+
+    def recall(self) -> str:
+        """Return what an earlier call has remembered since the machine booted."""
+        with as_caller():
+            return read(self._file)
+
+    def remember(self, text: str) -> None:
+        with as_caller(), contextlib.suppress(OSError):  # a full /run must not fail a stop
+            os.makedirs(os.path.dirname(self._file), exist_ok=True)
+            write(self._file, text)
+
+    def _property(self, name: str, *words: str) -> str:
+        return call_tool("crm_attribute", "--type=crm_config", f"--name={name}", *words)
+
+    def read_record(self) -> tuple[PrimaryRecord, str]:
+        """Return the record, and the node that an administrator has chosen, if any."""
+        text = self._property(f"{self._resource}-data-status", "--query", "--quiet")
+        chosen = self._property(self.choice, "--query", "--quiet")
+        chosen = "" if chosen == _NO_CHOICE else chosen
+        if not (fields := re.match(r"term=(\d+) primary=(\S+) durable=(\S*)", text)):
+            return PrimaryRecord(0, chosen, frozenset(chosen.split())), ""
+        durable = frozenset(fields[3].split(",")) - {""}
+        return PrimaryRecord(int(fields[1]), fields[2], durable), chosen
+
+    def store_record(self, record: PrimaryRecord) -> None:
+        """Commit *record*; raise `ActionFailed` without quorum."""
+        durable = ",".join(sorted(record.durable))
+        update = f"--update=term={record.term} primary={record.primary} durable={durable}"
+        self._property(f"{self._resource}-data-status", "--set-name=redis_replication", update)
+
+    def clear_choice(self) -> None:
+        """Withdraw the choice. The property stays, or `pcsx property set` would not accept it."""
+        if (value := self._property(self.choice, "--query", "--quiet")) != _NO_CHOICE:
+            block = () if value else ("--set-name=redis_replication",)
+            self._property(self.choice, *block, f"--update={_NO_CHOICE}")
+
+    def read_copies(self) -> dict[str, DataCopy]:
+        """Return the copy of each node that is online and runs the resource."""
+        text = call_tool("attrd_updater", f"--name=pcsx-copy-{self._resource}", "--query", "--all")
+        pairs = re.findall(r'host="([^"]+)" value="(\{.*\})"$', text, re.M)
+        return {node: parse_copy(json.loads(value)) for node, value in pairs}
+
+    def publish_copy(self, copy: DataCopy) -> None:
+        text = json.dumps(copy._asdict(), separators=(",", ":"))
+        publish_attribute(f"pcsx-copy-{self._resource}", text)
+
+    def report(self, score: int | None, health: AgentHealth) -> None:
+        """Send the promotion score, or None if the server must not be promoted, and the health."""
+        # The constraint of `pcsx resource move` would override a score that is merely absent.
+        publish_score(self._resource, "-INFINITY" if score is None else str(score))
+        publish_health(self._resource, health)
+
+    def withdraw(self) -> None:
+        """Delete this node's attributes. A daemon that does not answer will probe again."""
+        with contextlib.suppress(ActionFailed):
+            publish_score(self._resource, "")
+            publish_attribute(f"pcsx-copy-{self._resource}", "")
+            publish_health(self._resource, AgentHealth())

@@ -1,0 +1,218 @@
+"""The actions of the virtual IP agent. The kernel's list of addresses is its only state."""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+import time
+from contextlib import suppress
+
+from pcsx.services.virtual_ip.agent import netlink
+from pcsx.services.virtual_ip.agent.announcements import announce
+from pcsx.services.virtual_ip.agent.netlink import AssignedAddress, Interface
+
+OK = 0
+GENERIC = 1
+UNIMPLEMENTED = 3
+PERMISSION = 4
+CONFIGURED = 6
+NOT_RUNNING = 7
+
+_REPEAT_DELAYS_S = (0.05, 0.2, 0.25, 0.5, 1.0)
+"""The pauses before each further announcement of a start, because one can get lost."""
+_RESET_ROUNDS = 3
+"""Clients may reconnect while the others are still being reset."""
+
+
+class VipError(Exception):
+    """The action ends with the exit status *code*."""
+
+    def __init__(self, reason: str, code: int = GENERIC) -> None:
+        super().__init__(reason)
+        self.code = code
+
+
+def _parameter(name: str) -> str:
+    return os.environ.get(f"OCF_RESKEY_{name}", "")
+
+
+def _parse_ip(text: str) -> bytes:
+    """Return the bytes of the address *text*, or none if it is invalid."""
+    try:
+        return socket.inet_pton(socket.AF_INET6 if ":" in text else socket.AF_INET, text)
+    except (OSError, ValueError):
+        return b""
+
+
+def _parse_prefix(text: str, bits: int) -> int:
+    """Return the length of the prefix or netmask *text*, for an address with that many *bits*."""
+    for length in range(1, bits + 1):
+        netmask = ((1 << bits) - (1 << bits - length)).to_bytes(bits // 8)
+        if text == str(length) or _parse_ip(text) == netmask:
+            return length
+    raise VipError(f"cidr_netmask={text} is not a valid prefix length", CONFIGURED)
+
+
+class VipResource:
+    """The resource that the environment describes. Each public method is an action."""
+
+    def __init__(self) -> None:
+        self._text = _parameter("ip")
+        self._nic = _parameter("nic")
+        self._ip = _parse_ip(self._text)
+
+    def validate(self) -> int:
+        """Check the parameters, and that this node has an interface for the address."""
+        self._choose_interface()
+        return OK
+
+    def start(self) -> int:
+        """Add the address, and announce it."""
+        if not self._find_assigned():
+            interface, prefix = self._choose_interface()
+            if not interface.is_up:
+                interface.bring_up()
+            netlink.add_address(self._ip, prefix, interface.index)
+        self._announce()
+        self._repeat_announcement()
+        return OK
+
+    def stop(self) -> int:
+        """Remove the address. With invalid parameters there is none, and a failure would fence."""
+        if self._find_assigned():
+            # Once the address is gone, no reset can be sent, and an idle client waits for ever.
+            with suppress(OSError):  # the kernel may lack CONFIG_INET_DIAG_DESTROY
+                for _ in range(_RESET_ROUNDS):
+                    if not netlink.reset_connections(self._ip):
+                        break
+        for address in self._find_assigned():
+            try:
+                _delete_alone(address)
+            except OSError:
+                if self._find_assigned():
+                    raise
+        return OK
+
+    def monitor(self) -> int:
+        """Check for the address. If it should be here, win back neighbours that a split misled."""
+        assigned = self._find_assigned()
+        if not assigned:
+            return NOT_RUNNING
+        if any(address.is_duplicate for address in assigned):
+            raise VipError(f"{self._text} is disabled, because another machine is using it")
+        # A probe may have found a stray copy, which must not attract the clients.
+        is_probe = _parameter("CRM_meta_interval") in ("", "0")
+        if not is_probe and _parameter("CRM_meta_role") != "Stopped":
+            self._announce()
+        return OK
+
+    def _list_addresses(self) -> list[AssignedAddress]:
+        """Return the addresses of the interfaces that could have the virtual IP."""
+        addresses = netlink.list_addresses(netlink.family_of(self._ip)) if self._ip else []
+        if self._nic:
+            index = self._find_nic()
+            return [address for address in addresses if address.index == index]
+        # With direct routing, each server behind a load balancer has the address on its loopback.
+        return [address for address in addresses if address.index != netlink.LOOPBACK_INDEX]
+
+    def _find_nic(self) -> int | None:
+        try:
+            return socket.if_nametoindex(self._nic)
+        except OSError:
+            return None
+
+    def _find_assigned(self) -> list[AssignedAddress]:
+        # An address from DHCP or a router is the node's own. A stop would cut the node off.
+        return [own for own in self._list_addresses() if own.ip == self._ip and own.is_static]
+
+    def _choose_interface(self) -> tuple[Interface, int]:
+        """Return the interface and the prefix length with which to add the address."""
+        if not any(self._ip):
+            raise VipError(f"ip={self._text} is not a valid IP address", CONFIGURED)
+        if self._text.lower().startswith("fe80:") and not self._nic:
+            raise VipError(f"the link-local address {self._text} needs nic", CONFIGURED)
+        bits = 8 * len(self._ip)
+        netmask = _parameter("cidr_netmask")
+        prefix = _parse_prefix(netmask, bits) if netmask else None
+        in_subnet = [own for own in self._list_addresses() if own.has_in_subnet(self._ip)]
+        if any(own.ip == self._ip and not own.is_static for own in in_subnet):
+            raise VipError(f"{self._text} is this node's own address")
+        # What only this node lacks is not `CONFIGURED`, which would stop the resource everywhere.
+        if in_subnet:
+            closest = max(in_subnet, key=lambda own: own.prefix)
+            interface = Interface(closest.index)
+            default_prefix = closest.prefix
+        elif not self._nic:
+            raise VipError(f"no interface is in the same subnet as {self._text}; specify nic")
+        elif index := self._find_nic():
+            interface = Interface(index)
+            default_prefix = bits
+        else:
+            raise VipError(f"the interface {self._nic} does not exist")
+        if interface.is_infiniband:
+            raise VipError(f"{interface.name} is an InfiniBand interface; use IPaddr2")
+        return interface, prefix or default_prefix
+
+    def _announce(self) -> None:
+        # The address is looked up each time. After a stop, this would take it from its next node.
+        for address in self._find_assigned():
+            try:
+                announce(self._ip, Interface(address.index))
+            except OSError as error:  # the link may be down or congested; each monitor tries again
+                print(f"cannot announce {self._text}: {error.strerror}", file=sys.stderr)
+
+    def _repeat_announcement(self) -> None:
+        """Go on announcing in the background, so that the service can start in the meantime."""
+        if os.fork():
+            return
+        try:
+            os.setsid()
+            null = os.open(os.devnull, os.O_RDWR)
+            for descriptor in range(3):  # the caller waits until its pipes are closed
+                os.dup2(null, descriptor)
+            for delay_s in _REPEAT_DELAYS_S:
+                time.sleep(delay_s)
+                self._announce()
+        finally:
+            os._exit(0)
+
+
+def _delete_alone(address: AssignedAddress) -> None:
+    """Delete *address*. By default, the first IPv4 address of a subnet takes the others with it."""
+    if address.is_primary and address.prefix < 32:
+        # It is not switched off again, because another virtual IP may be stopping right now.
+        path = f"/proc/sys/net/ipv4/conf/{Interface(address.index).name}/promote_secondaries"
+        with suppress(OSError), open(path, "w") as setting:  # read-only in some containers
+            setting.write("1")
+    address.delete()
+
+
+def _print_metadata() -> int:
+    with open(f"{os.path.dirname(__file__)}/metadata.xml") as metadata:
+        print(metadata.read(), end="")
+    return OK
+
+
+def main(action: str) -> int:
+    """Run *action*, and return its exit status."""
+    vip = VipResource()
+    actions = {
+        "start": vip.start,
+        "stop": vip.stop,
+        "monitor": vip.monitor,
+        "validate-all": vip.validate,
+        "meta-data": _print_metadata,
+    }
+    try:
+        if action not in actions:
+            raise VipError(f"no such action: '{action}'", UNIMPLEMENTED)
+        return actions[action]()
+    except VipError as failure:
+        reason = str(failure)
+        code = failure.code
+    except OSError as error:
+        reason = f"cannot {action} {_parameter('ip')}: {error.strerror}"
+        code = PERMISSION if isinstance(error, PermissionError) else GENERIC
+    print(f"ocf-exit-reason:{reason}", file=sys.stderr)
+    return code

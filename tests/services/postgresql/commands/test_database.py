@@ -1,0 +1,35 @@
+"""Finding the database that a `pcsx postgresql` command is about."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.cib.document import Cib
+from pcsx.errors import Failed
+from pcsx.services.postgresql.commands.database import Database, find_database
+from tests.shell.support import EMPTY
+
+
+def cib_with(*ids: str) -> Cib:
+    clones = "".join(
+        f'<clone id="{id}"><primitive id="{id}-server" class="ocf" provider="pcsx" '
+        'type="postgresql"/></clone>'
+        for id in ids
+    )
+    return Cib.from_bytes(
+        EMPTY.replace(b"<resources/>", f"<resources>{clones}</resources>".encode())
+    )
+
+
+@pytest.mark.parametrize("id", ["", "db", "db-server"])
+def test_only_database_is_found_by_either_id_or_none(id):
+    assert find_database(cib_with("db"), id) == Database("db", "db-server")
+
+
+@pytest.mark.parametrize(
+    ("ids", "id", "message"),
+    [((), "", "no PostgreSQL"), (("a", "b"), "", "several"), (("a",), "b", "does not exist")],
+)
+def test_missing_or_ambiguous_database_is_rejected(ids, id, message):
+    with pytest.raises(Failed, match=message):
+        find_database(cib_with(*ids), id)

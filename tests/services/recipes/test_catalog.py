@@ -1,0 +1,30 @@
+"""The list of recipes agrees with the manual, and Galera's recipe keeps an existing login."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from pcsx.services.recipes.catalog import EXPERIMENTAL, RECIPES
+from tests.pe.small import cluster, primitive
+
+
+def test_manual_has_a_row_for_each_service_and_marks_the_experimental_ones():
+    page = (Path(__file__).parents[3] / "docs/services/recipes.md").read_text()
+    rows = dict(re.findall(r"(?m)^\|[^|]+\| `([\w-]+)`( \(experimental\))? \|.+\|.+\|$", page))
+    assert rows.keys() == {name for name, recipe in RECIPES.items() if not recipe.is_shape}
+    assert {name for name, mark in rows.items() if mark} == EXPERIMENTAL
+
+
+@pytest.mark.parametrize(
+    ("existing", "given", "user"),
+    [("other", "", "mysql"), ("db-server", "", ""), ("db-server", "watcher", "watcher")],
+)
+def test_galera_changes_the_login_of_an_existing_database_only_if_asked(existing, given, user):
+    recipe = RECIPES["galera"]
+    values = recipe.with_defaults({"id": "db", "nodes": "a,b,c", "monitor_user": given})
+    values |= recipe.from_cluster(values, cluster(primitive(existing)))
+    text = recipe.render(recipe.template_variables(values))
+    assert re.findall(r"(?:check_user|--reuid)=(\w+)", text) == ([user] * 2 if user else [])

@@ -1,0 +1,174 @@
+"""The recipes `nfs` and `drbd-db`: their texts, and what they refuse."""
+
+from __future__ import annotations
+
+import fnmatch
+import json
+
+import pytest
+
+from pcsx.cib.document import Cib
+from pcsx.errors import Refused, Severity
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.services.recipes.catalog import RECIPES
+from tests.services.recipes.test_recipes import ADDRESSES, DEBIAN, surveyed
+
+NFS = "nfs ip=192.0.2.82 device=/dev/sdb directory=/srv/files"
+DRBD = "drbd-db resource=r0 device=/dev/drbd0 directory=/srv/crm ip=192.0.2.83 unit="
+POSTGRESQL = f"{DRBD}postgresql@17-main"
+CONF = "/etc/postgresql/17/main/postgresql.conf"
+HANDLERS = """<section name="handlers">
+<option name="fence-peer" value="/usr/lib/drbd/crm-fence-peer.sh -t 600 2>&1 </dev/null"/>
+<option name="after-resync-target" value="/usr/lib/drbd/crm-unfence-peer.sh"/></section>"""
+FENCING = '<section name="disk"><option name="fencing" value="resource-and-stonith"/></section>'
+VOLUME = '<volume vnr="0"><device minor="0">/dev/drbd0</device></volume>'
+DUMP = f"""<config><common>{HANDLERS}</common>
+<resource name="r0" conf-file-line="/etc/drbd.d/r0.res:1">{FENCING}
+<host name="n1">{VOLUME}</host><host name="n2">{VOLUME}</host></resource></config>"""
+READY = DEBIAN | {
+    "exportfs": "", "killall": "", "drbdadm": "", "/usr/sbin/cibadmin": "", "/dev/sdb": "",
+    "my_print_defaults": "", "mariadb-admin": "",
+    "file-system /dev/sdb": "TYPE=xfs", "addresses": json.dumps(ADDRESSES),
+    "drbd-configuration": DUMP, "user postgres": "postgres:x:101:103::/:/bin/sh",
+    CONF: "data_directory = '/srv/crm/main'  # moved\nport = 5433\nlisten_addresses = '*'",
+}  # fmt: skip
+"""The files and programs of a machine that lacks nothing, and the output of its queries."""
+
+
+def machine(name: str, changes: dict[str, str | None] | None = None) -> MachineFacts:
+    """Return a machine that is `READY` but for *changes*; None removes an entry."""
+    has = {key: text for key, text in (READY | (changes or {})).items() if text is not None}
+
+    def ask(question: str, about: str) -> object:
+        out = has.get(about.strip(), "")
+        loaded = "LoadState=loaded\n" if about.startswith("unit ") else ""
+        kind = "" if about not in has else "device" if about.startswith("/dev/") else "file"
+        return {
+            "path": {"kind": kind, "mount": "/", "real": has.get(f"link {about}", about)},
+            "paths": fnmatch.filter(has, about),
+            "lines": out.splitlines(),
+            "program": about if about in has else "",
+            "query": {"status": 0, "out": loaded + out, "err": ""},
+        }[question]
+
+    return MachineFacts(name, ask)
+
+
+def test_nfs_exports_the_whole_disk_unless_a_directory_is_named():
+    whole, findings = surveyed(NFS, machine("n1"))
+    assert 'clientspec="*" directory=/srv/files ' in whole and not findings
+    for export in ("share", "/srv/files/share/"):
+        text, _ = surveyed(f"{NFS} export={export}", machine("n1"))
+        assert 'clientspec="*" directory=/srv/files/share ' in text
+        assert "nfs_shared_infodir=/srv/files/.nfsinfo/nfs " in text
+
+
+@pytest.mark.parametrize("export", ["../other", "/srv/files2", ".nfsinfo/nfs"])
+def test_nfs_exports_nothing_outside_of_its_disk_nor_its_state(export: str):
+    with pytest.raises(Refused, match="must be a directory in /srv/files"):
+        surveyed(f"{NFS} export={export}")
+
+
+def test_the_server_scope_is_a_host_name_and_the_notice_follows_the_address():
+    text, _ = surveyed("nfs ip=2001:db8::82 device=/dev/sdb directory=/srv/files")
+    assert "nfs_server_scope=2001xdb8xx82 " in text and "x-export x-ip x-notify\n" in text
+
+
+def test_a_later_nfs_server_keeps_away_from_earlier_ones():
+    servers = "".join(f'<primitive id="{id}-server" type="nfsserver"/>' for id in "ab")
+    cib = Cib.from_bytes(
+        f"<cib><configuration><resources>{servers}</resources></configuration></cib>".encode()
+    )
+    apart = [RECIPES["nfs"].from_cluster({"id": id}, cib)["apart"].count("-inf:") for id in "abc"]
+    assert apart == [0, 1, 2]
+
+
+def test_the_mirror_keeps_to_its_two_nodes_and_the_third_needs_nothing():
+    bare = machine("n3", dict.fromkeys(("drbdadm", "drbd-configuration", CONF)))
+    text, findings = surveyed(POSTGRESQL, machine("n1"), machine("n2"), bare)
+    assert not findings and "clone-max=2 " in text and "pg_isready --timeout=0 --port=5433" in text
+    assert text.count("rule -inf: #uname ne n1 and #uname ne n2\n") == 2
+
+
+ENABLED = "UnitFileState=enabled"
+UMBRELLA = "ExecStart={ path=/bin/true ; argv[]=/bin/true }"
+LOCAL = "data_directory = '/srv/crm2'\nlisten_addresses = '*'"
+FAULTS = [
+    (NFS, {"exportfs": None}, "apt install nfs-kernel-server"),
+    (NFS, {"unit nfs-server": ENABLED}, "systemctl disable --now nfs-server"),
+    (NFS, {"/etc/exports": "/srv/files/a *(rw)"}, "must be exported only by the cluster"),
+    (f"{DRBD}postgresql", {"unit postgresql": UMBRELLA}, "specify unit=postgresql@17-main"),
+    (f"{DRBD}postgresql@15-main", {}, "specify unit=postgresql@17-main"),
+    (POSTGRESQL, {"unit postgresql": ENABLED}, "systemctl disable --now postgresql"),
+    (POSTGRESQL, {"unit drbd": ENABLED}, "systemctl disable --now drbd"),
+    (POSTGRESQL, {CONF: LOCAL}, "pg_conftool 17 main set data_directory /srv/crm/crm2"),
+    (f"{DRBD}mariadb.service", {}, "stores its data in /var/lib/mysql"),
+    (f"{DRBD}mysql", {"link /var/lib/mysql": "/srv/crm"}, "mysqladmin is not installed"),
+    (f"{DRBD}db", {"unit-places db": "StateDirectory=db"}, "ln -s /srv/crm/db /var/lib/db"),
+    (f"{DRBD}pg", {"unit-places pg": "Environment=A=1 PGDATA=/pg"}, "stores its data in /pg,"),
+    (POSTGRESQL, {"drbd-configuration": ""}, "write /etc/drbd.d/r0.res"),
+    (POSTGRESQL, {"drbd-configuration": DUMP.replace('"n1"', '"a"')}, "lists the hosts a and n2"),
+    (
+        POSTGRESQL,
+        {"drbd-configuration": DUMP.replace('r="0"', 'r="1"')},
+        "uses the device /dev/drbd1, not",
+    ),
+    (POSTGRESQL, {"drbd-disk r0": "No valid meta data found"}, "drbdadm create-md r0"),
+    (POSTGRESQL, {"drbd-configuration": DUMP.replace(FENCING, "")}, "disk { fencing resource-"),
+    (POSTGRESQL, {"drbd-configuration": DUMP.replace(HANDLERS, "")}, 'handlers { fence-peer "/'),
+    (POSTGRESQL, {"drbd-version": "DRBD_KERNEL_VERSION_CODE=0x090207"}, "fence-peer.9.sh --time"),
+    (POSTGRESQL, {"/usr/sbin/cibadmin": None}, "pcsx compat install"),
+]
+
+
+@pytest.mark.parametrize(("words", "changes", "message"), FAULTS, ids=[f[2] for f in FAULTS])
+def test_a_node_that_is_not_ready_is_refused_with_the_cure(words: str, changes: dict, message: str):
+    _, (finding,) = surveyed(words, machine("n1", changes))
+    assert finding.severity is Severity.ERROR and message in f"{finding.text} {finding.hint}"
+
+
+@pytest.mark.parametrize("option", ["", "--dc-timeout 600", "--flock-timeout=600"])
+def test_a_fence_handler_that_gives_up_early_gets_a_warning(option: str):
+    dump = DUMP.replace("-t 600", option)
+    _, (finding,) = surveyed(POSTGRESQL, machine("n1", {"drbd-configuration": dump}))
+    assert finding.severity is Severity.WARNING and "add --timeout 86400 " in finding.text
+
+
+@pytest.mark.parametrize(
+    "dump",
+    [
+        DUMP.replace("-t 600", "--timeout=600"),
+        DUMP.replace("-t 600", "--timeout 86400"),
+        DUMP.replace("-t 600", "").replace("resource-and-stonith", "resource-only"),
+    ],
+)
+def test_a_fence_handler_that_waits_or_suspends_no_writes_gets_no_warning(dump: str):
+    assert not surveyed(POSTGRESQL, machine("n1", {"drbd-configuration": dump}))[1]
+
+
+@pytest.mark.parametrize("removed", [HANDLERS, "-t 600"])
+def test_floating_peers_are_not_told_to_wait_longer(removed: str):
+    dump = DUMP.replace(removed, "").replace("<host name=", '<host floating="1" x=')
+    _, findings = surveyed(POSTGRESQL, machine("n1", {"drbd-configuration": dump}))
+    assert len(findings) == (removed == HANDLERS)
+    assert not any("--timeout" in finding.text for finding in findings)
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [{"mysql-options": "--datadir=/a\n--datadir=/srv/crm/a"}, {"link /var/lib/mysql": "/srv/crm"}],
+)
+def test_data_is_on_the_mirror_by_the_last_setting_or_by_a_link(changes: dict):
+    text, findings = surveyed(f"{DRBD}mariadb", machine("n1", changes))
+    assert not findings and "-- mariadb-admin ping" in text
+
+
+def test_an_unknown_database_gets_a_warning_and_a_check_of_its_port():
+    text, (finding,) = surveyed(f"{DRBD}other port=99", machine("n1"))
+    assert finding.severity is Severity.WARNING and "tcp://127.0.0.1:99 " in text
+
+
+def test_the_owner_of_the_data_must_have_one_number():
+    other = machine("n2", {"user postgres": "postgres:x:102:103::/:/bin/sh"})
+    _, (finding,) = surveyed(POSTGRESQL, machine("n1"), other)
+    assert finding.text.endswith("101:103 on n1, 102:103 on n2")

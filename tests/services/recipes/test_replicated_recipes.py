@@ -1,0 +1,166 @@
+"""The recipes galera and redis find what a node lacks, and the data that they would overwrite."""
+
+from __future__ import annotations
+
+from fnmatch import fnmatch
+
+import pytest
+
+from pcsx.readiness.machine import agents
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.start_checks import StartCheck
+from pcsx.services.recipes.catalog import RECIPES
+from pcsx.services.recipes.survey import NodeSurvey
+
+PROVIDER = "/usr/lib/galera/libgalera_smm.so"
+GALERA = {
+    PROVIDER: "",
+    "/var/log/mysql/error.log": "",
+    "/var/lib/mysql/mysql/db.opt": "",
+    "mysql-options": f"--bind-address=127.0.0.1\n--wsrep-on\n--wsrep_provider={PROVIDER}\n"
+    "--wsrep_cluster_address=gcomm://n1\n--binlog_format=ROW\n--bind_address=0.0.0.0",
+}
+CONFIG = "/etc/redis/redis.conf"
+DUMP = "/var/lib/redis/dump.rdb"
+SETTINGS = "bind 127.0.0.1\nbind * -::*\nappendonly yes\nrequirepass s3cret\nmasterauth s3cret\n"
+REDIS = {CONFIG: SETTINGS}
+SHOP = {"/var/lib/mysql/shop/db.opt": ""}
+
+
+def machine(name: str, files: dict[str, str | None]) -> MachineFacts:
+    """Return a Debian with *files*, which also has the output of queries by their names."""
+    files = {"/etc/os-release": "ID=debian", "host": "192.0.2.1 STREAM"} | files
+    texts = {path: text for path, text in files.items() if text is not None}
+
+    def ask(question: str, about: str):
+        is_directory = any(path.startswith(f"{about}/") for path in texts)
+        kind = "file" if about in texts else "directory" if is_directory else ""
+        return {
+            "path": {"kind": kind, "size": len(texts.get(about, ""))},
+            "paths": [path for path in texts if fnmatch(path, about)],
+            "lines": texts.get(about, "").splitlines(),
+            "program": about,
+            "query": {"status": 0, "out": texts.get(about.partition(" ")[0], ""), "err": ""},
+        }[question]
+
+    return MachineFacts(name, ask)
+
+
+def found(recipe: str, n1: dict, serving: tuple[str, ...] = (), **given: str) -> str:
+    """Return the findings for three ready nodes, of which *n1* differs."""
+    ready = GALERA if recipe == "galera" else REDIS
+    nodes = [machine("n1", ready | n1), machine("n2", ready), machine("n3", ready)]
+    survey = NodeSurvey(RECIPES[recipe], nodes)
+    given = {"id": "db", "nodes": "n1,n2,n3", "ip": "192.0.2.9"} | given
+    values, findings = survey.defaults(given)
+    findings += survey.findings(values | {"ip": ""}, serving)
+    return "\n".join(f"{each.text} {each.hint}" for each in findings)
+
+
+@pytest.mark.parametrize(
+    ("recipe", "n1", "given"),
+    [
+        ("galera", {}, {}),
+        ("galera", SHOP, {"nodes": "n2,n3,n1"}),
+        ("galera", SHOP | {"/var/lib/mysql/grastate.dat": ""}, {}),
+        ("redis", {}, {}),
+        ("redis", {CONFIG: f'{SETTINGS}requirepass "s3cret"\nuser default on #0a +@all'}, {}),
+        ("redis", {CONFIG: "include /more", "/more": SETTINGS.replace("master", "primary")}, {}),
+        ("redis", {DUMP: "x" * 88}, {}),
+    ],
+)
+def test_ready_nodes_pass(recipe: str, n1: dict, given: dict):
+    assert found(recipe, n1, **given) == ""
+
+
+@pytest.mark.parametrize(
+    ("recipe", "n1", "expected"),
+    [
+        ("galera", {PROVIDER: None}, "apt install mariadb-server galera-4"),
+        ("galera", {"mysql-options": ""}, f"'[galera]' wsrep_on=ON wsrep_provider={PROVIDER} wsr"),
+        ("galera", {"mysql-options": "--bind-address=::1"}, "bind_address=0.0.0.0 >>/etc/mysql/"),
+        ("galera", {"mysql-options": "--datadir=/srv/db"}, "the nodes differ in data"),
+        ("galera", {"mysql-options": "--wsrep-cluster-name=a"}, "differ in wsrep_cluster_name"),
+        ("galera", {"/var/log/mysql/error.log": None}, "install -d -o mysql -g adm /var/log/mysql"),
+        ("galera", {"unit": "UnitFileState=enabled"}, "systemctl disable --now mariadb"),
+        ("galera", {"host": "127.0.1.1 STREAM"}, "on n1, the name n2 does not resolve"),
+        (
+            "galera",
+            SHOP,
+            "n1 contains databases (shop) that a state transfer from n3 would overwrite",
+        ),
+        ("redis", {"unit": "ActiveState=active"}, "systemctl disable --now redis-server"),
+        ("redis", {"host": ""}, "on n1, the name n3 does not resolve"),
+        ("redis", {CONFIG: f"{SETTINGS}bind 127.0.0.1 -::1"}, "echo 'bind * -::*' >>"),
+        ("redis", {CONFIG: "bind *"}, "redis has no password"),
+        ("redis", {CONFIG: "bind *\nuser default on nopass ~* +@all"}, "redis has no password"),
+        ("redis", {CONFIG: f"{SETTINGS}masterauth other"}, "masterauth differs"),
+        ("redis", {CONFIG: SETTINGS.replace("s3cret", "s3cret2")}, "n1, another on n2 and n3"),
+        ("redis", {CONFIG: SETTINGS.replace("s3cret", "PASSWORD")}, "choose your own"),
+        ("redis", {CONFIG: f"{SETTINGS}port 7000"}, "the nodes differ in port"),
+        ("redis", {CONFIG: f"{SETTINGS}appendonly no"}, "a cluster-wide power failure loses"),
+        ("redis", {DUMP: "x" * 200}, "Redis would start empty"),
+        ("redis", {DUMP: "x" * 200}, "may be overwritten when this node syncs with the initial"),
+    ],
+)
+def test_a_fault_is_named_with_its_cure_and_without_the_password(recipe, n1, expected):
+    text = found(recipe, n1)
+    assert expected in text and "s3cret" not in text
+
+
+def test_only_new_nodes_are_checked_when_a_service_grows():
+    running = {"unit": "ActiveState=active"}
+    assert found("galera", running, ("n1", "n2")) == ""
+    assert "on n1, the unit mariadb" in found("galera", running, ("n2", "n3"))
+
+
+@pytest.mark.parametrize("ip", ["", "192.0.2.9"])
+def test_galera_promotes_all_its_nodes_and_has_an_address_only_if_one_is_given(ip: str):
+    recipe = RECIPES["galera"]
+    values = recipe.with_defaults({"id": "db", "nodes": "a,b,c,d,e", "ip": ip, "nic": "eth1"})
+    text = recipe.render(recipe.template_variables(values))
+    assert "promoted-max=5" in text and "location db-nodes db " in text
+    assert "ordered=true" in text, "servers that join together can break each other's transfer"
+    assert ("db-ip db:Promoted" in text) == ("nic=eth1" in text) == bool(ip)
+
+
+@pytest.mark.parametrize(
+    ("uuid", "is_refused"), [("a1-b2", False), ("c3-d4", True), ("00-00", True)]
+)
+def test_galera_refuses_a_node_with_the_data_of_another_cluster(uuid: str, is_refused: bool):
+    nodes = [
+        machine(name, GALERA | SHOP | {"/var/lib/mysql/grastate.dat": f"uuid:    {own}"})
+        for name, own in (("n1", "a1-b2"), ("n2", uuid))
+    ]
+    assert any(RECIPES["galera"].conflicts({"data": "", "nodes": "n1,n2"}, nodes)) == is_refused
+
+
+def redis_needs(files: dict, **values: str) -> str:
+    defaults = RECIPES["redis"].with_defaults({"id": "db", "ip": "192.0.2.9"})
+    unmet_needs = RECIPES["redis"].needs(defaults | values, machine("n1", REDIS | files))
+    return " ".join(unmet.text for unmet in unmet_needs)
+
+
+def test_stopped_replica_is_not_proposed_in_place_of_a_running_primary():
+    assert not redis_needs({DUMP: "x" * 200}, adopted="n2")
+
+
+def test_stock_agent_gets_no_added_node_with_data():
+    assert "would overwrite" in redis_needs({DUMP: "x" * 200}, is_update="true", agent="heartbeat")
+
+
+def test_running_redis_without_config_command_is_told_to_restart():
+    files = {CONFIG: f'{SETTINGS}masterauth ""\nrename-command CONFIG ""'}
+    assert "restart the server" in redis_needs(files, adopted="n1")
+
+
+def test_existing_redis_warns_of_a_node_name_that_does_not_resolve():
+    check = StartCheck("db", ("ocf", "pcsx", "redis"), peers=("alpha",))
+    (unmet,) = agents.unmet_by(check, machine("n1", REDIS | {"host": ""}))
+    assert unmet.is_risk and "alpha does not resolve" in unmet.text
+
+
+@pytest.mark.parametrize(("port", "ports"), [("6380", (6380,)), ("0", ()), ("x", ())])
+def test_tls_port_of_redis_is_probed(port: str, ports: tuple):
+    node = machine("n1", {CONFIG: f"tls-port {port}"})
+    assert agents.find_optional_ports(StartCheck("db", ("ocf", "pcsx", "redis")), node) == ports
