@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from functools import cache
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
@@ -19,7 +20,12 @@ import click
 
 from pcsx.change.intent import Intent
 from pcsx.errors import Finding, PcsxError, Refused, Severity
-from pcsx.shell.core.overview import SUMMARY, all_commands, first_screen
+from pcsx.shell.core.overview import (
+    all_commands,
+    first_screen,
+    list_service_commands,
+    summaries,
+)
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import GLOBAL, WordsCommand, split_leading, take_common
 from pcsx.shell.invocation.result import BUG
@@ -34,25 +40,18 @@ class RootCommand(click.Group):
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         """Return the names of all commands, without importing them."""
-        names = {
-            path.stem.replace("_", "-")
-            for path in COMMANDS.iterdir()
-            if (path.suffix == ".py" or (path / "__init__.py").exists())
-            and not path.stem.startswith("_")
-            and not path.stem.endswith("_live")
-        }
-        return sorted(names)
+        return sorted({*_list_general_commands(), *list_service_commands()})
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Import and return the command *cmd_name*, or return None if it does not exist."""
-        if cmd_name not in self.list_commands(ctx):
+        if cmd_name not in _list_general_commands() and cmd_name not in list_service_commands():
             return None
         command: click.Command = _module_of(cmd_name).command
         return command
 
     def summary_of(self, word: str) -> str:
         """Return the short description of the command *word*, without importing it."""
-        return SUMMARY.get(word, "")
+        return summaries().get(word, "")
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Store the global options, and leave the other arguments for the subcommand."""
@@ -86,7 +85,7 @@ class RootCommand(click.Group):
         rest = ctx.args[1:]
         command = self.get_command(ctx, word)
         if command is None:
-            raise unknown_word(word, list(SUMMARY), rest)
+            raise unknown_word(word, list(summaries()), rest)
         run.name_command(ctx.args)
         if run.flag("help"):
             rest = [*rest, "--help"]
@@ -129,8 +128,23 @@ root = RootCommand(
 )
 
 
+@cache
+def _list_general_commands() -> frozenset[str]:
+    """Return the names of the commands that belong to no service."""
+    return frozenset(
+        path.stem.replace("_", "-")
+        for path in COMMANDS.iterdir()
+        if (path.suffix == ".py" or (path / "__init__.py").exists())
+        and not path.stem.startswith("_")
+        and not path.stem.endswith("_live")
+    )
+
+
 def _module_of(command: str) -> ModuleType:
-    return import_module(f"{PACKAGE}.{command.replace('-', '_')}")
+    name = command.replace("-", "_")
+    if command in _list_general_commands():
+        return import_module(f"{PACKAGE}.{name}")
+    return import_module(f"pcsx.services.{name}.commands")
 
 
 def _is_terminal() -> bool:
@@ -141,7 +155,7 @@ def _is_code(words: list[str]) -> bool:
     """Return whether *words* is the code of a message, such as `order-loop`."""
     from pcsx.shell.core.codes import MEANINGS
 
-    return len(words) == 1 and words[0] in MEANINGS and words[0] not in SUMMARY
+    return len(words) == 1 and words[0] in MEANINGS and words[0] not in summaries()
 
 
 def unknown_word(word: str, known: list[str], rest: Sequence[str] = ()) -> PcsxError:

@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.services.catalog import SERVICES
 
 ROOT = Path(__file__).parents[1]
 PACKAGE = ROOT / "pcsx"
@@ -37,7 +38,6 @@ LAYERS = {
     "pcsx.text.saved_text": 1,
     "pcsx.text.split_brain": 1,
     "pcsx.text.typed_json": 1,
-    "pcsx.services.app.config": 1,
     "pcsx.common.health": 1,
     "pcsx.common.problem_kinds": 1,
     "pcsx.common.problems": 1,
@@ -70,9 +70,27 @@ LAYERS = {
     "pcsx.cli": 6,
     "pcsx.tools.main": 6,
     "pcsx.system.own_address": 5,
+    "pcsx.services.model": 1,
+    "pcsx.services.catalog": 1,
+    "pcsx.services.ocf": 2,
+    "pcsx.services.recipes": 5,
+    "pcsx.services.databases": 5,
     "pcsx": 0,
 }
 """The longest name that fits decides."""
+SERVICE_LAYERS = {
+    "service": 1,
+    "config": 1,
+    "agent": 2,
+    "adapter": 2,
+    "recipe": 5,
+    "parts": 5,
+    "commands": 5,
+}
+"""The layer of a file or folder in a service's folder, by the first word of its name.
+
+All others, such as `readiness.py`, `problems.py`, `rules.py` and their helpers, are in layer 3.
+"""
 
 FLOORS = (
     ("state", "settings_file", "border", "rights", "phases"),
@@ -169,7 +187,17 @@ def name_of(file: Path) -> str:
     return ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
 
 
+def service_file_of(module: str) -> str:
+    """Return the first word of the name of *module* within a service's folder; else ""."""
+    match module.split("."):
+        case ["pcsx", "services", folder, name, *_] if folder in SERVICES:
+            return name.partition("_")[0]
+    return ""
+
+
 def layer_of(module: str) -> int:
+    if file := service_file_of(module):
+        return SERVICE_LAYERS.get(file, 3)
     fits = [name for name in LAYERS if module == name or module.startswith(name + ".")]
     return LAYERS[max(fits, key=len)]
 
@@ -177,6 +205,8 @@ def layer_of(module: str) -> int:
 def is_pure(module: str) -> bool:
     of_clients = ("pcsx.client", "pcsx.system.acting_user")
     if module.startswith(("pcsx.agents.bundled", "pcsx.agents.find", *of_clients)):
+        return False
+    if module.startswith("pcsx.services.ocf") or service_file_of(module) in ("agent", "adapter"):
         return False
     return 1 <= layer_of(module) <= 4
 

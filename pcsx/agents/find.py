@@ -12,10 +12,11 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
-from pcsx.agents.bundled import FENCE_AGENTS, OCF_AGENTS, RESOURCE_AGENTS, SUBSTITUTES
+from pcsx.agents.bundled import FENCE_AGENTS, SUBSTITUTES
 from pcsx.agents.invoke import GLUE_PROGRAM, Host
 from pcsx.agents.metadata import AdvisedAction, AgentDescription
 from pcsx.agents.names import AgentName, parse_agent
+from pcsx.agents.programs import OCF_AGENTS, RESOURCE_AGENTS
 from pcsx.common.fence_kinds import PLUGIN_PREFIX, is_plugin
 
 DEFAULT_OCF_ROOT: Final = "/usr/lib/ocf"

@@ -14,11 +14,12 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import unquote
 
-from pcsx.agents.bundled import FENCE_AGENTS, HELPERS, OCF_AGENTS, SUBSTITUTES
+from pcsx.agents.bundled import FENCE_AGENTS, HELPERS, SUBSTITUTES
 from pcsx.agents.locales import untranslated
 from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName, parse_agent
 from pcsx.agents.outcome import INSTALLED
+from pcsx.agents.programs import OCF_AGENTS
 from pcsx.agents.types import (
     Invocation,
     OperationStatus,
@@ -96,7 +97,7 @@ class Host:
     """The transient attributes that the last run has saved (`cib/state/saved_attributes.py`)."""
 
     def bundled(self, file: str) -> tuple[str, ...]:
-        """Return the command line that runs the bundled agent *file*."""
+        """Return the command line that runs the bundled agent *file*, a name or a full path."""
         path = str(Path(__file__).parent / "bundled" / file)
         if file.endswith(".sh"):
             return (self.shell, path)

@@ -21,8 +21,8 @@ from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.pe.simulation.simulate import carry_out
 from pcsx.pe.simulation.whatif import inject_events
 from pcsx.readiness.forecast import forecast
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.vm.agent.definition import memory_mib
-from pcsx.services.vm.agent.parameters import GuestError
 from pcsx.text.listing import listed
 
 
@@ -68,7 +68,7 @@ def _with_guest_memory(cib: Cib, state: WorkingSet) -> Cib:
     sizes = []
     for rsc in (rsc for top in state.resources for rsc in top.primitives()):
         if is_guest(rsc) and rsc.memory is None:
-            with suppress(GuestError):  # the agent reports an invalid definition
+            with suppress(ActionFailed):  # the agent reports an invalid definition
                 size_mib = memory_mib(params_of(state, rsc, None).get("definition", ""))
                 sizes += [f"{REPORTED}-{rsc.base_id}={size_mib}@{host}" for host in hosts]
     if not sizes:

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import pytest
 
 from pcsx.agents.invoke import Host
+from pcsx.agents.programs import OCF_AGENTS
 from tests.live import shop
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, until
@@ -16,7 +17,7 @@ from tests.live.systemd import SystemdMachine
 
 pytestmark = pytest.mark.live
 
-AGENT = Host().bundled("app/__main__.py")
+AGENT = Host().bundled(OCF_AGENTS["app"])
 
 
 @pytest.fixture(scope="module")

@@ -1,25 +1,18 @@
-"""The file names of the agents that are bundled with pcsx.
+"""The file names of the bundled agents that belong to no service (`pcsx/services/`).
 
 The agents are standalone programs that run as child processes under `/bin/sh` or Python. They keep
 their state under `PCSX_RUN_DIR`, so that several nodes can share one machine.
+
+A daemon of 0.6.0 or older keeps running while an upgrade replaces its files. The files here that
+are named after a service only lead it, and its unfinished calls, to the present agent.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-RESOURCE_AGENTS: Final = {
-    "app": "app/__main__.py",
-    "dummy": "dummy.sh",
-    "http": "http.py",
-    "nfsstate": "nfsstate.sh",
-    "postgresql": "postgresql/__main__.py",
-    "redis": "redis/__main__.py",
-    "stateful": "stateful.sh",
-    "virtual-ip": "vip/__main__.py",
-    "vm": "vm/__main__.py",
-}
-"""The file of each agent `ocf:pcsx:TYPE`, by type."""
+TEST_AGENTS: Final = {"dummy": "dummy.sh", "http": "http.py", "stateful": "stateful.sh"}
+"""The file of each agent `ocf:pcsx:TYPE` for trials and the demo, by type."""
 
 INTERNAL_AGENTS: Final = {
     "checker": "checker.sh",
@@ -29,17 +22,10 @@ INTERNAL_AGENTS: Final = {
 }
 """The same for agents that only pcsx itself uses. They are hidden from agent listings."""
 
-OCF_AGENTS: Final = RESOURCE_AGENTS | INTERNAL_AGENTS
 
 SUBSTITUTES: Final = {"controld": "controld.sh", "ping": "ping.sh"}
 """The files for `ocf:pacemaker:TYPE`, by type. Each runs Pacemaker's agent if that is installed."""
 
-ADAPTERS: Final[dict[tuple[str, str, str], str]] = {
-    ("ocf", "heartbeat", "galera"): "galera",
-    ("ocf", "heartbeat", "redis"): "redis",
-    ("ocf", "linbit", "drbd"): "drbd",
-}
-"""The module in `adapters/` that observes the service of each stock agent."""
 
 FENCE_AGENTS: Final = {
     "fence_pcsx_demo": "fence_pcsx_demo.py",

@@ -15,7 +15,7 @@ over (`read`, `with_status`). Whatever replaces the configuration leaves the res
 (`with_state_of`). The operation history is not running state, because probes rebuild it.
 
 Besides the agents' records, the properties in which the cluster describes itself count as records.
-A guest's current disk images are part of its definition, which `guest_images.py` guards.
+A guest's current disk images are part of its definition, which `services/vm/image_rules.py` guards.
 """
 
 from __future__ import annotations

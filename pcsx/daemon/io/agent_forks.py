@@ -16,16 +16,12 @@ from typing import Final
 
 from pcsx.agents import bundled
 from pcsx.agents.types import Invocation
+from pcsx.services.catalog import PRELOADED_MODULES
 from pcsx.system.memory_file import memory_file
 
 _DIRECTORY: Final = Path(bundled.__file__).parent
 _SERVER: Final = str(_DIRECTORY / "fork_server.py")
-MODULES: Final = {
-    f"{_DIRECTORY}/facts.py": f"{bundled.__name__}.facts",
-    f"{_DIRECTORY}/postgresql/__main__.py": f"{bundled.__name__}.postgresql.actions",
-    f"{_DIRECTORY}/redis/__main__.py": f"{bundled.__name__}.redis.actions",
-    f"{_DIRECTORY}/vip/__main__.py": f"{bundled.__name__}.vip.actions",
-}
+MODULES: Final = {f"{_DIRECTORY}/facts.py": f"{bundled.__name__}.facts", **PRELOADED_MODULES}
 """The module to import in advance for each script. Its import must not read an `OCF_` variable."""
 
 ServerStarter = Callable[[tuple[str, ...], dict[str, str], int], int]

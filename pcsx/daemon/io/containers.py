@@ -29,6 +29,7 @@ from pathlib import Path
 from typing import Final
 
 from pcsx.agents import Exit, bundled
+from pcsx.agents.programs import OCF_AGENTS
 from pcsx.agents.types import Invocation
 from pcsx.daemon.events import Caller, Requested
 from pcsx.daemon.io.container_calls import ContainerCalls, open_pipe
@@ -72,8 +73,8 @@ def install(tools: Path) -> None:
     (tools / "io").mkdir(parents=True, exist_ok=True)
     files = {name: source / file for name, file in bundled.CONTAINER_SCRIPTS.items()}
     files |= dict.fromkeys(TOOLS, source / bundled.CONTAINER_TOOL)
-    agents = (file for file in bundled.OCF_AGENTS.values() if file.endswith(".sh"))
-    files |= {file: source / file for file in (*agents, *bundled.SUBSTITUTES.values())}
+    agents = (file for file in OCF_AGENTS.values() if file.endswith(".sh"))
+    files |= {Path(file).name: source / file for file in (*agents, *bundled.SUBSTITUTES.values())}
     for name, file in files.items():
         temporary = tools / f".{name}.new"
         temporary.write_bytes(file.read_bytes())

@@ -14,8 +14,6 @@ from functools import partial
 from typing import Final
 
 from pcsx.agents import Call, Exit, Invocation, OperationStatus, invocation_of, outcome_of
-from pcsx.agents.bundled import ADAPTERS
-from pcsx.agents.bundled.adapters.instance import OtherPrimaries
 from pcsx.agents.outcome import FAILED_PROMOTED, OK, RC_TEXT, RUNNING_PROMOTED, last_words, plain
 from pcsx.common.health import AgentHealth, warning
 from pcsx.common.lean import dataclass
@@ -38,6 +36,8 @@ from pcsx.daemon.state.messages import OperationFinished
 from pcsx.daemon.state.node_states import failed
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.daemon.state.replicas import steady_role
+from pcsx.services.catalog import ADAPTERS
+from pcsx.services.ocf.instance import OtherPrimaries
 from pcsx.status.agent_health import FIELDS_PREFIX, PREFIX, fields_in
 from pcsx.values import Now
 

@@ -1,0 +1,1 @@
+"""Your own program, from a command or a systemd unit."""

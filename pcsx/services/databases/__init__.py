@@ -1,0 +1,1 @@
+"""What the commands of PostgreSQL and Redis share: adoption, release and switchover."""

@@ -22,8 +22,8 @@ from pcsx.services.databases.handover import (
     with_handover,
     without_database,
 )
+from pcsx.services.ocf.call import NOT_INSTALLED, UNKNOWN_ACTION
 from pcsx.services.ocf.handover import ExistingServer, constraint_of, no_server, records_of
-from pcsx.services.postgresql.agent.parameters import NOT_INSTALLED, UNKNOWN_ACTION
 from pcsx.services.postgresql.agent.settings import encode_settings
 from pcsx.services.recipes.recipe import Values
 

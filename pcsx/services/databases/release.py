@@ -24,8 +24,8 @@ from pcsx.services.databases.handover import (
     with_handover,
     without_database,
 )
+from pcsx.services.ocf.call import UNKNOWN_ACTION
 from pcsx.services.ocf.tools import is_with_primary
-from pcsx.services.postgresql.agent.parameters import UNKNOWN_ACTION
 from pcsx.shell.change.temporary import commit_step, outliving_terminal
 from pcsx.shell.core.run import Run
 from pcsx.shell.output.running import nodes_of, primitives_of, promoted_on, read_now

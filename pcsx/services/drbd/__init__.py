@@ -1,0 +1,1 @@
+"""DRBD, and databases whose data it mirrors."""

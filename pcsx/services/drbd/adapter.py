@@ -10,8 +10,8 @@ import re
 import subprocess
 from typing import Final, NamedTuple
 
-from pcsx.agents.bundled.adapters.instance import ObservedInstance
 from pcsx.common.health import AgentHealth, ReplicaState, warning
+from pcsx.services.ocf.instance import ObservedInstance
 
 _Fields = dict[str, str]
 _DISK_PROBLEMS: Final = {

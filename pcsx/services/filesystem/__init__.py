@@ -1,0 +1,1 @@
+"""A file system that is mounted on one node at a time."""

@@ -1,0 +1,1 @@
+"""MariaDB Galera Cluster, with the stock agent."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 import subprocess
 from typing import Final
 
-from pcsx.agents.bundled.adapters.instance import ObservedInstance
 from pcsx.common.health import AgentHealth, ReplicaState, warning
 from pcsx.services.galera.adapter_client import GaleraClient, ServerDown, ServerState
 from pcsx.services.galera.adapter_pair import adjust_pair, has_half_of_votes
+from pcsx.services.ocf.instance import ObservedInstance
 
 _DONOR: Final = "2"
 _SYNCED: Final = "4"

@@ -11,7 +11,7 @@ import subprocess
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.services.postgresql.agent.parameters import read, remove, write
+from pcsx.services.ocf.files import read, remove, write
 
 ServerState = Mapping[str, str]
 """Status variables, settings and the provider's options, by name."""

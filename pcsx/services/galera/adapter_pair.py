@@ -16,8 +16,8 @@ import time
 from collections.abc import Mapping
 from typing import Final
 
-from pcsx.agents.bundled.adapters.instance import ObservedInstance, OtherPrimaries
 from pcsx.services.galera.adapter_client import GaleraClient, ServerState
+from pcsx.services.ocf.instance import ObservedInstance, OtherPrimaries
 
 _WAITING: Final = {"evs.suspect_timeout": "PT2M", "evs.inactive_timeout": "PT2M"}
 """If fencing takes longer than this, the survivor drops out after all."""

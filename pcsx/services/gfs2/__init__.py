@@ -1,0 +1,1 @@
+"""The cluster file system GFS2, and its lock managers."""

@@ -1,0 +1,1 @@
+"""The library of the bundled resource agents. It needs only Python's standard library."""

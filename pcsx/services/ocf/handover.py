@@ -21,14 +21,8 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Final, Literal, TypedDict
 
-from pcsx.services.postgresql.agent.parameters import (
-    ActionFailed,
-    as_caller,
-    read,
-    remove,
-    sync,
-    write,
-)
+from pcsx.services.ocf.call import ActionFailed, as_caller
+from pcsx.services.ocf.files import read, remove, sync, write
 
 from .tools import call_tool
 

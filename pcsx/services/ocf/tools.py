@@ -18,7 +18,7 @@ from importlib.machinery import SourcelessFileLoader
 from types import ModuleType
 from typing import Final
 
-from pcsx.services.postgresql.agent.parameters import ActionFailed, as_caller
+from pcsx.services.ocf.call import ActionFailed, as_caller
 
 from pcsx.common.health import AgentHealth
 

@@ -1,0 +1,1 @@
+"""PostgreSQL with the stock agent `pgsql`."""

@@ -6,8 +6,8 @@ import os
 import re
 from typing import Final
 
-from pcsx.agents.bundled.adapters.instance import ObservedInstance
 from pcsx.common.health import AgentHealth, critical, warning
+from pcsx.services.ocf.instance import ObservedInstance
 from pcsx.services.redis.config import Settings, value_of
 
 from .agent.client import Info, LocalClient, NoAnswer, Rejected, read_settings

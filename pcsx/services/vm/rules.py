@@ -37,11 +37,11 @@ def _check_memory(
     # The restart that applies the definition would stop a healthy guest and leave it stopped.
     from pcsx.pe.read.guest_memory import GUEST_MEMORY
     from pcsx.pe.read.working_set import working_set
+    from pcsx.services.ocf.call import ActionFailed
     from pcsx.services.vm.agent.definition import memory_mib
-    from pcsx.services.vm.agent.parameters import GuestError
 
     size_mib = 0
-    with suppress(GuestError):  # the agent reports an invalid definition
+    with suppress(ActionFailed):  # the agent reports an invalid definition
         size_mib = memory_mib(new_xml) if memory_mib(new_xml) > memory_mib(old_xml) else 0
     override = "//primitive[@id=$id]/utilization/nvpair[@name=$name]"
     if not size_mib or cib.tree.xpath(override, id=id, name=GUEST_MEMORY):

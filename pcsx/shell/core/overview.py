@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from functools import cache
 from typing import Final
 
 FIRST: Final[Mapping[str, Mapping[str, str]]] = {
@@ -53,12 +54,10 @@ MORE: Final[Mapping[str, Mapping[str, str]]] = {
         "agent": "List and describe agents, and validate parameters.",
         "maintenance": "Put resources or nodes into maintenance mode.",
         "monitor": "Show the status, updated live.",
-        "postgresql": "Configure, restart and repair a PostgreSQL database.",
         "quorum": "Show and configure quorum and the witness.",
         "report": "Collect logs and state in one file.",
         "ring": "Show the connections between the nodes.",
         "transition": "Show, draw and replay past scheduler decisions.",
-        "vm": "Show and change the definitions of virtual machines.",
     },
     "Several sites": {
         "booth": "Configure the booth ticket manager.",
@@ -80,7 +79,7 @@ MORE: Final[Mapping[str, Mapping[str, str]]] = {
         "witness": "Run a witness, which provides a tie-breaking vote.",
     },
 }
-"""The commands that only `pcsx help --all` lists."""
+"""The commands that only `pcsx help --all` lists, except for those of services."""
 
 _FIRST_CLUSTER: Final = (
     "Your first cluster, as root",
@@ -90,13 +89,29 @@ _FIRST_CLUSTER: Final = (
     "  on any node    pcsx recipe app shop command=/opt/shop/serve ip=192.0.2.9 port=8080",
 )
 
-SUMMARY: Final = {
-    word: text
-    for groups in (FIRST, MORE)
-    for group in groups.values()
-    for word, text in group.items()
-}
-"""A short description of each listed command."""
+
+def list_service_commands() -> dict[str, str]:
+    """Return the short description of each service's own command."""
+    from pcsx.services.catalog import SERVICES  # most commands need no description of a service
+
+    return {
+        folder.replace("_", "-"): service.command_summary
+        for folder, service in SERVICES.items()
+        if service.command_summary
+    }
+
+
+def further_groups() -> Mapping[str, Mapping[str, str]]:
+    """Return `MORE`, with the commands of the services."""
+    operation = {**MORE["Operation"], **list_service_commands()}
+    return {**MORE, "Operation": dict(sorted(operation.items()))}
+
+
+@cache
+def summaries() -> Mapping[str, str]:
+    """Return a short description of each listed command."""
+    groups = (*FIRST.values(), *further_groups().values())
+    return {word: text for group in groups for word, text in group.items()}
 
 
 def first_screen() -> Iterator[str]:
@@ -112,7 +127,7 @@ def first_screen() -> Iterator[str]:
 def all_commands() -> Iterator[str]:
     """Yield the lines that list every command."""
     yield from _groups(FIRST)
-    yield from _groups(MORE)
+    yield from _groups(further_groups())
 
 
 def _groups(groups: Mapping[str, Mapping[str, str]]) -> Iterator[str]:

@@ -13,7 +13,7 @@ from functools import cache
 from typing import Final
 
 from pcsx.errors import Failed, NotSupported, Usage
-from pcsx.shell.core.overview import SUMMARY
+from pcsx.shell.core.overview import summaries
 from pcsx.shell.core.words import split_leading
 
 _SHARED_RULES: Final = """
@@ -357,7 +357,7 @@ def translate_crm_command(words: Sequence[str]) -> list[str] | None:
     rest = split_leading(words)[1]
     global_options = list(words[: len(words) - len(rest)])
     translated = _translate(_with_options(rest), _SHARED_RULES)
-    if translated != rest and translated[0] in SUMMARY:
+    if translated != rest and translated[0] in summaries():
         return [*global_options, *translated]
     for names, (reason, advice) in _UNSUPPORTED.items():
         if " ".join(translated[: len(names.split())]) == names:

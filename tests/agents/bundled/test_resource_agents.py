@@ -29,9 +29,10 @@ from pcsx.agents.bundled import (
     CONTAINER_TOOL,
     FENCE_AGENTS,
     INTERNAL_AGENTS,
-    RESOURCE_AGENTS,
     SUBSTITUTES,
+    TEST_AGENTS,
 )
+from pcsx.agents.programs import RESOURCE_AGENTS
 from tests.agents.running import run
 from tests.ports import free_port
 
@@ -314,9 +315,10 @@ def test_where_systemd_does_not_run_a_unit_is_not_here_and_a_stop_is_no_failure(
 def test_every_bundled_file_is_one_of_those_that_are_named():
     folder = Path(__file__).parents[3] / "pcsx" / "agents" / "bundled"
     named = {"__init__.py", "fence_protocol.py", "systemd_unit.sh", "system_service.sh"}
-    named |= set(RESOURCE_AGENTS.values()) | set(FENCE_AGENTS.values())
+    named |= set(TEST_AGENTS.values()) | set(FENCE_AGENTS.values())
     named |= set(INTERNAL_AGENTS.values()) | set(CONTAINER_SCRIPTS.values())
-    named |= {"adapters", "alert_agent.py", "fence_glue.py", "fork_server.py", "handover.py"}
+    named |= {"adapters", "alert_agent.py", "fence_glue.py", "fork_server.py"}
+    named |= {"app", "nfsstate.sh", "postgresql", "redis", "vip", "vm"}  # for 0.6.0
     named |= {CONTAINER_TOOL, CONTAINER_ENGINE, *SUBSTITUTES.values()}
     found = {path.name for path in folder.iterdir()} - {"__pycache__"}
     assert found == {name.partition("/")[0] for name in named}

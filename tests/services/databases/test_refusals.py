@@ -12,10 +12,10 @@ import pytest
 
 from pcsx.common.health import AgentHealth
 from pcsx.services.ocf import tools
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.handover import await_success, no_server
 from pcsx.services.postgresql.agent import actions, existing, founding, inspection
 from pcsx.services.postgresql.agent.access import ACCESS_QUERY, READ_ONLY, judge_access
-from pcsx.services.postgresql.agent.parameters import ActionFailed
 from pcsx.services.postgresql.agent.release import ServerRelease
 from pcsx.services.postgresql.agent.replica import SCORE_LAGGING, SCORE_PAUSED
 from pcsx.services.postgresql.agent.settings import STANDBY_LIMITS, limit_in

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents.bundled.adapters.instance import ObservedInstance
 from pcsx.common.health import AgentHealth
 from pcsx.services.drbd.adapter import observe
+from pcsx.services.ocf.instance import ObservedInstance
 from pcsx.status.replica_problems import replica_problems
 
 HANDSHAKE = "[ 51.2] drbd r0: Handshake successful: Agreed network protocol version 101\n"

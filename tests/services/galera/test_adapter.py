@@ -7,9 +7,9 @@ import subprocess
 
 import pytest
 
-from pcsx.agents.bundled.adapters.instance import ObservedInstance, OtherPrimaries
 from pcsx.services.galera import adapter as galera
 from pcsx.services.galera.adapter_client import GaleraClient, ServerDown
+from pcsx.services.ocf.instance import ObservedInstance, OtherPrimaries
 
 DEFAULTS = {"evs.suspect_timeout": "PT5S", "evs.inactive_timeout": "PT15S", "pc.ignore_sb": "false"}
 PAIR = {"wsrep_cluster_size": "2", "wsrep_cluster_weight": "2"}

@@ -12,7 +12,7 @@ from unittest.mock import Mock
 import pytest
 
 from pcsx.services.ocf import handover
-from pcsx.services.postgresql.agent.parameters import ActionFailed
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.postgresql.agent.rules import slot_of
 from pcsx.services.redis.readiness import replication_settings
 from tests.services.postgresql.agent.real_node import ACCESS, HOST, node

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from pcsx import cli
-from pcsx.shell.core.overview import FIRST, MORE, first_screen
+from pcsx.shell.core.overview import FIRST, first_screen, further_groups
 from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]
@@ -24,7 +24,9 @@ ALIASES = {
 
 
 def test_each_command_is_listed_once_or_is_an_alias():
-    listed = [word for groups in (FIRST, MORE) for group in groups.values() for word in group]
+    listed = [
+        word for groups in (FIRST, further_groups()) for group in groups.values() for word in group
+    ]
     assert sorted([*listed, *ALIASES]) == cli.root.list_commands(click.Context(cli.root))
 
 
@@ -45,7 +47,7 @@ def test_help_explains_commands_codes_and_lists_everything(shell: Shell):
     assert "Usage: pcsx resource delete ID" in shell.bare("help", "resource", "delete").out
     assert "order-loop:" in shell.bare("help", "order-loop").out
     whole = shell.bare("help", "--all").out
-    assert all(f"\n  {word} " in whole for group in MORE.values() for word in group)
+    assert all(f"\n  {word} " in whole for group in further_groups().values() for word in group)
     assert "--dry-run" in whole
 
 

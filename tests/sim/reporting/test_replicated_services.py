@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import nullcontext
 
 import pytest
+from pcsx.services.catalog import ADAPTERS
 
 from pcsx.agents import Exit
-from pcsx.agents.bundled import ADAPTERS
 from pcsx.common.health import AgentHealth, ReplicaState
 from pcsx.shell.procedures import machine as local_machine
 from tests.sim.planning import POWER, Planning

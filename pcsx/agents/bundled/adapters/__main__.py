@@ -6,7 +6,7 @@ from importlib import import_module
 
 if __name__ == "__main__":
     sys.path.append(os.path.abspath(f"{__file__}/../../../../.."))
-    from pcsx.agents.bundled.adapters.instance import ObservedInstance, OtherPrimaries
+    from pcsx.services.ocf.instance import ObservedInstance, OtherPrimaries
 
     name, role, *peers = sys.argv[1:]
     params = {
@@ -17,5 +17,5 @@ if __name__ == "__main__":
     # Half of the time is left for starting this process on a busy machine.
     timeout_s = int(params["CRM_meta_timeout"]) / 2000
     instance = ObservedInstance(params, role == "Promoted", timeout_s, *map(OtherPrimaries, peers))
-    health = import_module(f"pcsx.agents.bundled.adapters.{name}").observe(instance)
+    health = import_module(f"pcsx.services.{name}.adapter").observe(instance)
     print(*health.attribute_values(), sep="\n")

@@ -9,23 +9,25 @@ from __future__ import annotations
 import os
 import pwd
 import subprocess
-import sys
 from pathlib import Path
 
 from pcsx.services.app.config import PARAMETERS, Application, unit_name
-
-OK = 0
-GENERIC = 1
-UNIMPLEMENTED = 3
-PERMISSION = 4
-INSTALLED = 5
-CONFIGURED = 6
+from pcsx.services.ocf.call import (
+    FAILED,
+    NO_PERMISSION,
+    NOT_CONFIGURED,
+    NOT_INSTALLED,
+    OK,
+    UNKNOWN_ACTION,
+    get_parameter,
+    print_exit_reason,
+)
 
 _HERE = Path(__file__).parent
 
 
 def _fail(code: int, reason: str) -> int:
-    print(f"ocf-exit-reason:{reason}", file=sys.stderr)
+    print_exit_reason(reason)
     return code
 
 
@@ -36,7 +38,7 @@ def _control_unit(file: Path, action: str) -> int:
 def _start(file: Path, application: Application) -> int:
     file.write_bytes(application.unit_file.encode())
     if subprocess.call(["systemctl", "daemon-reload"]):
-        return _fail(GENERIC, "systemd is not responding")
+        return _fail(FAILED, "systemd is not responding")
     return _control_unit(file, "start")
 
 
@@ -63,7 +65,7 @@ def _check_permissions(application: Application) -> int:
     os.setuid(account.pw_uid)
     for path in paths:
         if not os.access(path, os.X_OK):
-            return _fail(PERMISSION, f"the user {user} has no permission for {path}")
+            return _fail(NO_PERMISSION, f"the user {user} has no permission for {path}")
     return OK
 
 
@@ -75,13 +77,13 @@ def _run_action(action: str) -> int:
         return _control_unit(file, action)
     if action == "stop":
         return _stop(file)
-    params = {name: os.environ.get(f"OCF_RESKEY_{name}", "") for name in PARAMETERS}
+    params = {name: get_parameter(name) for name in PARAMETERS}
     try:
         application = Application.parse(params)
     except ValueError as error:
-        return _fail(CONFIGURED, str(error))
+        return _fail(NOT_CONFIGURED, str(error))
     if not units.is_dir():
-        return _fail(INSTALLED, "systemd is not running on this machine")
+        return _fail(NOT_INSTALLED, "systemd is not running on this machine")
     return _start(file, application) if action == "start" else _check_permissions(application)
 
 
@@ -91,8 +93,8 @@ def main(action: str) -> int:
         print((_HERE / "metadata.xml").read_text(), end="")
         return OK
     if action not in ("start", "stop", "monitor", "validate-all"):
-        return _fail(UNIMPLEMENTED, f"no such action: '{action}'")
+        return _fail(UNKNOWN_ACTION, f"no such action: '{action}'")
     try:
         return _run_action(action)
     except OSError as error:
-        return _fail(PERMISSION if isinstance(error, PermissionError) else GENERIC, str(error))
+        return _fail(NO_PERMISSION if isinstance(error, PermissionError) else FAILED, str(error))

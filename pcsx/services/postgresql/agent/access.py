@@ -11,7 +11,9 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from .parameters import ROLE, ActionFailed, get_parameter
+from pcsx.services.ocf.call import ActionFailed, get_parameter
+
+from .parameters import ROLE
 
 READ_ONLY: Final = "default_transaction_read_only"
 ACCESS_QUERY: Final = f"""

@@ -15,6 +15,18 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.common.health import AgentHealth, Condition, critical, warning
+from pcsx.services.ocf.call import (
+    FAILED,
+    FAILED_PROMOTED,
+    NOT_INSTALLED,
+    NOT_RUNNING,
+    OK,
+    PROMOTED,
+    UNKNOWN_ACTION,
+    ActionFailed,
+    as_caller,
+    get_parameter,
+)
 from pcsx.services.ocf.handover import (
     HANDOVER_ACTIONS,
     VERIFY_S,
@@ -31,19 +43,7 @@ from .founding import awaits_adoption, check_node, create_first_database, stop_f
 from .health import NO_SPACE_BYTES, Report, check_disks, explain_busy
 from .hooks import deferred_recovery_end
 from .inspection import Inspection
-from .parameters import (
-    FAILED,
-    FAILED_PROMOTED,
-    NOT_INSTALLED,
-    NOT_RUNNING,
-    OK,
-    PROMOTED,
-    UNKNOWN_ACTION,
-    ActionFailed,
-    Parameters,
-    as_caller,
-    get_parameter,
-)
+from .parameters import Parameters
 from .peers import PeerServers
 from .policy import check_policy, read_policy
 from .primary import SCORE as PRIMARY_SCORE

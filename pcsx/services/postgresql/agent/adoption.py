@@ -8,10 +8,10 @@ import os
 import re
 from typing import Final
 
+from pcsx.services.ocf.files import read
 from pcsx.services.ocf.handover import systemctl, unit_of_server
 
 from .configuration import ALTER_SYSTEM
-from .parameters import read
 from .server import LocalServer
 from .settings import parse_line
 

@@ -20,11 +20,13 @@ import shutil
 from collections.abc import Callable, Collection
 from typing import Final
 
+from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.ocf.files import read, remove, write
+
 from .archive_gaps import ARCHIVED_LIST, ArchiveGaps
 from .background import BackgroundJob
 from .evidence import DataEvidence
 from .health import RECHECK_S, age_of
-from .parameters import ActionFailed, read, remove, write
 from .peers import PeerServers
 from .rules import forks_of, lsn_of
 from .server import LocalServer, sync, wait

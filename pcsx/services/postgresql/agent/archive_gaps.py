@@ -14,9 +14,10 @@ import re
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
+from pcsx.services.ocf.files import read, remove, write
+
 from .background import BackgroundJob
 from .health import RECHECK_S, age_of
-from .parameters import read, remove, write
 from .peers import PeerServers
 from .rules import forks_of, lsn_of
 from .server import LocalServer

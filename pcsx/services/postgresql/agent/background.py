@@ -8,7 +8,8 @@ import os
 import signal
 from collections.abc import Callable
 
-from .parameters import read
+from pcsx.services.ocf.files import read
+
 from .server import wait
 
 

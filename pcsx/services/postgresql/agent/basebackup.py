@@ -15,10 +15,11 @@ from collections import Counter
 from typing import Final
 
 from pcsx.common.health import Condition
+from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.ocf.files import read, write
 
 from .evidence import STATE_FILE, parse_state
 from .own_files import copy_own_files
-from .parameters import ActionFailed, read, write
 from .peers import PeerServers
 from .rules import slot_of
 from .server import LocalServer, reason_in, sync

@@ -12,13 +12,13 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from pcsx.common.health import warning
+from pcsx.services.ocf.call import ActionFailed
 
 from . import election, rules
 from .cluster import FORCE, Cluster
 from .election import ForcePreview, PromotionVerdict, ServerSurvey
 from .hooks import RestoreWatch
 from .lag import required_position
-from .parameters import ActionFailed
 from .peers import PeerServers
 from .rules import NO_NODES, DatabaseRecord, Nodes, WalPosition
 from .server import LocalServer, wait

@@ -16,12 +16,13 @@ from collections.abc import Iterator
 from functools import cached_property
 from typing import Final
 
+from pcsx.common.health import AgentHealth, Condition, ReplicaState, critical
+from pcsx.services.ocf.call import ActionFailed, as_caller, get_parameter
+from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.ocf.tools import call_tool
 
-from pcsx.common.health import AgentHealth, Condition, ReplicaState, critical
-
 from .divergence import Promotion, format_promotions, parse_promotions
-from .parameters import ActionFailed, Parameters, as_caller, get_parameter, read, remove, write
+from .parameters import Parameters
 from .policy import read_policy
 from .rules import DatabaseRecord, Nodes, record_of
 from .server_report import attribute_values

@@ -6,7 +6,8 @@ import os
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from .parameters import sync
+from pcsx.services.ocf.files import read_exactly, sync
+
 from .settings import INCLUDES, parse_line, quoted
 
 _DEPTH_MAX: Final = 8
@@ -23,15 +24,6 @@ class ConfigLine(NamedTuple):
     @property
     def origin(self) -> str:
         return f"{self.file} line {self.number}" if self.number else self.file
-
-
-def read_exactly(path: str) -> str:
-    """Return the content of a file in any encoding; empty if it is missing or unreadable."""
-    try:
-        with open(path, "rb") as file:
-            return os.fsdecode(file.read())
-    except (FileNotFoundError, NotADirectoryError, IsADirectoryError, PermissionError):
-        return ""
 
 
 def replace_durably(path: str, text: str) -> bool:

@@ -12,9 +12,12 @@ import os
 from collections.abc import Collection, Mapping
 from typing import Final
 
+from pcsx.services.ocf.call import get_parameter
+from pcsx.services.ocf.files import read_exactly
+
 from . import hba
-from .config_files import ConfigLine, expand_includes, read_exactly, replace_durably
-from .parameters import Parameters, get_parameter
+from .config_files import ConfigLine, expand_includes, replace_durably
+from .parameters import Parameters
 from .preflight import Preflight
 from .server_report import checksum
 from .settings import (

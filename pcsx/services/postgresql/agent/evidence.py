@@ -12,7 +12,8 @@ import contextlib
 import os
 from typing import Final
 
-from .parameters import read, write
+from pcsx.services.ocf.files import read, write
+
 from .rules import DatabaseRecord
 from .server import LocalServer
 from .wal import ORIGIN, WalPoint, is_segment, parse_point

@@ -7,12 +7,14 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from pcsx.services.ocf.call import ActionFailed, get_parameter
+from pcsx.services.ocf.files import read
 from pcsx.services.ocf.handover import ExistingServer, no_server
 
 from .access import ACCESS_QUERY, judge_access
 from .adoption import RECOVERY_LEFTOVERS, manager_error
 from .own_files import read_system
-from .parameters import ROLE, ActionFailed, get_parameter, read
+from .parameters import ROLE
 from .server import LocalServer
 from .settings import RESERVED, STANDBY_LIMITS, has_wildcard, limit_in, parse_file
 

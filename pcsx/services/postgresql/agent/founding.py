@@ -12,13 +12,15 @@ import shutil
 import signal
 from typing import Final
 
+from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed, as_caller, get_parameter
+from pcsx.services.ocf.files import read
 from pcsx.services.ocf.handover import systemctl, unit_of_server
 
 from .adoption import RECOVERY_LEFTOVERS, UNITS, adoption_error
 from .cluster import Cluster
 from .configuration import FILES
 from .hba import ACCESS, decode_rules, has_replication_rules, rules_in
-from .parameters import NOT_INSTALLED, VERSION_MIN, ActionFailed, as_caller, get_parameter, read
+from .parameters import VERSION_MIN
 from .role import create_role
 from .rules import NO_NODES, DatabaseRecord
 from .server import CREATED, LocalServer, sync, wait

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from pcsx.common.health import AgentHealth, Condition
+from pcsx.services.ocf.files import read, write
 
-from .parameters import read, write
 from .peers import PeerServers
 from .rules import slot_of
 from .server import LOCKED, LOCKED_REASON, LocalServer

@@ -13,7 +13,9 @@ import time
 from collections.abc import Iterator
 from typing import Final
 
-from .parameters import ActionFailed, read
+from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.ocf.files import read
+
 from .server import OPEN_S, LocalServer, wait
 
 RESTORE_S: Final = 10

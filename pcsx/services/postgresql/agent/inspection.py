@@ -14,15 +14,16 @@ import time
 from typing import Final
 
 from pcsx.common.health import AgentHealth, critical, warning
+from pcsx.services.ocf.call import ActionFailed, get_parameter
+from pcsx.services.ocf.files import read, read_exactly, remove, write
 from pcsx.services.ocf.tools import read_virtual_ip
 from pcsx.text.released_texts import STARTED_WITH_PREVIOUS
 
 from . import hba
 from .access import ACCESS_QUERY, READ_ONLY, judge_access
 from .cluster import Cluster
-from .config_files import read_exactly
 from .configuration import CLUSTER
-from .parameters import ROLE, ActionFailed, get_parameter, read, remove, write
+from .parameters import ROLE
 from .policy import read_policy
 from .restart import InPlaceRestart
 from .role import repair_role

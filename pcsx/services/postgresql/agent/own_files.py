@@ -12,8 +12,9 @@ import re
 import shutil
 from typing import Final
 
+from pcsx.services.ocf.files import remove, sync
+
 from .archive_gaps import ARCHIVED_LIST, ARCHIVER_PROGRESS
-from .parameters import remove, sync
 from .server import LocalServer
 
 _LOGS: Final = ("log", "pg_log")

@@ -1,23 +1,15 @@
-"""The agent's parameters, OCF exit codes, file helpers, and switch to the database's account."""
+"""The agent's parameters, and the switch to the database's account."""
 
 from __future__ import annotations
 
-import contextlib
 import glob
 import os
 import pwd
 import re
-from collections.abc import Iterator
 from typing import Final
 
-OK = 0
-FAILED = 1
-UNKNOWN_ACTION = 3
-NOT_INSTALLED = 5
-NOT_CONFIGURED = 6
-NOT_RUNNING = 7
-PROMOTED = 8
-FAILED_PROMOTED = 9
+from pcsx.services.ocf.call import NOT_CONFIGURED, NOT_INSTALLED, ActionFailed, get_parameter
+from pcsx.services.ocf.files import read
 
 MODES: Final = ("sync", "strict", "async")
 ROLE: Final = "pcsx_replication"
@@ -28,51 +20,6 @@ _PROGRAM_DIRS: Final = (
     "/usr/pgsql-{}/bin",
     "/usr/lib/postgresql{}/bin",
 )
-
-
-class ActionFailed(Exception):
-    """An action has failed. The text is the exit reason for the administrator."""
-
-    def __init__(self, text: str, code: int = FAILED) -> None:
-        super().__init__(text)
-        self.code = code
-
-
-def get_parameter(name: str, default: str = "") -> str:
-    """Return the parameter *name*; meta attributes begin with `CRM_meta_`."""
-    return os.environ.get(f"OCF_RESKEY_{name}") or default
-
-
-def read(path: str) -> str:
-    """Return the text of a file; empty if it does not exist."""
-    try:
-        with open(path, errors="replace") as file:
-            return file.read()
-    except (FileNotFoundError, NotADirectoryError):
-        return ""
-
-
-def write(path: str, text: str) -> None:
-    """Replace a file atomically, with mode 0600."""
-    with open(os.open(f"{path}.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
-        file.write(text)
-    os.replace(f"{path}.new", path)
-
-
-def remove(path: str) -> None:
-    """Remove a file if it exists."""
-    with contextlib.suppress(FileNotFoundError):
-        os.unlink(path)
-
-
-def sync(*paths: str) -> None:
-    """Flush files and directories to disk."""
-    for path in paths:
-        descriptor = os.open(path, os.O_RDONLY)
-        try:
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)
 
 
 class Parameters:
@@ -158,14 +105,3 @@ class Parameters:
             os.setresgid(*[self.account.pw_gid] * 3)
             # Only the saved UID stays root, and child programs do not inherit it.
             os.setresuid(self.account.pw_uid, self.account.pw_uid, 0)
-
-
-@contextlib.contextmanager
-def as_caller() -> Iterator[None]:
-    """Temporarily regain the privileges with which the agent was called."""
-    real, effective, saved = os.getresuid()
-    os.setresuid(saved, saved, saved)
-    try:
-        yield
-    finally:
-        os.setresuid(real, effective, saved)

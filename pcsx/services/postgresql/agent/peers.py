@@ -8,9 +8,11 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from pcsx.services.ocf.call import ActionFailed
+
 from .cluster import Cluster
 from .evidence import STATE_FILE, parse_state
-from .parameters import ROLE, ActionFailed
+from .parameters import ROLE
 from .rules import NO_NODES, Nodes, WalPosition, forks_of, lsn_of
 from .server import LocalServer, literal, output_of, quoted, rows_of, wait
 from .wal import locate_segment, parse_point, parse_segment

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
-from .parameters import NOT_CONFIGURED, ActionFailed, get_parameter
+from pcsx.services.ocf.call import NOT_CONFIGURED, ActionFailed, get_parameter
+
 from .rules import NO_NODES, Nodes
 
 _LAG: Final = "maximum_lag_on_failover"

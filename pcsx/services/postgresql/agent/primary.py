@@ -13,6 +13,8 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from pcsx.common.health import AgentHealth, critical, warning
+from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed
+from pcsx.services.ocf.files import write
 
 from . import election, role, rules
 from .archive import WalArchive
@@ -23,7 +25,6 @@ from .evidence import ACKNOWLEDGED, REACHED, DataEvidence
 from .health import EXCLUDED, Report, age_of, check_peers
 from .hooks import RestoreWatch, tolerating_exit
 from .lag import track_lag
-from .parameters import FAILED_PROMOTED, ActionFailed, write
 from .peers import PeerServers
 from .policy import read_policy
 from .rules import NO_NODES, DatabaseRecord, Nodes, SyncSetting

@@ -15,6 +15,8 @@ import shutil
 from typing import Final, NamedTuple
 
 from pcsx.common.health import AgentHealth, warning
+from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.ocf.files import read, remove, write
 
 from .archive import WalArchive
 from .background import BackgroundJob
@@ -23,7 +25,6 @@ from .divergence import KEEP
 from .evidence import DataEvidence
 from .health import age_of
 from .own_files import put_back, set_aside
-from .parameters import ActionFailed, read, remove, write
 from .peers import PeerServers
 from .rules import WalPosition
 from .server import OPEN_S, LocalServer, sync

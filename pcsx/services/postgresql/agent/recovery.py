@@ -10,9 +10,11 @@ import contextlib
 import os
 from typing import Final
 
+from pcsx.services.ocf.call import ActionFailed, as_caller
+from pcsx.services.ocf.files import read, remove, write
+
 from .evidence import DataEvidence
 from .health import age_of, check_disks
-from .parameters import ActionFailed, as_caller, read, remove, write
 from .rules import DatabaseRecord
 from .server import LAUNCHED, NOT_STREAMING, OPEN_S, LocalServer, wait
 from .settings import format_file

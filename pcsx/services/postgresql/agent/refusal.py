@@ -15,9 +15,10 @@ import time
 from collections.abc import Iterator
 from typing import Final
 
+from pcsx.services.ocf.call import as_caller
+
 from .background import BackgroundJob
 from .cluster import Cluster
-from .parameters import as_caller
 
 REFUSE_S: Final = 10
 _FAMILIES: Final = {"inet": "ip", "inet6": "ip6"}

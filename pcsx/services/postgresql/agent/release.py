@@ -12,16 +12,18 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
+from pcsx.services.ocf.call import ActionFailed, get_parameter
+from pcsx.services.ocf.files import read, read_exactly, remove, sync
 from pcsx.services.ocf.handover import HandoverMarker, systemctl, unit_of_server
 
 from ..handover import VERIFY_S
 from .access import ACCESS_QUERY, judge_access
 from .adoption import UNITS
 from .archive import ARCHIVE_SLOT, has_inherited_wal
-from .config_files import read_exactly, replace_durably
+from .config_files import replace_durably
 from .configuration import ALTER_SYSTEM, CLUSTER
 from .evidence import STATE_FILE, DataEvidence
-from .parameters import ROLE, ActionFailed, get_parameter, read, remove, sync
+from .parameters import ROLE
 from .role import UNLOGGED_SESSION
 from .rules import slot_of
 from .server import FALLBACK, NO_SOURCE, OPEN_S, LocalServer, literal, wait

@@ -13,6 +13,8 @@ import time
 from typing import Final, NamedTuple
 
 from pcsx.common.health import AgentHealth, Condition, warning
+from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.ocf.files import read, write
 
 from . import election, rules
 from .archive import ARCHIVE_SLOT, WalArchive
@@ -22,7 +24,6 @@ from .divergence import KEEP, MANUAL, SAVE, Divergence, judge_divergence
 from .evidence import ACKNOWLEDGED, REACHED, UNKNOWN_LSN, DataEvidence
 from .health import EXCLUDED, Report, age_of, check_peers
 from .lag import is_beyond_limit
-from .parameters import ActionFailed, read, write
 from .peers import PeerServers
 from .policy import read_policy
 from .rebuild import Rebuild, Rewind

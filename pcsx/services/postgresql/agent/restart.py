@@ -5,7 +5,9 @@ from __future__ import annotations
 import contextlib
 from typing import Final
 
-from .parameters import ActionFailed, get_parameter, read
+from pcsx.services.ocf.call import ActionFailed, get_parameter
+from pcsx.services.ocf.files import read
+
 from .server import FALLBACK, OPEN_S, LocalServer, wait
 from .settings import STANDBY_LIMITS
 from .startup import recorded_limits

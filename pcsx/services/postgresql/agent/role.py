@@ -7,7 +7,9 @@ import os
 import re
 from typing import Final
 
-from .parameters import ROLE, as_caller
+from pcsx.services.ocf.call import as_caller
+
+from .parameters import ROLE
 from .server import LocalServer, literal
 
 SCRAM_ITERATIONS: Final = 4096

@@ -16,9 +16,12 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
+from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
+from pcsx.services.ocf.files import read, remove, write
+from pcsx.services.ocf.files import sync as sync
+
 from .configuration import ServerConfiguration
-from .parameters import NOT_INSTALLED, ROLE, ActionFailed, Parameters, read, remove, write
-from .parameters import sync as sync
+from .parameters import ROLE, Parameters
 from .rules import NO_NODES, Nodes, setting_text, slot_of, unused_histories
 from .settings import RECOVERY_TARGETS, TIMELINE_MAX, format_file, parse_file, unmet_requirement
 from .settings import quoted as quoted

@@ -12,11 +12,12 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from pcsx.common.health import AgentHealth, warning
+from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.ocf.files import read_exactly
 
 from .archive import ARCHIVE_SLOT
 from .cluster import Cluster
-from .config_files import read_exactly, replace_durably
-from .parameters import ActionFailed
+from .config_files import replace_durably
 from .policy import read_policy
 from .rules import slot_of
 from .server import LocalServer, literal

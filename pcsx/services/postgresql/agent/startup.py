@@ -12,7 +12,9 @@ import time
 from collections.abc import Mapping
 from typing import Final
 
-from .config_files import read_exactly, replace_durably
+from pcsx.services.ocf.files import read_exactly
+
+from .config_files import replace_durably
 from .configuration import ServerConfiguration
 from .parameters import Parameters
 from .server_report import checksum

@@ -12,7 +12,9 @@ import time
 from collections.abc import Collection
 from typing import Final
 
-from .parameters import ROLE, ActionFailed
+from pcsx.services.ocf.call import ActionFailed
+
+from .parameters import ROLE
 from .server import LocalServer, send_signal, wait
 
 GRACE_S: Final = 0.5

@@ -11,7 +11,8 @@ import subprocess
 from collections.abc import Mapping
 from typing import Final
 
-from .parameters import ActionFailed
+from pcsx.services.ocf.call import ActionFailed
+
 from .server import LocalServer, reason_in
 from .wal_commands import is_fatal
 

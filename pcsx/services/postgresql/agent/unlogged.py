@@ -15,10 +15,11 @@ import shutil
 from collections.abc import Mapping
 from typing import Final
 
+from pcsx.services.ocf.files import read, remove, sync
 from pcsx.text.released_texts import UNLOGGED_SCRIPT_HEADER
 
 from .config_files import replace_durably
-from .parameters import Parameters, read, remove, sync
+from .parameters import Parameters
 from .rules import lsn_of
 
 _SAVED: Final = "pgsql_tmp.pcsx-unlogged"

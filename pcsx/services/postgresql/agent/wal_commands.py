@@ -9,7 +9,8 @@ import signal
 import subprocess
 from typing import Final
 
-from .parameters import read, remove
+from pcsx.services.ocf.files import read, remove
+
 from .server import LocalServer
 
 LOOKUP_S: Final = 10

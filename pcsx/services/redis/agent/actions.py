@@ -6,11 +6,13 @@ import contextlib
 import json
 import os
 import re
-import sys
 import time
 from typing import Final
 
 from pcsx.common.health import AgentHealth, critical, warning
+from pcsx.services.ocf import call as ocf
+from pcsx.services.ocf import files
+from pcsx.services.ocf.call import ActionFailed, get_parameter, print_exit_reason
 from pcsx.services.ocf.handover import (
     HANDOVER_ACTIONS,
     VERIFY_S,
@@ -18,8 +20,6 @@ from pcsx.services.ocf.handover import (
     HandoverPhase,
     await_success,
 )
-from pcsx.services.postgresql.agent import parameters as ocf
-from pcsx.services.postgresql.agent.parameters import ActionFailed, get_parameter
 from pcsx.services.redis.adapter import describe_error, describe_server
 from pcsx.services.redis.config import renamed_commands
 
@@ -551,7 +551,7 @@ def _verify_role(agent: RedisAgent) -> None:
 def main(action: str) -> int:
     """Run *action*, and return the exit code."""
     if action == "meta-data":
-        print(ocf.read(f"{os.path.dirname(__file__)}/metadata.xml"), end="")
+        print(files.read(f"{os.path.dirname(__file__)}/metadata.xml"), end="")
         return ocf.OK
     try:
         if action not in (*_ACTIONS, *HANDOVER_ACTIONS):
@@ -568,5 +568,5 @@ def main(action: str) -> int:
             return code
         return int(getattr(agent, action.removesuffix("-all"))())
     except (ActionFailed, OSError) as error:
-        print(f"ocf-exit-reason:{error}", file=sys.stderr)
+        print_exit_reason(error)
         return error.code if isinstance(error, ActionFailed) else ocf.FAILED

@@ -9,7 +9,7 @@ import socket
 from collections.abc import Iterator
 from typing import BinaryIO
 
-from pcsx.services.postgresql.agent.parameters import ActionFailed
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.redis.config import Settings, parse_settings, renamed_commands, value_of
 
 Info = dict[str, str]

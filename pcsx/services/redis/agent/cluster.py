@@ -8,10 +8,10 @@ import os
 import re
 from typing import Final
 
-from pcsx.services.ocf.tools import call_tool
-from pcsx.services.postgresql.agent.parameters import ActionFailed, as_caller, read, write
-
 from pcsx.common.health import AgentHealth
+from pcsx.services.ocf.call import ActionFailed, as_caller
+from pcsx.services.ocf.files import read, write
+from pcsx.services.ocf.tools import call_tool
 
 from ..postgresql.tools import publish_attribute, publish_health, publish_score
 from .election import DataCopy, PrimaryRecord

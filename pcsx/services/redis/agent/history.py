@@ -14,7 +14,7 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from pcsx.services.postgresql.agent.parameters import read
+from pcsx.services.ocf.files import read
 
 from .client import Info
 from .election import DataCopy

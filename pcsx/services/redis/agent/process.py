@@ -13,16 +13,9 @@ import time
 from collections.abc import Callable
 from typing import Final
 
+from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed, as_caller, get_parameter
+from pcsx.services.ocf.files import read, read_exactly, remove
 from pcsx.services.ocf.handover import systemctl, unit_of_server
-from pcsx.services.postgresql.agent.config_files import read_exactly
-from pcsx.services.postgresql.agent.parameters import (
-    NOT_INSTALLED,
-    ActionFailed,
-    as_caller,
-    get_parameter,
-    read,
-    remove,
-)
 from pcsx.services.redis.config import value_of
 
 from .client import read_settings

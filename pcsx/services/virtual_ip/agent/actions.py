@@ -8,33 +8,25 @@ import sys
 import time
 from contextlib import suppress
 
+from pcsx.services.ocf.call import (
+    FAILED,
+    NO_PERMISSION,
+    NOT_CONFIGURED,
+    NOT_RUNNING,
+    OK,
+    UNKNOWN_ACTION,
+    ActionFailed,
+    get_parameter,
+    print_exit_reason,
+)
 from pcsx.services.virtual_ip.agent import netlink
 from pcsx.services.virtual_ip.agent.announcements import announce
 from pcsx.services.virtual_ip.agent.netlink import AssignedAddress, Interface
-
-OK = 0
-GENERIC = 1
-UNIMPLEMENTED = 3
-PERMISSION = 4
-CONFIGURED = 6
-NOT_RUNNING = 7
 
 _REPEAT_DELAYS_S = (0.05, 0.2, 0.25, 0.5, 1.0)
 """The pauses before each further announcement of a start, because one can get lost."""
 _RESET_ROUNDS = 3
 """Clients may reconnect while the others are still being reset."""
-
-
-class VipError(Exception):
-    """The action ends with the exit status *code*."""
-
-    def __init__(self, reason: str, code: int = GENERIC) -> None:
-        super().__init__(reason)
-        self.code = code
-
-
-def _parameter(name: str) -> str:
-    return os.environ.get(f"OCF_RESKEY_{name}", "")
 
 
 def _parse_ip(text: str) -> bytes:
@@ -51,15 +43,15 @@ def _parse_prefix(text: str, bits: int) -> int:
         netmask = ((1 << bits) - (1 << bits - length)).to_bytes(bits // 8)
         if text == str(length) or _parse_ip(text) == netmask:
             return length
-    raise VipError(f"cidr_netmask={text} is not a valid prefix length", CONFIGURED)
+    raise ActionFailed(f"cidr_netmask={text} is not a valid prefix length", NOT_CONFIGURED)
 
 
 class VipResource:
     """The resource that the environment describes. Each public method is an action."""
 
     def __init__(self) -> None:
-        self._text = _parameter("ip")
-        self._nic = _parameter("nic")
+        self._text = get_parameter("ip")
+        self._nic = get_parameter("nic")
         self._ip = _parse_ip(self._text)
 
     def validate(self) -> int:
@@ -100,10 +92,10 @@ class VipResource:
         if not assigned:
             return NOT_RUNNING
         if any(address.is_duplicate for address in assigned):
-            raise VipError(f"{self._text} is disabled, because another machine is using it")
+            raise ActionFailed(f"{self._text} is disabled, because another machine is using it")
         # A probe may have found a stray copy, which must not attract the clients.
-        is_probe = _parameter("CRM_meta_interval") in ("", "0")
-        if not is_probe and _parameter("CRM_meta_role") != "Stopped":
+        is_probe = get_parameter("CRM_meta_interval") in ("", "0")
+        if not is_probe and get_parameter("CRM_meta_role") != "Stopped":
             self._announce()
         return OK
 
@@ -129,29 +121,30 @@ class VipResource:
     def _choose_interface(self) -> tuple[Interface, int]:
         """Return the interface and the prefix length with which to add the address."""
         if not any(self._ip):
-            raise VipError(f"ip={self._text} is not a valid IP address", CONFIGURED)
+            raise ActionFailed(f"ip={self._text} is not a valid IP address", NOT_CONFIGURED)
         if self._text.lower().startswith("fe80:") and not self._nic:
-            raise VipError(f"the link-local address {self._text} needs nic", CONFIGURED)
+            raise ActionFailed(f"the link-local address {self._text} needs nic", NOT_CONFIGURED)
         bits = 8 * len(self._ip)
-        netmask = _parameter("cidr_netmask")
+        netmask = get_parameter("cidr_netmask")
         prefix = _parse_prefix(netmask, bits) if netmask else None
         in_subnet = [own for own in self._list_addresses() if own.has_in_subnet(self._ip)]
         if any(own.ip == self._ip and not own.is_static for own in in_subnet):
-            raise VipError(f"{self._text} is this node's own address")
-        # What only this node lacks is not `CONFIGURED`, which would stop the resource everywhere.
+            raise ActionFailed(f"{self._text} is this node's own address")
+        # What only this node lacks is not `NOT_CONFIGURED`, which would stop the resource
+        # everywhere.
         if in_subnet:
             closest = max(in_subnet, key=lambda own: own.prefix)
             interface = Interface(closest.index)
             default_prefix = closest.prefix
         elif not self._nic:
-            raise VipError(f"no interface is in the same subnet as {self._text}; specify nic")
+            raise ActionFailed(f"no interface is in the same subnet as {self._text}; specify nic")
         elif index := self._find_nic():
             interface = Interface(index)
             default_prefix = bits
         else:
-            raise VipError(f"the interface {self._nic} does not exist")
+            raise ActionFailed(f"the interface {self._nic} does not exist")
         if interface.is_infiniband:
-            raise VipError(f"{interface.name} is an InfiniBand interface; use IPaddr2")
+            raise ActionFailed(f"{interface.name} is an InfiniBand interface; use IPaddr2")
         return interface, prefix or default_prefix
 
     def _announce(self) -> None:
@@ -206,13 +199,13 @@ def main(action: str) -> int:
     }
     try:
         if action not in actions:
-            raise VipError(f"no such action: '{action}'", UNIMPLEMENTED)
+            raise ActionFailed(f"no such action: '{action}'", UNKNOWN_ACTION)
         return actions[action]()
-    except VipError as failure:
+    except ActionFailed as failure:
         reason = str(failure)
         code = failure.code
     except OSError as error:
-        reason = f"cannot {action} {_parameter('ip')}: {error.strerror}"
-        code = PERMISSION if isinstance(error, PermissionError) else GENERIC
-    print(f"ocf-exit-reason:{reason}", file=sys.stderr)
+        reason = f"cannot {action} {get_parameter('ip')}: {error.strerror}"
+        code = NO_PERMISSION if isinstance(error, PermissionError) else FAILED
+    print_exit_reason(reason)
     return code

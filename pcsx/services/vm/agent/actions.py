@@ -12,20 +12,19 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.common.health import AgentHealth, warning
-
-from .conditions import GuestCondition, GuestObservation, guest_memory_mib
-from .guest import LocalGuest
-from .parameters import (
+from pcsx.services.ocf.call import (
     FAILED,
     NOT_INSTALLED,
     NOT_RUNNING,
     OK,
     UNKNOWN_ACTION,
-    GuestError,
-    GuestParameters,
-    is_true,
-    meta,
+    ActionFailed,
+    print_exit_reason,
 )
+
+from .conditions import GuestCondition, GuestObservation, guest_memory_mib
+from .guest import LocalGuest
+from .parameters import GuestParameters, is_true, meta
 
 _LIBVIRT_RESTART_S: Final = 15
 """How long a start waits for a libvirt that is restarting."""
@@ -53,7 +52,7 @@ def _checked_definition(parameters: GuestParameters) -> str:
     parameters.migrate_options("")
     definition = with_uuid(parameters.definition, parameters.uuid)
     if shutil.which("virsh") is None:
-        raise GuestError("virsh is not installed", NOT_INSTALLED)
+        raise ActionFailed("virsh is not installed", NOT_INSTALLED)
     return definition
 
 
@@ -70,7 +69,7 @@ def start(guest: LocalGuest) -> int:
 
 
 def _refuse_second_copy(guest: LocalGuest) -> None:
-    """Raise `GuestError` if somebody has started the guest on another host, or migrated it there.
+    """Raise `ActionFailed` if somebody has started the guest on another host, or migrated it there.
 
     A host that does not respond cannot block the start, or a broken SSH login would prevent every
     failover. For that host, the cluster's last probe remains the evidence.
@@ -79,7 +78,7 @@ def _refuse_second_copy(guest: LocalGuest) -> None:
 
     search = search_other_hosts(guest, _START_SEARCH_S)
     if search.active:
-        raise GuestError(f"the guest is already running on {search.active}")
+        raise ActionFailed(f"the guest is already running on {search.active}")
     if search.unchecked:
         print(
             f"Could not verify that the guest is not also running on {search.unchecked}",
@@ -100,13 +99,13 @@ def _create(guest: LocalGuest, definition: str) -> None:
         # An NFS server keeps the disk locks of a fenced host until that host's lease expires.
         is_locked = "Failed to get" in result.error and '" lock' in result.error
         if not is_locked or not guest.parameters.has_time(15):
-            raise GuestError(result.error)
+            raise ActionFailed(result.error)
         time.sleep(_LOCK_RETRY_S)
 
 
 def _confirm_running(guest: LocalGuest, observation: GuestObservation) -> int:
     if observation.condition not in _ALIVE:
-        raise GuestError(observation.description)
+        raise ActionFailed(observation.description)
     guest.attributes.mark_running()
     _supervise(guest, observation)
     _report_memory(guest, observation)
@@ -160,7 +159,7 @@ def monitor(guest: LocalGuest) -> int:
     if observation.condition not in _ALIVE and (
         is_probe or not _is_being_migrated(guest, observation)
     ):
-        raise GuestError(observation.description)
+        raise ActionFailed(observation.description)
     _supervise(guest, observation)
     if is_probe:
         _order_host_shutdown()
@@ -224,7 +223,7 @@ def _probe(guest: LocalGuest) -> GuestObservation:
         from .migration import abort_orphaned_job
 
         if not abort_orphaned_job(guest):
-            raise GuestError("a migration of the guest is still in progress")
+            raise ActionFailed("a migration of the guest is still in progress")
         observation = _check(guest)
     if observation.condition is GuestCondition.IN_TRANSIT:
         return guest.observe_until(lambda seen: seen.condition in _SETTLED, 60)
@@ -241,7 +240,7 @@ def _supervise(guest: LocalGuest, observation: GuestObservation) -> None:
     else:
         try:
             problem = follow_disks(guest)
-        except GuestError as error:
+        except ActionFailed as error:
             problem = str(error)
         watch_guest(guest)
     health = warning(problem)
@@ -264,7 +263,7 @@ def _report_memory(guest: LocalGuest, observation: GuestObservation) -> None:
 def _defined_memory_mib(guest: LocalGuest) -> int:
     from .definition import memory_mib
 
-    with contextlib.suppress(GuestError):  # an invalid definition is reported by `validate`
+    with contextlib.suppress(ActionFailed):  # an invalid definition is reported by `validate`
         return memory_mib(guest.parameters.definition)
     return 0
 
@@ -276,9 +275,9 @@ def migrate_to(guest: LocalGuest) -> int:
     try:
         guest.parameters.validate()
         if not meta("migrate_target"):
-            raise GuestError("the operation does not specify migrate_target")
+            raise ActionFailed("the operation does not specify migrate_target")
         OutgoingMigration(guest, meta("migrate_target")).run()
-    except GuestError as error:
+    except ActionFailed as error:
         error.code = FAILED  # for any other code, the cluster would stop the healthy guest
         raise
     return OK
@@ -323,8 +322,8 @@ def main(action: str) -> int:
         return OK
     try:
         if action not in _ACTIONS:
-            raise GuestError(f"the action '{action}' is not implemented", UNKNOWN_ACTION)
+            raise ActionFailed(f"the action '{action}' is not implemented", UNKNOWN_ACTION)
         return _ACTIONS[action](LocalGuest(GuestParameters()))
-    except (GuestError, OSError) as error:
-        print(f"ocf-exit-reason:{error}", file=sys.stderr)
-        return error.code if isinstance(error, GuestError) else FAILED
+    except (ActionFailed, OSError) as error:
+        print_exit_reason(error)
+        return error.code if isinstance(error, ActionFailed) else FAILED

@@ -6,7 +6,7 @@ import re
 from typing import Final
 from xml.etree import ElementTree
 
-from .parameters import NOT_CONFIGURED, GuestError
+from pcsx.services.ocf.call import NOT_CONFIGURED, ActionFailed
 
 _PREFIXES: Final = "kmgtpe"
 
@@ -15,26 +15,26 @@ def _parse(xml: str) -> ElementTree.Element:
     try:
         domain = ElementTree.fromstring(xml)
     except ElementTree.ParseError as error:
-        raise GuestError(f"the definition is not valid XML ({error})", NOT_CONFIGURED) from None
+        raise ActionFailed(f"the definition is not valid XML ({error})", NOT_CONFIGURED) from None
     if domain.tag != "domain" or not domain.findtext("name"):
-        raise GuestError("the definition is not a libvirt domain with a name", NOT_CONFIGURED)
+        raise ActionFailed("the definition is not a libvirt domain with a name", NOT_CONFIGURED)
     return domain
 
 
 def with_uuid(xml: str, uuid: str) -> str:
-    """Return the domain *xml* with *uuid*. Raise `GuestError` if it is invalid or has another."""
+    """Return the domain *xml* with *uuid*. Raise `ActionFailed` if it is invalid or has another."""
     own = _parse(xml).findtext("uuid")
     if own is None:
         head, end, tail = xml.rpartition("</domain")
         return f"{head}<uuid>{uuid}</uuid>{end}{tail}"
     # The agent would not recognise the guest that it has started, and the cluster would start more.
     if re.sub(r"[\s-]", "", own.lower()) != uuid.replace("-", ""):
-        raise GuestError(f"the definition has the UUID {own.strip()}, not {uuid}", NOT_CONFIGURED)
+        raise ActionFailed(f"the definition has the UUID {own.strip()}, not {uuid}", NOT_CONFIGURED)
     return xml
 
 
 def domain_name(xml: str) -> str:
-    """Return the name of the guest. Raise `GuestError` if *xml* is invalid."""
+    """Return the name of the guest. Raise `ActionFailed` if *xml* is invalid."""
     return _parse(xml).findtext("name", "")
 
 

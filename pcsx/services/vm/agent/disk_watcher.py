@@ -16,10 +16,12 @@ import sys
 import time
 from typing import IO, TYPE_CHECKING, Final, NamedTuple
 
+from pcsx.services.ocf.call import ActionFailed
+
 from .cluster import state_directory
 from .disks import follow_disks, try_lock
 from .guest import LocalGuest
-from .parameters import GuestError, GuestParameters
+from .parameters import GuestParameters
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
@@ -138,5 +140,5 @@ def _follow(watched: WatchedGuest) -> None:
     parameters.resource = watched.resource
     parameters.uuid = watched.uuid
     parameters.hypervisor = watched.hypervisor
-    with contextlib.suppress(GuestError):  # the next monitor tries again, and reports a failure
+    with contextlib.suppress(ActionFailed):  # the next monitor tries again, and reports a failure
         follow_disks(LocalGuest(parameters))

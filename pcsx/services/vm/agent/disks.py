@@ -17,8 +17,9 @@ from typing import IO, Final
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
+from pcsx.services.ocf.call import ActionFailed
+
 from .guest import LocalGuest
-from .parameters import GuestError
 
 _IDENTIFYING: Final = ("file", "dev", "dir", "protocol", "name", "pool", "volume")
 _LOCK_WAIT_S: Final = 15
@@ -95,7 +96,7 @@ def _copy_image(live_disk: Element, disk: Element) -> None:
 
 
 def follow_disks(guest: LocalGuest) -> str:
-    """Store the images that the guest has switched to; raise `GuestError` if that is not certain.
+    """Store the images that the guest has switched to; raise `ActionFailed` if that is not certain.
 
     Return a warning if the administrator has defined another image for the next start.
     """
@@ -113,7 +114,7 @@ def _exclusive(guest: LocalGuest) -> Iterator[None]:
             lock = stack.enter_context(open(f"{guest.disk_record}.lock", "w"))
             while not try_lock(lock):
                 if time.monotonic() > deadline:
-                    raise GuestError("another process is still checking the guest's disk images")
+                    raise ActionFailed("another process is still checking the guest's disk images")
                 time.sleep(0.02)
         yield
 
@@ -131,7 +132,7 @@ def _follow_disks(guest: LocalGuest) -> str:
     try:
         live = ElementTree.fromstring(guest.virsh.on_guest("dumpxml").output)
     except ElementTree.ParseError:
-        raise GuestError("libvirt did not report which disk images the guest is using") from None
+        raise ActionFailed("libvirt did not report which disk images the guest is using") from None
     guest.live_name = live.findtext("name", "")
     images = {target: _image(disk) for target, disk in _disks(live).items()}
     previous: dict[str, str] | None = None
@@ -168,4 +169,4 @@ def _update_definition(guest: LocalGuest, live: Element, previous: dict[str, str
             ElementTree.tostring(pair, encoding="unicode")
         ):
             return updated
-    raise GuestError("the guest has switched to a disk image that is not in its definition")
+    raise ActionFailed("the guest has switched to a disk image that is not in its definition")

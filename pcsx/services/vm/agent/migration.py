@@ -11,12 +11,12 @@ import time
 from typing import Final
 
 from pcsx.common.health import AgentHealth, Condition
+from pcsx.services.ocf.call import ActionFailed
 
 from .conditions import ABSENT, GuestCondition
 from .convergence import ConvergenceWatch, JobStatistics, describe_progress
 from .disks import follow_disks
 from .guest import POLL_S, LocalGuest
-from .parameters import GuestError
 from .virsh import Virsh, error_in
 
 _OPTIONS: Final = ("--live", "--auto-converge", "--abort-on-error")
@@ -39,10 +39,10 @@ class OutgoingMigration:
         self._is_interrupted = False
 
     def run(self) -> None:
-        """Return once the guest is running on the target; else raise `GuestError`."""
+        """Return once the guest is running on the target; else raise `ActionFailed`."""
         observation = self._guest.observe()
         if observation.condition is not GuestCondition.RUNNING:
-            raise GuestError(observation.description)
+            raise ActionFailed(observation.description)
         # The target would not notice that the guest has switched images.
         follow_disks(self._guest)
         signal.signal(signal.SIGTERM, self._interrupt)
@@ -116,7 +116,7 @@ class OutgoingMigration:
         # With --p2p, libvirt continues a migration whose client has gone. The guest could then
         # leave after this operation has reported that it stays.
         if not abort_orphaned_job(self._guest, _ABORT_S):
-            raise GuestError(f"{error}, but libvirt is still migrating the guest")
+            raise ActionFailed(f"{error}, but libvirt is still migrating the guest")
         settled = (GuestCondition.RUNNING, GuestCondition.STOPPED)
         observation = self._guest.observe_until(lambda seen: seen.condition in settled, _ABORT_S)
         if observation.condition is GuestCondition.STOPPED:
@@ -125,7 +125,7 @@ class OutgoingMigration:
         # Unless the target is known to be empty, the guest could run twice on the same disks.
         elif observation.reason == "migrating" and self._remote.state()[0] == ABSENT:
             self._virsh.on_guest("resume")
-        raise GuestError(error)
+        raise ActionFailed(error)
 
 
 def abort_orphaned_job(guest: LocalGuest, limit_s: float = math.inf) -> bool:

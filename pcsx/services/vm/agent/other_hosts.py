@@ -8,10 +8,11 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, NamedTuple
 
+from pcsx.services.ocf.call import ActionFailed
+
 from .conditions import ABSENT
 from .definition import domain_name
 from .guest import LocalGuest
-from .parameters import GuestError
 from .virsh import QUERY_S, Virsh
 
 _LOG_DIRECTORY: Final = "/var/log/libvirt/qemu"
@@ -49,7 +50,7 @@ def search_other_hosts(guest: LocalGuest, query_s: float = QUERY_S) -> HostSearc
 
 def has_exited_here(guest: LocalGuest) -> bool:
     """Return whether libvirt's log shows that the guest stopped here rather than migrated."""
-    with contextlib.suppress(OSError, GuestError):
+    with contextlib.suppress(OSError, ActionFailed):
         path = f"{_LOG_DIRECTORY}/{domain_name(guest.parameters.definition)}.log"
         with open(path, "rb") as log:
             log.seek(max(0, os.path.getsize(path) - _LOG_TAIL_BYTES))

@@ -8,12 +8,11 @@ import shlex
 import time
 from typing import Final
 
-OK: Final = 0
-FAILED: Final = 1
-UNKNOWN_ACTION: Final = 3
-NOT_INSTALLED: Final = 5
-NOT_CONFIGURED: Final = 6
-NOT_RUNNING: Final = 7
+from pcsx.services.ocf.call import (
+    NOT_CONFIGURED,
+    ActionFailed,
+    get_parameter,
+)
 
 LOCAL_QEMU: Final = r"qemu(\+unix)?:///system(\?.*)?"
 """The connections whose guests are processes of this host, which the agent needs as evidence."""
@@ -21,22 +20,9 @@ REMOTE_URI: Final = "qemu+ssh://%n/system"
 _UUID: Final = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 
 
-class GuestError(Exception):
-    """An action failed. The message becomes its exit reason."""
-
-    def __init__(self, reason: str, code: int = FAILED) -> None:
-        super().__init__(reason)
-        self.code = code
-
-
-def parameter(name: str, default: str = "") -> str:
-    """Return the value of a resource parameter."""
-    return os.environ.get(f"OCF_RESKEY_{name}") or default
-
-
 def meta(name: str) -> str:
     """Return the value of a meta attribute of the resource or the operation."""
-    return parameter(f"CRM_meta_{name}")
+    return get_parameter(f"CRM_meta_{name}")
 
 
 def is_true(text: str) -> bool:
@@ -49,11 +35,11 @@ class GuestParameters:
 
     def __init__(self) -> None:
         self.resource = os.environ.get("OCF_RESOURCE_INSTANCE", "vm").partition(":")[0]
-        self.uuid = parameter("uuid").lower()
-        self.definition = parameter("definition")
-        self.hypervisor = parameter("hypervisor", "qemu:///system")
-        self.shutdown_mode = parameter("shutdown_mode")
-        self.downtime_ms = parameter("migration_downtime", "0")
+        self.uuid = get_parameter("uuid").lower()
+        self.definition = get_parameter("definition")
+        self.hypervisor = get_parameter("hypervisor", "qemu:///system")
+        self.shutdown_mode = get_parameter("shutdown_mode")
+        self.downtime_ms = get_parameter("migration_downtime", "0")
         self.timeout_s = int(meta("timeout")) / 1000 if meta("timeout").isdecimal() else 90.0
         self._deadline = time.monotonic() + self.timeout_s
 
@@ -73,7 +59,7 @@ class GuestParameters:
 
     def remote_uri(self, node: str) -> str:
         """Return the URI of libvirt on *node*."""
-        uri = parameter("remoteuri", REMOTE_URI).replace("%n", node)
+        uri = get_parameter("remoteuri", REMOTE_URI).replace("%n", node)
         if "+ssh:" not in uri or "no_tty=" in uri:
             return uri
         return f"{uri}{'&' if '?' in uri else '?'}no_tty=1"  # ssh must not wait for a password
@@ -81,15 +67,15 @@ class GuestParameters:
     def migrate_options(self, node: str) -> list[str]:
         """Return the administrator's options for `virsh migrate` to *node*."""
         try:
-            options = shlex.split(parameter("migrate_options"))
+            options = shlex.split(get_parameter("migrate_options"))
         except ValueError as error:
-            raise GuestError(f"migrate_options is invalid ({error})", NOT_CONFIGURED) from None
-        if uri := parameter("migrateuri"):
+            raise ActionFailed(f"migrate_options is invalid ({error})", NOT_CONFIGURED) from None
+        if uri := get_parameter("migrateuri"):
             options += ("--migrateuri", uri)
         return [option.replace("%n", node) for option in options]
 
     def validate(self) -> None:
-        """Raise `GuestError` for an invalid parameter other than the definition."""
+        """Raise `ActionFailed` for an invalid parameter other than the definition."""
         if not self.has_valid_uuid:
             reason = f"uuid must be the guest's UUID, not '{self.uuid}'"
         elif not re.fullmatch(LOCAL_QEMU, self.hypervisor):
@@ -100,4 +86,4 @@ class GuestParameters:
             reason = f"shutdown_mode must be acpi, agent or destroy, not '{self.shutdown_mode}'"
         else:
             return
-        raise GuestError(reason, NOT_CONFIGURED)
+        raise ActionFailed(reason, NOT_CONFIGURED)

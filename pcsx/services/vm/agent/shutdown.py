@@ -7,12 +7,13 @@ import sys
 import time
 from typing import Final
 
+from pcsx.services.ocf.call import ActionFailed
+
 from . import qemu
 from .conditions import GuestCondition, GuestObservation, PauseCause
 from .disks import follow_disks
 from .guest import POLL_S, LocalGuest
 from .migration import abort_orphaned_job
-from .parameters import GuestError
 
 SIGN_OF_LIFE_S: Final = 5
 """A failed guest that does not touch its disks for this long after the request is hung."""
@@ -41,13 +42,13 @@ class GuestShutdown:
         """Every process that was seen running the guest."""
 
     def run(self) -> None:
-        """Return once the guest's process is gone; raise `GuestError` if that is not certain."""
+        """Return once the guest's process is gone; raise `ActionFailed` if that is not certain."""
         observation = self._observe()
         # libvirt forgets the guest's current disk images when it stops.
         if observation.state in ("running", "paused"):
             try:
                 follow_disks(self._guest)
-            except GuestError as error:  # a failed stop would get the host fenced
+            except ActionFailed as error:  # a failed stop would get the host fenced
                 print(f"The next start may use an outdated disk image: {error}", file=sys.stderr)
             observation = self._end_migration(observation)
         if observation.condition is not GuestCondition.STOPPED:
@@ -77,7 +78,7 @@ class GuestShutdown:
     def _wait(self, obstacle: str) -> None:
         # With a short timeout, a fixed margin would leave a destroyed guest no time to exit.
         if self._parameters.remaining_s < min(2, self._parameters.timeout_s / 12):
-            raise GuestError(f"cannot confirm that the guest has stopped, because {obstacle}")
+            raise ActionFailed(f"cannot confirm that the guest has stopped, because {obstacle}")
         time.sleep(POLL_S)
 
     def _shut_down(self, observation: GuestObservation) -> GuestObservation:

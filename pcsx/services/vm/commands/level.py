@@ -1,4 +1,4 @@
-"""`pcsx vm`: the definitions of virtual machines, which the cluster stores for all hosts."""
+"""The `vm` command group. The cluster stores the definitions of guests for all hosts."""
 
 from __future__ import annotations
 

@@ -10,10 +10,11 @@ from typing import NamedTuple
 import pytest
 
 from pcsx.common.health import AgentHealth
+from pcsx.services.ocf.call import ActionFailed
+from pcsx.services.ocf.files import read
 from pcsx.services.postgresql.agent import candidate, primary, replica, rules, synchronous
 from pcsx.services.postgresql.agent.divergence import KEEP
 from pcsx.services.postgresql.agent.evidence import STATE_FILE, DataEvidence, parse_state
-from pcsx.services.postgresql.agent.parameters import ActionFailed, read
 from pcsx.services.postgresql.agent.rules import NO_NODES, DatabaseRecord, SyncSetting, WalPosition
 from pcsx.services.postgresql.agent.wal import ORIGIN, format_lsn, parse_point
 

@@ -10,14 +10,13 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from pcsx.services.ocf.tools import call_tool
-from pcsx.services.postgresql.agent.__main__ import QUIET_S, has_work, keep_quiet_period
-from pcsx.services.postgresql.agent.cluster import Cluster
-from pcsx.services.postgresql.agent.parameters import ActionFailed
+from pcsx.services.ocf.call import ActionFailed
 
 import pcsx
-from pcsx.agents.bundled.postgresql.tools import publish_score
 from pcsx.common.health import AgentHealth
+from pcsx.services.ocf.tools import call_tool, publish_score
+from pcsx.services.postgresql.agent.__main__ import QUIET_S, has_work, keep_quiet_period
+from pcsx.services.postgresql.agent.cluster import Cluster
 from pcsx.tools.local.directory import install
 from tests.tools.local.launcher_support import daemon
 
@@ -110,10 +109,10 @@ def test_report_sends_only_what_the_cluster_lacks(tmp_path, monkeypatch):
 @pytest.mark.parametrize("agent", ["postgresql", "vm"])
 def test_agent_imports_only_its_health_report_from_pcsx(agent):
     """Every monitor pays for these imports, and has no third-party packages."""
-    code = f"import sys, pcsx.agents.bundled.{agent}.actions; print(*sys.modules)"
+    code = f"import sys, pcsx.services.{agent}.agent.actions; print(*sys.modules)"
     root = Path(pcsx.__file__).parents[1]
     modules = subprocess.check_output([sys.executable, "-S", "-c", code], cwd=root, text=True)
-    assert set(re.findall(r"\bpcsx\.(?!agents\.bundled)\w+\.\w+", modules)) == {
+    assert set(re.findall(rf"\bpcsx\.(?!services\.(?:ocf|{agent}))\w+\.\w+", modules)) == {
         "pcsx.common.health",
         "pcsx.text.released_texts",
     }

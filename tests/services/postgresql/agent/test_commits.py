@@ -5,13 +5,13 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 import pytest
-from pcsx.services.postgresql.agent.cluster import Cluster
-from pcsx.services.postgresql.agent.commits import CommitWatch
-from pcsx.services.postgresql.agent.parameters import FAILED_PROMOTED, ActionFailed
-from pcsx.services.postgresql.agent.rules import DatabaseRecord
+from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed
 
 from pcsx.common.health import AgentHealth
 from pcsx.services.postgresql.agent import commits
+from pcsx.services.postgresql.agent.cluster import Cluster
+from pcsx.services.postgresql.agent.commits import CommitWatch
+from pcsx.services.postgresql.agent.rules import DatabaseRecord
 
 IDLE = commits._Activity("0/10", "", "", "", "")
 STALLED = IDLE._replace(waits_for_io="t", waits_for_wal="t")
@@ -26,8 +26,8 @@ class Primary:
         self.values = {"master-db": {"n1": "1000", "n2": "100", "n3": "100"}}
         self.record(replicas=frozenset({"n2", "n3"}))
         monkeypatch.setattr(commits, "time", SimpleNamespace(monotonic=lambda: self.now_s))
-        monkeypatch.setattr("pcsx.agents.bundled.postgresql.cluster.call_tool", self._call_tool)
-        monkeypatch.setattr("pcsx.agents.bundled.postgresql.tools.call_tool", self._call_tool)
+        monkeypatch.setattr("pcsx.services.postgresql.agent.cluster.call_tool", self._call_tool)
+        monkeypatch.setattr("pcsx.services.ocf.tools.call_tool", self._call_tool)
         self.cluster = Cluster(SimpleNamespace(resource="db", node="n1"))
         self.watch = CommitWatch(
             SimpleNamespace(parameters=SimpleNamespace(timeout_s=30)), self.cluster

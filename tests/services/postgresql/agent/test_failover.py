@@ -10,10 +10,10 @@ from unittest.mock import Mock
 import pytest
 
 from pcsx.common.health import Condition
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.postgresql.agent import candidate, lag, primary
 from pcsx.services.postgresql.agent.actions import Agent
 from pcsx.services.postgresql.agent.cluster import FORCE, REBUILD
-from pcsx.services.postgresql.agent.parameters import ActionFailed
 from pcsx.services.postgresql.agent.server import CREATED
 from pcsx.services.postgresql.agent.synchronous import Senders
 from tests.services.postgresql.agent.fakes import (  # noqa: F401

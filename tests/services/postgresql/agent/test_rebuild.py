@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.postgresql.agent import own_files
 from pcsx.services.postgresql.agent.divergence import KEEP, SAVE
 from pcsx.services.postgresql.agent.evidence import DataEvidence
-from pcsx.services.postgresql.agent.parameters import ActionFailed
 from pcsx.services.postgresql.agent.rebuild import Rebuild, Rewind
 from pcsx.services.postgresql.agent.wal import WalPoint
 from tests.services.postgresql.agent.fakes import FakePeers, World, without_waits  # noqa: F401

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pcsx.common.health import Condition
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.postgresql.agent import replica
-from pcsx.services.postgresql.agent.parameters import ActionFailed
 from tests.services.postgresql.agent.fakes import World, without_waits  # noqa: F401
 
 

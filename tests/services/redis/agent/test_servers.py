@@ -9,8 +9,8 @@ import subprocess
 
 import pytest
 
-from pcsx.agents.bundled.adapters.instance import ObservedInstance
 from pcsx.common.health import AgentHealth
+from pcsx.services.ocf.instance import ObservedInstance
 from pcsx.services.redis.adapter import observe
 from tests.machines.pages import section
 from tests.services.redis.agent.real_nodes import (  # noqa: F401

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 import pytest
 
 from pcsx.agents.invoke import Host
+from pcsx.agents.programs import OCF_AGENTS
 from tests.waiting import until
 
 MAC = "02:00:00:00:00:01"
@@ -49,7 +50,7 @@ class Machine:
 
     def agent(self, action: str, **params: str) -> int:
         variables = [f"OCF_RESKEY_{name}={value}" for name, value in params.items()]
-        command = shlex.join(["env", *variables, *Host().bundled("vip/__main__.py"), action])
+        command = shlex.join(["env", *variables, *Host().bundled(OCF_AGENTS["virtual-ip"]), action])
         *lines, status = self.sh(f"set +e; {command} 2>&1; echo $?").splitlines()
         assert all(line.startswith("ocf-exit-reason:") for line in lines), lines
         return int(status)

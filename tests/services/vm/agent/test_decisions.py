@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.vm.agent.conditions import ABSENT, GuestObservation, PauseCause
 from pcsx.services.vm.agent.convergence import (
     ConvergenceWatch,
@@ -12,7 +13,6 @@ from pcsx.services.vm.agent.convergence import (
     parse_job,
 )
 from pcsx.services.vm.agent.definition import memory_mib, with_uuid
-from pcsx.services.vm.agent.parameters import GuestError
 from tests.rigs.libvirt import domain_xml, uuid_of
 
 
@@ -84,5 +84,5 @@ def test_memory_is_read_in_libvirts_units(sizes: str, mib: int):
 
 def test_definition_with_another_uuid_is_rejected():
     assert with_uuid(domain_xml("a"), uuid_of("a")) == domain_xml("a")
-    with pytest.raises(GuestError, match="has the UUID"):
+    with pytest.raises(ActionFailed, match="has the UUID"):
         with_uuid(domain_xml("a"), uuid_of("b"))

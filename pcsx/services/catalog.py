@@ -1,0 +1,108 @@
+"""The list of all services, and the tables that follow from their descriptions.
+
+Importing this loads only each folder's `service.py`, which is data, so that every layer may do so.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from importlib import import_module
+from types import ModuleType
+from typing import Final
+
+from pcsx.services.model import AgentKey, Provides, ServiceAgent, ServiceDescription, parse_key
+
+_FOLDERS: Final = (
+    "app",
+    "virtual_ip",
+    "web",
+    "haproxy",
+    "filesystem",
+    "nfs",
+    "drbd",
+    "postgresql",
+    "pgsql",
+    "gfs2",
+    "galera",
+    "redis",
+    "vm",
+    "stock",
+)
+"""One line for each service, in the order of `pcsx recipe list`."""
+
+DIRECTORY: Final = os.path.dirname(__file__)
+SERVICES: Final[dict[str, ServiceDescription]] = {
+    folder: import_module(f"pcsx.services.{folder}.service").SERVICE for folder in _FOLDERS
+}
+"""The description of each service, by its folder."""
+
+_FOLDER_OF: Final = {
+    agent: folder for folder, service in SERVICES.items() for agent in service.agents
+}
+AGENTS: Final = tuple(_FOLDER_OF)
+
+
+def import_from_services(module: str) -> list[ModuleType]:
+    """Import the *module*, such as `readiness`, of each service that has one.
+
+    A daemon must call this when it starts (`daemon/io/preload.py`), and keep the result.
+    """
+    return [
+        import_module(f"pcsx.services.{folder}.{module}")
+        for folder in SERVICES
+        if os.path.exists(f"{DIRECTORY}/{folder}/{module}.py")
+    ]
+
+
+def _select(has_trait: Callable[[ServiceAgent], bool]) -> frozenset[AgentKey]:
+    return frozenset(agent.key for agent in AGENTS if has_trait(agent))
+
+
+# By the agent's type. `ServiceAgent` explains each trait.
+
+PROVIDED_BY_TYPE: Final = {agent.type: agent.provides for agent in AGENTS}
+DEFAULT_PORTS: Final = {agent.type: agent.port for agent in AGENTS if agent.port}
+WEB_SERVERS: Final = frozenset(agent.type for agent in AGENTS if agent.is_web_server)
+ADDRESS_PARAMETERS: Final = {
+    agent.type: agent.address_parameter for agent in AGENTS if agent.address_parameter
+}
+"""The parameter with the virtual IP, also for agents that move it at a cloud provider."""
+ADDRESS_AGENTS: Final = {
+    agent.type: agent.address_parameter for agent in AGENTS if agent.provides is Provides.ADDRESS
+}
+"""The same for the agents that add the virtual IP to an interface."""
+BUNDLED_PROGRAMS: Final = {
+    agent.type: f"{DIRECTORY}/{folder}/{agent.program}"
+    for agent, folder in _FOLDER_OF.items()
+    if agent.program
+}
+"""The path of each service's agent `ocf:pcsx:TYPE`."""
+PRELOADED_MODULES: Final = {
+    BUNDLED_PROGRAMS[agent.type]: f"pcsx.services.{folder}.agent.actions"
+    for agent, folder in _FOLDER_OF.items()
+    if agent.is_preloaded
+}
+"""The module that the fork server imports in advance, by the path of the agent."""
+
+# By the agent's full name.
+
+NAMING_AGENTS: Final = {agent.key: agent.id_parameter for agent in AGENTS if agent.is_found_by_id}
+"""The agents that find their service by its id, each with the parameter to use instead, if any."""
+SUCCESSORS: Final = {parse_key(agent.replaces): agent.key for agent in AGENTS if agent.replaces}
+"""The agent that can take over the running service of each agent."""
+ADAPTERS: Final = {agent.key: folder for agent, folder in _FOLDER_OF.items() if agent.has_adapter}
+"""The folder whose `adapter.py` observes the service of each stock agent."""
+GUEST_AGENTS: Final = _select(lambda agent: agent.is_guest)
+DATABASE_AGENTS: Final = _select(lambda agent: agent.is_database)
+AGENTS_WITH_PEERS: Final = _select(lambda agent: agent.connects_by_node_name)
+SELF_LIMITING_AGENTS: Final = _select(lambda agent: agent.limits_own_calls)
+COMMAND_AGENTS: Final = _select(lambda agent: agent.runs_command)
+AGENTS_WITH_PROTECTED_RECORDS: Final = _select(lambda agent: agent.has_protected_records)
+
+QUERIES: Final = {name: argv for service in SERVICES.values() for name, argv in service.queries}
+
+
+def provided_by(type_: str) -> Provides:
+    """Return what a resource whose agent has this type gives to those that start after it."""
+    return PROVIDED_BY_TYPE.get(type_, Provides.ANYTHING)

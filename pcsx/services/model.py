@@ -1,0 +1,115 @@
+"""The description of a service: the data from which the rest of pcsx learns how to treat it."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from typing import NamedTuple
+
+AgentKey = tuple[str, str, str]
+"""An agent's standard, provider and type."""
+
+
+class Provides(Enum):
+    """What a resource gives to those that start after it.
+
+    On a standby it is stopped, so readiness checks do not take the lack of this for a fault.
+    """
+
+    ADDRESS = auto()
+    """A virtual IP on an interface."""
+    NETWORK = auto()
+    """An interface or a route."""
+    STORAGE = auto()
+    """A block device."""
+    MOUNT = auto()
+    """A file system, at its parameter `directory`."""
+    LINK = auto()
+    """A symbolic link, from its parameter `link` to its parameter `target`."""
+    DATA = auto()
+    """Files or a database, but no network."""
+    NOTHING = auto()
+    """No file, device or interface. It counts only for an OCF agent."""
+    ANYTHING = auto()
+
+
+class ServiceAgent(NamedTuple):
+    """A resource agent or a systemd unit that runs a service.
+
+    The fields without a default are protections, so each description must decide on them.
+    """
+
+    name: str
+    """Such as `ocf:heartbeat:nginx` or `systemd:haproxy`."""
+
+    # These apply to every agent and unit of the same type, whatever its standard and provider.
+    keeps_data: bool
+    """Whether a second copy would damage its data, so that `requires=nothing` is refused."""
+    port: int | None
+    """The TCP port that other nodes test at its virtual IP, unless its configuration has one."""
+    provides: Provides
+
+    is_found_by_id: bool
+    """Whether it finds its service by the resource's id, so that a rename would start a second."""
+    id_parameter: str = ""
+    """The parameter that it uses instead of the id, if that is set."""
+
+    # These also apply by type.
+    related_types: str = ""
+    """A pattern for all types that keep such data. By default, only its own type matches."""
+    address_parameter: str = ""
+    """The parameter with the virtual IP that it moves."""
+    is_web_server: bool = False
+    """Whether its configuration files name its ports, which are usually 80 and 443."""
+
+    program: str = ""
+    """For a bundled agent, its file in the service's folder."""
+    is_preloaded: bool = False
+    """Whether the fork server imports `agent/actions.py`, which must then read no `OCF_` variable.
+    """
+    has_adapter: bool = False
+    """Whether `adapter.py` reports the state of its replicas, because the agent does not."""
+    replaces: str = ""
+    """The agent whose running service it can take over without a restart."""
+    is_guest: bool = False
+    """Whether it runs a virtual machine."""
+    is_database: bool = False
+    """Whether it is a bundled agent with one primary, which can be adopted and released."""
+    connects_by_node_name: bool = False
+    """Whether its replicas need to resolve the names of the other nodes."""
+    limits_own_calls: bool = False
+    """Whether it has time limits of its own, so that a timeout shows that the host has stalled."""
+    runs_command: bool = False
+    """Whether its parameters are a command, for which the daemon creates a systemd unit."""
+    has_protected_records: bool = False
+    """Whether the attributes named after its resource decide which data is kept."""
+    record_suffixes: tuple[str, ...] = ()
+    """What follows the resource's id in the names of the attributes that it keeps as records."""
+
+    @property
+    def key(self) -> AgentKey:
+        return parse_key(self.name)
+
+    @property
+    def type(self) -> str:
+        return self.key[2]
+
+
+class ServiceDescription(NamedTuple):
+    """The description of a service. Each folder's `service.py` defines one as `SERVICE`."""
+
+    agents: tuple[ServiceAgent, ...]
+    command_summary: str = ""
+    """The line in `pcsx help --all`, if `commands.py` defines a command with the folder's name."""
+    queries: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    """Read-only commands for `MachineFacts.query`, by name. `{}` stands for the argument."""
+    records: tuple[tuple[str, str], ...] = ()
+    """Patterns for agent types, and for their records that are not named after a resource."""
+
+
+def parse_key(name: str) -> AgentKey:
+    """Return the three parts of an agent's full *name*."""
+    standard, _, rest = name.partition(":")
+    if standard != "ocf":
+        return standard, "", rest
+    provider, _, type_ = rest.partition(":")
+    return standard, provider, type_

@@ -1,0 +1,40 @@
+"""The description of an NFS server and its exports."""
+
+from typing import Final
+
+from pcsx.services.model import Provides, ServiceAgent, ServiceDescription
+
+SERVICE: Final = ServiceDescription(
+    agents=(
+        ServiceAgent(
+            "ocf:heartbeat:nfsserver",
+            keeps_data=True,
+            port=2049,
+            provides=Provides.DATA,
+            is_found_by_id=False,
+            related_types=r"nfs\w*",
+        ),
+        ServiceAgent(
+            "ocf:heartbeat:exportfs",
+            keeps_data=True,
+            port=None,
+            provides=Provides.DATA,
+            is_found_by_id=False,
+        ),
+        ServiceAgent(
+            "ocf:heartbeat:nfsnotify",
+            keeps_data=True,
+            port=None,
+            provides=Provides.ANYTHING,
+            is_found_by_id=False,
+        ),
+        ServiceAgent(
+            "ocf:pcsx:nfsstate",
+            keeps_data=True,
+            port=None,
+            provides=Provides.ANYTHING,
+            is_found_by_id=False,
+            program="nfsstate.sh",
+        ),
+    ),
+)

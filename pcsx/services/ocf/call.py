@@ -1,0 +1,48 @@
+"""One call of a resource agent: its parameters, its privileges and its exit status."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from collections.abc import Iterator
+from typing import Final
+
+OK: Final = 0
+FAILED: Final = 1
+UNKNOWN_ACTION: Final = 3
+NO_PERMISSION: Final = 4
+NOT_INSTALLED: Final = 5
+NOT_CONFIGURED: Final = 6
+NOT_RUNNING: Final = 7
+PROMOTED: Final = 8
+FAILED_PROMOTED: Final = 9
+
+
+class ActionFailed(Exception):
+    """An action has failed. The text is the exit reason for the administrator."""
+
+    def __init__(self, text: str, code: int = FAILED) -> None:
+        super().__init__(text)
+        self.code = code
+
+
+def get_parameter(name: str, default: str = "") -> str:
+    """Return the parameter *name*; meta attributes begin with `CRM_meta_`."""
+    return os.environ.get(f"OCF_RESKEY_{name}") or default
+
+
+def print_exit_reason(reason: object) -> None:
+    """Tell the cluster why this call fails. The status shows it."""
+    print(f"ocf-exit-reason:{reason}", file=sys.stderr)
+
+
+@contextlib.contextmanager
+def as_caller() -> Iterator[None]:
+    """Temporarily regain the privileges with which the agent was called."""
+    real, effective, saved = os.getresuid()
+    os.setresuid(saved, saved, saved)
+    try:
+        yield
+    finally:
+        os.setresuid(real, effective, saved)

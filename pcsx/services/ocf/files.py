@@ -1,0 +1,47 @@
+"""Read and write the small files in which agents keep their state."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+
+
+def read(path: str) -> str:
+    """Return the text of a file; empty if it does not exist."""
+    try:
+        with open(path, errors="replace") as file:
+            return file.read()
+    except (FileNotFoundError, NotADirectoryError):
+        return ""
+
+
+def read_exactly(path: str) -> str:
+    """Return the content of a file in any encoding; empty if it is missing or unreadable."""
+    try:
+        with open(path, "rb") as file:
+            return os.fsdecode(file.read())
+    except (FileNotFoundError, NotADirectoryError, IsADirectoryError, PermissionError):
+        return ""
+
+
+def write(path: str, text: str) -> None:
+    """Replace a file atomically, with mode 0600."""
+    with open(os.open(f"{path}.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
+        file.write(text)
+    os.replace(f"{path}.new", path)
+
+
+def remove(path: str) -> None:
+    """Remove a file if it exists."""
+    with contextlib.suppress(FileNotFoundError):
+        os.unlink(path)
+
+
+def sync(*paths: str) -> None:
+    """Flush files and directories to disk."""
+    for path in paths:
+        descriptor = os.open(path, os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)

@@ -1,0 +1,1 @@
+"""Other agents and systemd units, which have no recipe."""
