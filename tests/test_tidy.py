@@ -126,7 +126,8 @@ SHELL_FLOORS = (
     ("preview", "guests"),
     ("change", "history"),
     ("editing", "procedures", "pacemaker"),
-    ("takeover", "demo", "crm.recipes"),
+    ("takeover", "demo"),
+    ("services",),  # the recipes and commands in `pcsx/services/`
     ("invocation",),
     ("monitor",),
     ("completion", "compat"),
@@ -296,8 +297,8 @@ def test_sides_do_not_know_each_other(sides: tuple[str, str]):
         if (here, there) == ("pcsx.ring", "pcsx.pe"):
             continue
         for file in FILES:
-            if name_of(file).startswith(here):
-                wrong = [name for name in ours(file) if name.startswith(there)]
+            if as_in_shell(name_of(file)).startswith(here):
+                wrong = [name for name in ours(file) if as_in_shell(name).startswith(there)]
                 assert not wrong, f"{name_of(file)} imports {wrong}"
 
 
@@ -384,13 +385,20 @@ def place_of(module: str) -> tuple[int, str]:
     return max(fits, key=lambda place: len(place[1]))
 
 
+def as_in_shell(module: str) -> str:
+    """Return the name of *module*, with the services' recipes and commands as part of the shell."""
+    if module.startswith("pcsx.services.") and layer_of(module) == 5:
+        return module.replace("pcsx.", "pcsx.shell.", 1)
+    return module
+
+
 @pytest.mark.parametrize("package", ["pcsx.daemon.", "pcsx.shell."])
 def test_folders_import_only_lower_floors(package: str):
     """So they form no cycle, and no part of the daemon knows another, `Member` or `Brain`."""
     for module, name in every_import():
-        if module.startswith(package) and name.startswith(package):
-            here = place_of(module)
-            there = place_of(name)
+        if as_in_shell(module).startswith(package) and as_in_shell(name).startswith(package):
+            here = place_of(as_in_shell(module))
+            there = place_of(as_in_shell(name))
             assert there == here or there[0] < here[0], f"{module} imports {name}"
 
 
@@ -469,7 +477,7 @@ def test_no_commit_bypasses_the_review():
     committers = {
         f"{name_of(file).removeprefix('pcsx.')}.{function.name}"
         for file in FILES
-        if name_of(file).startswith(("pcsx.shell", "pcsx.web", "pcsx.cli"))
+        if as_in_shell(name_of(file)).startswith(("pcsx.shell", "pcsx.web", "pcsx.cli"))
         and "ommit(" in file.read_text()
         for top in tree_of(file).body
         for function in (top.body if isinstance(top, ast.ClassDef) else [top])

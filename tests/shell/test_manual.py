@@ -17,8 +17,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from pcsx.services.recipes.catalog import RECIPES
 
+from pcsx.services.recipes.catalog import RECIPES
 from pcsx.shell.core.words import split_leading
 from tests.shell.advised_commands_support import ROOT, texts, wrong_with
 from tests.shell.demo_cluster import DemoCluster, demo

@@ -13,6 +13,15 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Final
 
+from pcsx.cib.changes import patch
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import constraints, resources
+from pcsx.cib.edit.delete import delete
+from pcsx.cib.edit.properties import properties
+from pcsx.cib.edit.tree import by_id
+from pcsx.cib.resources.health_checks import Check, ConfiguredCheck
+from pcsx.errors import Failed, Finding, PcsxError
+from pcsx.protocol import Cleanup, Confirm, MoveDeadline
 from pcsx.services.databases.handover import (
     STEP_S,
     AgentCaller,
@@ -26,16 +35,6 @@ from pcsx.services.ocf.call import NOT_INSTALLED, UNKNOWN_ACTION
 from pcsx.services.ocf.handover import ExistingServer, constraint_of, no_server, records_of
 from pcsx.services.postgresql.agent.settings import encode_settings
 from pcsx.services.recipes.recipe import Values
-
-from pcsx.cib.changes import patch
-from pcsx.cib.document import Cib
-from pcsx.cib.edit import constraints, resources
-from pcsx.cib.edit.delete import delete
-from pcsx.cib.edit.properties import properties
-from pcsx.cib.edit.tree import by_id
-from pcsx.cib.resources.health_checks import Check, ConfiguredCheck
-from pcsx.errors import Failed, Finding, PcsxError
-from pcsx.protocol import Cleanup, Confirm, MoveDeadline
 from pcsx.shell.change.temporary import (
     POLL_INTERVAL_S,
     commit_step,

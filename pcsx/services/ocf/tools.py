@@ -18,9 +18,8 @@ from importlib.machinery import SourcelessFileLoader
 from types import ModuleType
 from typing import Final
 
-from pcsx.services.ocf.call import ActionFailed, as_caller
-
 from pcsx.common.health import AgentHealth
+from pcsx.services.ocf.call import ActionFailed, as_caller
 
 _EXIT_NOT_SET: Final = 105
 

@@ -9,13 +9,12 @@ from functools import partial
 from ipaddress import ip_address
 from typing import TypeVar
 
-from pcsx.services.recipes.recipe import Gathered, Recipe, Values, nodes_in
-
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding, PcsxError, Refused
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.services.recipes.recipe import Gathered, Recipe, Values, nodes_in
 from pcsx.text.listing import listed
 
 _Result = TypeVar("_Result")

@@ -14,7 +14,6 @@ from typing import Final
 from pcsx.agents.invoke import unit_of_resource
 from pcsx.errors import PcsxError
 from pcsx.pe.model import WorkingSet
-from pcsx.services.recipes.survey import facts_of
 from pcsx.shell.agents.journal import read_journal
 from pcsx.shell.agents.machine_facts import facts_of
 from pcsx.shell.context import CommandContext

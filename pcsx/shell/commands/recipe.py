@@ -19,10 +19,10 @@ from pcsx.cib.editable import unseal
 from pcsx.errors import Failed, Finding, Refused, Severity
 from pcsx.services.recipes.catalog import EXPERIMENTAL, RECIPES, recipe_named
 from pcsx.services.recipes.recipe import Recipe, Values, defined_in, nodes_in
+from pcsx.services.virtual_ip.recipe import choose_agents
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.services.virtual_ip.recipe import choose_agents
 from pcsx.shell.crm.workspace import Workspace
 
 if TYPE_CHECKING:
@@ -82,8 +82,8 @@ def show(run: Run, words: list[str]) -> None:
     """
     recipe = recipe_named(words[0])
     if words[1:]:
-        from pcsx.shell.agents.machine_facts import local_facts
         from pcsx.services.recipes.survey import NodeSurvey
+        from pcsx.shell.agents.machine_facts import local_facts
 
         survey = NodeSurvey(recipe, [local_facts()])
         values, _ = survey.defaults(_parse_arguments(words[1:]))
@@ -318,8 +318,8 @@ def _make_survey(run: Run, recipe: Recipe, arguments: Values) -> NodeSurvey:
 
     When working on a file, this machine stands in for the nodes.
     """
-    from pcsx.shell.agents.machine_facts import facts_of, local_facts
     from pcsx.services.recipes.survey import NodeSurvey
+    from pcsx.shell.agents.machine_facts import facts_of, local_facts
     from pcsx.shell.output.running import read_now
 
     known = [node.name for node in read_now(run.cib()).nodes if not node.is_bundle]

@@ -6,12 +6,12 @@ import fnmatch
 import json
 
 import pytest
-from pcsx.services.recipes.catalog import RECIPES
-from pcsx.services.recipes.survey import NodeSurvey, local_facts
 
 from pcsx.errors import Failed, Refused, Severity
 from pcsx.protocol import RunAgent
 from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.services.recipes.catalog import RECIPES
+from pcsx.services.recipes.survey import NodeSurvey
 from pcsx.services.virtual_ip import recipe as virtual_ip
 from pcsx.shell.agents.machine_facts import local_facts
 from pcsx.shell.agents.runs import run_without_daemon

@@ -5,10 +5,10 @@ from __future__ import annotations
 from contextlib import nullcontext
 
 import pytest
-from pcsx.services.catalog import ADAPTERS
 
 from pcsx.agents import Exit
 from pcsx.common.health import AgentHealth, ReplicaState
+from pcsx.services.catalog import ADAPTERS
 from pcsx.shell.procedures import machine as local_machine
 from tests.sim.planning import POWER, Planning
 

@@ -18,15 +18,14 @@ from typing import Final
 
 from pcsx.common.health import AgentHealth, Condition, ReplicaState, critical
 from pcsx.services.ocf.call import ActionFailed, as_caller, get_parameter
-from pcsx.services.ocf.files import read, remove, write
-from pcsx.services.ocf.tools import call_tool
+from pcsx.services.ocf.files import remove, write
+from pcsx.services.ocf.tools import call_tool, publish_attribute, publish_health, publish_score
 
 from .divergence import Promotion, format_promotions, parse_promotions
 from .parameters import Parameters
 from .policy import read_policy
 from .rules import DatabaseRecord, Nodes, record_of
 from .server_report import attribute_values
-from .tools import publish_attribute, publish_health, publish_score
 from .wal import ORIGIN, WalPoint, parse_point
 
 STALLED_S: Final = 10

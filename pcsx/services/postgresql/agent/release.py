@@ -14,9 +14,8 @@ from typing import Final, NamedTuple
 
 from pcsx.services.ocf.call import ActionFailed, get_parameter
 from pcsx.services.ocf.files import read, read_exactly, remove, sync
-from pcsx.services.ocf.handover import HandoverMarker, systemctl, unit_of_server
+from pcsx.services.ocf.handover import VERIFY_S, HandoverMarker, systemctl, unit_of_server
 
-from ..handover import VERIFY_S
 from .access import ACCESS_QUERY, judge_access
 from .adoption import UNITS
 from .archive import ARCHIVE_SLOT, has_inherited_wal

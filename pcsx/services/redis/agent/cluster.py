@@ -11,9 +11,8 @@ from typing import Final
 from pcsx.common.health import AgentHealth
 from pcsx.services.ocf.call import ActionFailed, as_caller
 from pcsx.services.ocf.files import read, write
-from pcsx.services.ocf.tools import call_tool
+from pcsx.services.ocf.tools import call_tool, publish_attribute, publish_health, publish_score
 
-from ..postgresql.tools import publish_attribute, publish_health, publish_score
 from .election import DataCopy, PrimaryRecord
 from .history import parse_copy
 

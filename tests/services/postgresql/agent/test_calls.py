@@ -10,10 +10,10 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from pcsx.services.ocf.call import ActionFailed
 
 import pcsx
 from pcsx.common.health import AgentHealth
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.tools import call_tool, publish_score
 from pcsx.services.postgresql.agent.__main__ import QUIET_S, has_work, keep_quiet_period
 from pcsx.services.postgresql.agent.cluster import Cluster

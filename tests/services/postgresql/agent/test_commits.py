@@ -5,9 +5,9 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 import pytest
-from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed
 
 from pcsx.common.health import AgentHealth
+from pcsx.services.ocf.call import FAILED_PROMOTED, ActionFailed
 from pcsx.services.postgresql.agent import commits
 from pcsx.services.postgresql.agent.cluster import Cluster
 from pcsx.services.postgresql.agent.commits import CommitWatch
