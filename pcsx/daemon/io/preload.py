@@ -5,5 +5,5 @@ after that, it would get the module of another release.
 """
 
 import pcsx.cib.schema
-import pcsx.common.blake2_fallback  # noqa: F401
-import pcsx.services.vm.agent.disks
+import pcsx.common.blake2_fallback
+import pcsx.services.vm.agent.disks  # noqa: F401
