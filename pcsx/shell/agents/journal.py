@@ -36,9 +36,11 @@ def read_journal(
     else:  # the tag under which OCF agents write to syslog
         query = "tag-journal"
         source = f"{agent}({primitive.base_id})"
+
     output = facts.query(query, source)
     if output.status:
         raise Failed(output.err.strip() or f"journalctl exited with status {output.status}")
+
     private = private_in(run, run.cib())
     text = without_values(output.out.encode(), secrets_of(run.cib(), private)).decode()
     lines = [one_line(redacted(line, private)) for line in text.splitlines()]

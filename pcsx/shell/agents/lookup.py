@@ -151,15 +151,18 @@ class Agents:
         if not isinstance(invocation, Invocation):
             self.load_errors[str(name)] = invocation.reason
             return None
+
         exit = run_here(invocation)
         if exit.code is None:
             self.load_errors[str(name)] = outcome_of(name.standard, "meta-data", exit).reason
             return None
+
         try:
             description = parse_metadata(exit.stdout)
         except Refused as error:
             self.load_errors[str(name)] = str(error)
             return None
+
         if exit.code == 0:
             store_cached(name, fingerprint, exit.stdout)
         return description

@@ -81,6 +81,7 @@ def collect_reports(
         missing = {
             node["name"]: f"no answer in {timeout_s:g} s" for node in nodes if node["online"]
         }
+
         requests = [CheckReadiness(name, text, resources) for name in missing]
         with suppress(TimedOut):
             for request, answer in client.calls(requests):

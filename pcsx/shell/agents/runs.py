@@ -44,6 +44,7 @@ def run_without_daemon(request: RunAgent) -> AgentReply:
     timeout_ms = request.timeout_ms
     if (name := parse_agent(request.agent)) is None:
         raise Failed(f"'{request.agent}' is not a valid agent name")
+
     if name.standard == "stonith":
         invocation = fence_invocation(name.type, task, dict(params), host, timeout_ms=timeout_ms)
     else:
@@ -58,8 +59,9 @@ def run_without_daemon(request: RunAgent) -> AgentReply:
             traced=request.traced,
         )
         invocation = invocation_of(call, host)
-    exit = Exit() if isinstance(invocation, Outcome) else run_here(invocation)
-    outcome = (
-        invocation if isinstance(invocation, Outcome) else outcome_of(name.standard, task, exit)
-    )
+
+    if isinstance(invocation, Outcome):  # the agent cannot be run at all
+        return agent_reply("this machine", invocation, Exit())
+    exit = run_here(invocation)
+    outcome = outcome_of(name.standard, task, exit)
     return agent_reply("this machine", outcome, exit)

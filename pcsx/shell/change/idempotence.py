@@ -59,10 +59,12 @@ def resolve_idempotent(
         return None
     if not isinstance(error, Refused):
         return error
+
     errors = [finding for finding in error.findings if finding.severity is Severity.ERROR]
     codes = {finding.code for finding in errors}
     if not codes:
         return error
+
     if Intent.DELETES in run.intent and all(_is_not_found(code) for code in codes):
         return _delete_existing(run, errors, rerun)
     if codes <= UNCHANGED_CODES:
@@ -92,6 +94,8 @@ def _delete_existing(
     # Find the repeated argument in the usage line, such as "ID..." in "TAG ID...".
     repeated = re.fullmatch(r"([A-Z ]*?) ?\[?[A-Z]+\]?\.\.\.", _usage_of_arguments(run))
     remaining = run.arguments[len(repeated[1].split()) :] if repeated else []
+
+    # A trial may stop at its first unknown name, so repeat it without those.
     while (absent := {finding.subject for finding in errors}) & set(remaining):
         if not (remaining := [word for word in remaining if word not in absent]):
             break
@@ -106,6 +110,7 @@ def _delete_existing(
         else:
             run.wanted.expectations.extend(trial.wanted.expectations)
             run.change(lambda _: trial_source.cib())  # noqa: B023
+
     _report_unchanged(run, errors)
     return None
 

@@ -52,6 +52,7 @@ def _repeated_changes(run: Run, edit: Callable[[Cib], Cib]) -> Iterator[str]:
         return
     if not reply["trials"]:
         return
+
     run.reread()
     cib = run.cib()
     history = ChangeHistory(Change.from_bytes(text.encode()) for text in reply["changes"])

@@ -168,6 +168,7 @@ class Shortfalls:
             return finding
         if not any(instance.managed for instance in instances):
             return None
+
         running = not _is_stopped_on_purpose(instances)
         finding = self._wrong_state(id, running=running)
         if finding and running and self._is_blocked_by_operator(id):

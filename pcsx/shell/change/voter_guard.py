@@ -33,8 +33,11 @@ def guard_voters(
     keeps_witness = quorum.get("witness") and not removes_witness
     if quorum["two_node"] or keeps_witness or is_on("auto_tie_breaker"):
         return
+
+    # With these options, a node that stops gives up its vote.
     if is_on("allow_downscale") or is_on("last_man_standing"):
         removed = [*removed, *stopped]
+
     votes = {}
     for node in quorum["nodes"]:
         name = node["name"]
@@ -42,6 +45,7 @@ def guard_voters(
         count = parse_count(settings.get(f"votes.{name}", str(node["votes"] or owed)) or "1")
         if count and name not in removed:
             votes[name] = count
+
     is_two_node = len(votes) == 2 and len(set(votes.values())) == 1
     if is_two_node and (loss := _describe_loss(run.cib())):
         run.warn(

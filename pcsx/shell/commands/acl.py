@@ -102,6 +102,7 @@ def parse_permissions(words: Sequence[str]) -> list[Permission]:
                 f"missing permission arguments after '{' '.join(rest)}'",
                 hint="A permission is: read|write|deny xpath|id VALUE",
             )
+
         kind = rest[0].lower()
         scope = rest[1].lower()
         query = rest[2]
@@ -256,6 +257,7 @@ def can(run: Run, words: list[str]) -> None:
             f"'{path}' does not match anything in this configuration, or is not a valid XPath "
             "expression"
         )
+
     for element_path, mode in access_by_path:
         rights = [f"may {word}" if word in mode else f"may not {word}" for word in modes]
         run.print(f"{element_path}: {user} {', '.join(rights)}")
@@ -269,6 +271,7 @@ def can(run: Run, words: list[str]) -> None:
             ],
         }
     )
+
     if not all(set(modes) <= set(mode) for _, mode in access_by_path):
         run.set_exit_status(2)
 

@@ -149,17 +149,19 @@ def test(run: Run, words: list[str]) -> None:
     if not 1 <= len(names) <= 2 or set(options) - {"node"}:
         raise args.misused(run.usage)
     kind = names[1] if len(names) == 2 else "node"
+
     answer = run.source.call(TestAlert(names[0], kind, options.get("node", "")))
     run.give(answer)
+
     for delivery in answer["told"]:
         to = f" to {masked('', delivery['recipient'])}" if delivery["recipient"] else ""
-        outcome = (
-            "ok"
-            if delivery["ok"]
-            else delivery["error"] or f"failed with exit status {delivery['code']}"
-        )
         if delivery["timed_out"]:
             outcome = "timed out"
+        elif delivery["ok"]:
+            outcome = "ok"
+        else:
+            outcome = delivery["error"] or f"failed with exit status {delivery['code']}"
+
         run.print(f"{names[0]}{to} on {answer['node']}: {outcome}, {delivery['took_ms']} ms")
         for name in ("stdout", "stderr"):
             if text := str(delivery[name]).strip():

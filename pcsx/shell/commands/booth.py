@@ -251,6 +251,8 @@ def create(run: Run, words: list[str]) -> None:
     _read_conf(run)
     if _booth_resources(run.cib(), conf):
         raise Failed(f"booth instance '{name}' is already created as cluster resource")
+
+    # Create both resources on a copy, so that they are committed as one change.
     in_memory = Run(run.argv, source=IdempotentSource(run.source, run.cib()))
     in_memory.take({name: value for name, value in run.given.items() if name in ("force", "json")})
     for id, agent, pair in (
@@ -259,6 +261,7 @@ def create(run: Run, words: list[str]) -> None:
     ):
         in_memory.take({"group": f"booth-{name}-group"})
         create_resource(in_memory, [id, agent, pair])
+
     run.adopt_findings(in_memory)
     edited = in_memory.cib()
     run.change(lambda _: edited)

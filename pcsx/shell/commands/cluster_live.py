@@ -139,6 +139,7 @@ def _stop_nodes(run: Run, names: list[str], me: str, limit_s: float, *, shows_na
     stopping = []
     failures = list[Failed]()
     earlier_fencings = completed_fencings(client)
+
     for name in names:
         run.note(f"Stopping Cluster{' on ' + name if shows_names else ''}...")
         with _collect_failure(failures):
@@ -147,6 +148,7 @@ def _stop_nodes(run: Run, names: list[str], me: str, limit_s: float, *, shows_na
                 run.mark_changed()
                 if name != me:
                     stopping.append(name)
+
     for name in stopping:
         with _collect_failure(failures):
             _wait_stopped(client, name, limit_s)
@@ -315,11 +317,13 @@ def wait_online(run: Run, limit_s: float, names: list[str] | None = None) -> Non
         except NoCluster:
             time.sleep(0.1)
             continue
+
         wanted = set(names or [status["cluster"]["me"]])
         online = {node["name"] for node in status["nodes"] if node["online"]}
         if status["cluster"]["quorate"] and wanted <= online:
             return
         time.sleep(0.1)
+
     who = ", ".join(names) if names else "this node"
     raise TimedOut(
         f"waiting for {who} to be online with quorum",

@@ -129,6 +129,7 @@ def _install_in_sbin(run: Run, program: str) -> None:
             continue
         if _points_to(link, program) and not keeper.needs_protection(link):
             continue
+
         kept = f", and keep the original as {link}{displacing.SUFFIX}" if is_foreign else ""
         if _should_change(run, f"link {link} to {program}{kept}"):
             keeper.protect(link, is_foreign=is_foreign)

@@ -62,11 +62,13 @@ def show(run: Run, words: list[str]) -> None:
 
         run.print("\n".join(commands(cib)))
         return
+
     document = Document(cib)
     resources = [resource for resource in document.resources if not isinstance(resource, Template)]
     devices = [r for r in resources if isinstance(r, PrimitiveDefinition) and r.class_ == "stonith"]
     others = [r for r in resources if r not in devices]
     options = properties.properties(cib)
+
     data = {
         "cluster_name": options.get("cluster-name", ""),
         "nodes": read.node_names(cib),
@@ -81,18 +83,21 @@ def show(run: Run, words: list[str]) -> None:
     if run.output_format == "json":
         run.print(json.dumps(data, ensure_ascii=False))
         return
+
     lines = [f"Cluster Name: {options.get('cluster-name', '')}".rstrip()]
     lines += ["Pacemaker Nodes:", f" {' '.join(read.node_names(cib))}", "", "Resources:"]
     lines += indented(line for resource in others for line in resource_lines(resource))
     lines += ["", "Stonith Devices:"]
     lines += indented(line for resource in devices for line in resource_lines(resource))
     lines += ["Fencing Levels:", *indented(level_lines(levels.levels(cib))), ""]
+
     for kind in TITLES:
         lines += kind_lines(document, kind, ids=True, show_expired=True)
     lines += ["", *alert_lines(cib), "", "Resources Defaults:"]
     lines += _indent_defaults(defaults_lines(document.rsc_defaults, ids=True, show_expired=True))
     lines += ["Operations Defaults:"]
     lines += _indent_defaults(defaults_lines(document.op_defaults, ids=True, show_expired=True))
+
     lines += ["", "Cluster Properties:"]
     lines += [f" {name}: {value}" for name, value in sorted(options.items())]
     lines += ["", "Tags:", *(indented(tag_lines(cib), 1) or [" No tags defined"])]

@@ -83,6 +83,7 @@ class ConfigureCommand(click.Group):
         ):
             self._help(ctx, [word for word in words if word not in ("help", "--help", "-h")])
             return
+
         if words:
             ConfigureLevel(run).do_words(words)
         elif sys.stdin.isatty() and sys.stdout.isatty():

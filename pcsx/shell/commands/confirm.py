@@ -34,6 +34,7 @@ def keep(run: Run, words: list[str]) -> None:
             f"{words[0]} is a node, but this command confirms a configuration change",
             f"To confirm that the node is powered off: pcsx stonith confirm {words[0]}",
         )
+
     name = words[0] if words else ""
     try:
         response = run.source.call(Confirm(name))
@@ -44,6 +45,7 @@ def keep(run: Run, words: list[str]) -> None:
         run.give({"kept": []})
         run.is_settled(str(error))
         return
+
     run.mark_changed()
     run.give(response)
     for name in response["kept"]:

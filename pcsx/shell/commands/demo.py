@@ -81,6 +81,7 @@ def command(
         from pcsx.shell.commands.web import require_aiohttp
 
         require_aiohttp()
+
     run: Run = click.get_current_context().obj
     if run.as_json:
         as_json = True
@@ -88,10 +89,12 @@ def command(
         return
     if keep:
         _refuse_if_running()
+
     signal.signal(signal.SIGTERM, _raise_interrupt)
     signal.signal(signal.SIGHUP, _raise_interrupt)
     demo = DemoRun(DemoOptions(nodes, profile, as_json, web))
-    is_kept = has_failed = False
+    is_kept = False
+    has_failed = False
     try:
         active_node = str(demo.run()["survivor"])
         if web:
@@ -108,16 +111,15 @@ def command(
             demo.close(keep_logs=has_failed)
         if has_failed:
             sys.stderr.write(f"The daemon logs are in {demo.nodes.place}/n*/log\n")
+
     out = sys.stderr if as_json else sys.stdout
     if is_kept:
         from pcsx.shell.demo import kept as after
 
         after.save_nodes(demo.nodes)
     if is_kept or not as_json:
-        out.write(
-            "\n".join(_next_steps(active_node, demo.nodes.nodes[0].socket if is_kept else ""))
-            + "\n"
-        )
+        socket = demo.nodes.nodes[0].socket if is_kept else ""
+        out.write("\n".join(_next_steps(active_node, socket)) + "\n")
 
 
 def _refuse_if_running() -> None:
@@ -162,6 +164,7 @@ def _next_steps(node: str, socket: str) -> Iterator[str]:
             "as pcsx why web, first run:"
         )
         yield f"  export PCSX_SOCKET={socket}"
+
     yield "Things to try next:"
     if not socket:
         yield f"  {pcsx} demo --web        show the demo in the web UI"

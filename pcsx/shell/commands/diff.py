@@ -48,6 +48,7 @@ def compare(run: Run, words: list[str]) -> None:
 
     if len(words) > 2:
         raise args.misused(run.usage)
+
     if words:
         old = state_of(run, words[0])
         new = state_of(run, words[1] if len(words) == 2 else "")
@@ -55,6 +56,7 @@ def compare(run: Run, words: list[str]) -> None:
         new = run.cib()
         records = history_of(run).newest(1)
         old = rebase(new, records[0].patch.inverse()) if records else new
+
     difference = change.difference(old, new, private_names(run, old, new))
     run.give({**difference.to_json(), "differs": bool(difference.lines)})
     if difference.lines:

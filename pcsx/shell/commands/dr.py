@@ -93,6 +93,7 @@ def set_recovery_site(run: Run, words: list[str]) -> None:
         raise Failed(
             "Disaster-recovery is already configured", "To remove it, run: pcsx dr destroy"
         )
+
     run.mark_changed()
     value = {"schema": SCHEMA, "local": "primary", "remote": "recovery", "nodes": words}
     if not run.flag("dry-run"):

@@ -50,6 +50,7 @@ def drill(run: Run, words: list[str]) -> None:
 
     if run.option("node") and (words or not run.flag("fence")):
         raise wrong_words("--node requires --fence, and cannot be combined with a service name")
+
     session = ProcedureSession(run)
     work = Drill(session)
     result: dict[str, object] = {"passed": False, "plan": [], "left_out": [], "steps": work.rows}
@@ -59,6 +60,7 @@ def drill(run: Run, words: list[str]) -> None:
         _show_plan(run, _plan(session, words), result)
         run.mark_changed()
         return
+
     try:
         with interruptible(), work.exclusive():
             for finding in check_start_readiness():
@@ -69,6 +71,7 @@ def drill(run: Run, words: list[str]) -> None:
             _show_plan(run, plan, result)
             _confirm(run)
             work.carry_out(plan)
+
             at = timestamp()
             scope = _scope(plan)
             session.commit(
@@ -88,6 +91,7 @@ def drill(run: Run, words: list[str]) -> None:
         raise Failed(f"the drill failed: {error}", error.hint) from None
     finally:
         _show_outages(run, work.rows)
+
     result |= {"passed": True, "at": at, "scope": scope}
     run.print(f"The drill passed (tested {scope}).")
 
@@ -166,6 +170,7 @@ def _show_outages(run: Run, rows: Sequence[DrillRow]) -> None:
     for row in rows:
         action = "fence" if row["action"] == "fence" else f"{row['action']} to"
         step = f"{action} {row['node']}"
+
         outage = f"at most {row['took_s']:.2f} s"
         by = "duration of the step"
         if row["outage_s"] is not None:
@@ -175,6 +180,7 @@ def _show_outages(run: Run, rows: Sequence[DrillRow]) -> None:
             outage = by = ""
         verdict = "passed" if row["passed"] else "FAILED"
         table.append((step, row["service"], row["from"], outage, by, verdict))
+
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     if rows:
         for line in table:

@@ -90,6 +90,7 @@ def watch(run: Run, words: list[str]) -> None:
     run.live_only("it queries the cluster")
     if not run.acts(f"join the group {words[0]}"):
         return
+
     with Group(words[0]) as group:
         for line in group:
             if run.as_json:

@@ -75,9 +75,11 @@ def _show_timeline(run: Run, history: ChangeHistory, since: str, about: str) -> 
         entries = [entry for entry in entries if entry.kind == "change" or not run.flag("changes")]
     else:
         entries = timeline(run, history, start_time)[::-1]
+
     if about:
         entries = [entry for entry in entries if about in entry.about or entry.kind == "gap"]
     entries = entries[: _limit(run)]
+
     run.give([entry.to_json() for entry in entries])
     for entry in entries:
         name = entry.id if entry.kind == "change" else entry.kind

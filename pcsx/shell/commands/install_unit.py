@@ -150,6 +150,7 @@ def _install(run: Run, files: list[installing.File], root: Path, program: list[s
     """Install pcsx below *root*, and return the changed paths."""
     paths = []
     is_this_machine = root == Path("/")
+
     mask = os.umask(0o022)  # other users must be able to enter the new directories
     try:
         if binary := standalone.running_binary():
@@ -161,6 +162,7 @@ def _install(run: Run, files: list[installing.File], root: Path, program: list[s
         paths += installing.install(files, root, program)
     finally:
         os.umask(mask)
+
     if is_this_machine:
         _add_accounts()
     return paths
@@ -180,6 +182,7 @@ def _remove(run: Run, files: list[installing.File], root: Path, program: list[st
         _systemctl("disable", "--now", *UNITS)
         compat.remove(run, [])
         shutil.rmtree("/var/lib/pcsx-tools", ignore_errors=True)
+
     paths = installing.remove(files, root, program)
     if standalone.running_binary():
         if (binary := root / standalone.BINARY).exists():

@@ -88,6 +88,7 @@ def release(run: Run, words: list[str]) -> None:
     locks = run.source.call(LockList())["locks"]
     me = run.source.call(GetStatus())["cluster"]["me"]
     holder = next((lock["holder"] for lock in locks if lock["name"] == words[0]), None)
+
     if holder is None:
         if run.is_settled(text := f"no process holds the lock {words[0]}"):
             return
@@ -97,6 +98,7 @@ def release(run: Run, words: list[str]) -> None:
             f"{words[0]} is held by process {holder['pid']} on {holder['node']}",
             f"Run this on {holder['node']}.",
         )
+
     if not run.acts(f"kill process {holder['pid']}, which holds the lock"):
         return
     try:

@@ -27,6 +27,7 @@ def show_logs(run: Run, words: list[str]) -> None:
     instances = primitives_of(read_now(run.cib()), resource)
     if not instances:
         raise _unknown_resource_error(run.cib(), resource)
+
     journals: list[ServiceJournal] = []
     primitives = {instance.base_id: instance for instance in instances}
     operations = resource_operations(run, [*primitives], node)
@@ -40,6 +41,7 @@ def show_logs(run: Run, words: list[str]) -> None:
         ]
         nodes = [node] if node else _nodes_where_it_ran(run.cib(), id, recorded)
         journals += filter(None, (_read_journal(run, primitive, name) for name in nodes))
+
     run.give({"journals": journals, "operations": operations})
     for journal in journals:
         run.print(f"Journal of {journal['resource']} on {journal['node']} ({journal['source']}):")

@@ -84,6 +84,7 @@ def collect_metrics(run: Run, failovers: Sequence[IncidentJson] = ()) -> str:
         value, work = status_object(run.cib(), None, now)
         run.give(value)
         return pcsx_metrics(value) + ha_cluster_metrics(value, work, run.cib())
+
     try:
         live = run.source.call(GetStatus())
         fencings = run.source.call(FenceHistory(""))["history"]
@@ -91,6 +92,7 @@ def collect_metrics(run: Run, failovers: Sequence[IncidentJson] = ()) -> str:
         expected = run.source.call(QuorumInfo(()))["expected_votes"]
     except NoCluster:
         return pcsx_metrics(None)
+
     cib = Cib.from_bytes(live["cib"].encode())
     value, work = status_object(cib, live, now)
     run.give(value)

@@ -236,11 +236,13 @@ def drain(run: Run, words: list[str]) -> None:
                 return
             with evacuated(run, names, run.wait_s or WAIT_S):
                 keep_standby(run, names)
+
     if run.wait_s:  # making the standby permanent has started another scheduler run
         run.settle(run.wait_s)
     migrations.require_migrated(run.cib(), hosts=names)
     if remaining := [f"{id} on {name}" for name in names for id in running_on(run.cib(), name)]:
         raise Failed(f"still running: {', '.join(remaining)}", "To see why, run: pcsx why RESOURCE")
+
     for name in names:
         run.print(f"{name} is now in standby, with no resources running on it.")
     run.print(f"To end standby mode, run: pcsx node unstandby {' '.join(names)}")

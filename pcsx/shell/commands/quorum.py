@@ -53,6 +53,7 @@ def status(run: Run, words: list[str]) -> None:
 
         run.print(state_now("parsable"))
         return
+
     run.print(f"Quorate: {'yes' if info['quorate'] else 'no'}")
     run.print(f"Votes: {info['votes']} of {info['expected_votes']}")
     run.print(f"Needed: {info['needed_votes']}")
@@ -60,6 +61,7 @@ def status(run: Run, words: list[str]) -> None:
         run.print(f"Reason: {info['reason']}")
     if info["flags"]:
         run.print(f"Flags: {' '.join(info['flags'])}")
+
     if info["two_node"]:
         run.print("Two-node cluster: either node can continue alone once the other has been fenced")
     if info["changing"]:
@@ -83,6 +85,7 @@ def status(run: Run, words: list[str]) -> None:
         run.print(f"Configuration: {info['newer_elsewhere']}")
     if info["solo"]:
         run.print(f"Partner unreachable: {info['solo']}")
+
     if timeout_ms := info.get("failure_timeout_ms"):
         run.print(f"Failure timeout: {timeout_ms / 1000:g} s")
         if (longest_ms := info["longest_timeout_ms"]) > timeout_ms:
@@ -90,6 +93,7 @@ def status(run: Run, words: list[str]) -> None:
                 f"Former timeout: {longest_ms / 1000:g} s, which applies to the waits for lost "
                 "nodes until all nodes have been online for twice that long"
             )
+
     for wait in info["waits"]:
         run.print(_format_takeover_wait(wait))
     for name, value in sorted(info["options"].items()):
@@ -230,6 +234,7 @@ def unblock(run: Run, words: list[str]) -> None:
             "--force is required to stop waiting for all voters",
             "Offline nodes might still be running resources, so check them first.",
         )
+
     question = (
         "If offline nodes are still running resources, those resources could run twice and "
         "corrupt data.\nAre you sure that all offline nodes are powered off? [y/N] "
@@ -239,9 +244,11 @@ def unblock(run: Run, words: list[str]) -> None:
         lone_node.warn_of_new_cluster(run, solo)
     if not run.force and not yes(question):
         raise Failed("nothing was changed")
+
     if solo:
         run.give({"unblocked": True} | lone_node.confirm_off(run, solo["partner"], solo))
         return
+
     info = _quorum_info(run)
     if not info["blocked"] and info["votes"] < info["needed_votes"]:
         raise NoQuorum(
@@ -249,6 +256,7 @@ def unblock(run: Run, words: list[str]) -> None:
             f"{info['needed_votes']} votes needed for quorum are present. Start the missing "
             "nodes, or see pcsx quorum explain"
         )
+
     answer = run.source.call(QuorumUnblock())
     run.give(answer)
     run.mark_changed_if(bool(answer["unblocked"]))

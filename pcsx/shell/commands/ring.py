@@ -49,6 +49,7 @@ def status(run: Run, words: list[str]) -> None:
     ring = run.source.call(RingStatus())
     log = ring["log"]
     peers = {names.get(id, id): peer for id, peer in stats.get("peers", {}).items()}
+
     summaries = {
         name: {key: peer[key] for key in ("reach", "why", "silent_ms", "brain_age_ms")}
         | {"links": _traffic(peer["links"])}
@@ -70,6 +71,7 @@ def status(run: Run, words: list[str]) -> None:
             "cipher_suite": suite,
         }
     )
+
     view = cluster["view"]
     run.print(
         f"View: {f'{view[0]}.{view[1]}' if view else 'none yet'}, profile {cluster['profile']}"
@@ -81,8 +83,10 @@ def status(run: Run, words: list[str]) -> None:
         f"rt: {'yes' if stats['rt'] else 'no'}, local health penalty {stats.get('doubt', 0)} "
         f"of 7, {stats['schedmiss']['count']} missed scheduling deadlines"
     )
+
     is_changing = cluster.get("cipher_stage", "settled") != "settled"
     run.print(f"Cipher suite: {suite}{' (a change is in progress)' if is_changing else ''}")
+
     feature = ring["feature"]
     level = feature["level"]
     lowest, highest = feature["speaks"]
@@ -92,18 +96,14 @@ def status(run: Run, words: list[str]) -> None:
         run.print(f"  {name} is holding the cluster at this level, because it {text}")
     for name, text in ring["held_out"].items():
         run.print(f"  {name} is {text}")
+
     for name, peer in sorted(peers.items()):
-        silent = (
-            "no heartbeat received"
-            if peer["silent_ms"] is None
-            else f"last heartbeat {peer['silent_ms']} ms ago"
-        )
-        age = peer["brain_age_ms"]
-        slow = (
-            f", main process unresponsive for {age / 1000:.1f} s, so it cannot be managed"
-            if age > 5000
-            else ""
-        )
+        silent = "no heartbeat received"
+        if peer["silent_ms"] is not None:
+            silent = f"last heartbeat {peer['silent_ms']} ms ago"
+        slow = ""
+        if (age_ms := peer["brain_age_ms"]) > 5000:
+            slow = f", main process unresponsive for {age_ms / 1000:.1f} s, so it cannot be managed"
         run.print(f"  {name}: {peer['reach'].lower()} ({peer['why'].lower()}), {silent}{slow}")
         for link in _traffic(peer["links"]):
             sent = _format_size(link["sent_bytes"])

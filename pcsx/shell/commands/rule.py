@@ -72,6 +72,7 @@ def _contexts_by_node(run: Run, words: list[str]) -> list[tuple[str, Rule, RuleC
     rule = _find_or_parse_rule(run, words)
     now = _evaluation_time(run)
     document = Document(run.cib())
+
     names = [run.option("node")] if run.option("node") else []
     if not names and depends_on_node(rule, document):
         names = read.node_names(run.cib())

@@ -70,10 +70,12 @@ def command(
         raise Failed(*unknown("recovery", recovery, hint=f"Use {' or '.join(_POLICIES)}."))
     if health < 0 or warn < 0:
         raise Failed("--health and --warn cannot be negative")
+
     run: Run = click.get_current_context().obj
     run.live_only("it queries the cluster")
     if not run.acts(f"run {words[0]}"):
         return
+
     policy = Policy(recovery == "restart", quorum, int(health * 1000), int(warn * 1000))
     status = ProgramGuard(list(words), policy, publishes=store).run()
     raise click.exceptions.Exit(status)

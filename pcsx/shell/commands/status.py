@@ -160,6 +160,7 @@ def _report_check(run: Run, value: Status) -> None:
 
         _report_unknown(run, NO_STATUS, NO_STATUS_HINT)
         return
+
     run.set_exit_status(severity_of(value))
     texts = [problem["text"] for problem in value["problems"]]
     # A resource that is waiting for its start is no problem yet, but clients are without it.
@@ -168,6 +169,7 @@ def _report_check(run: Run, value: Status) -> None:
         run.set_exit_status(1)
     if run.flag("quiet"):
         return
+
     level = ("OK", "WARNING", "CRITICAL")[run.exit_status]
     counts = value["counts"]
     nodes_online = f"{counts['nodes_online']} of {counts['nodes']} nodes online"
@@ -260,6 +262,7 @@ def _pcs_node_lines(nodes: list[StatusNode]) -> Iterator[str]:
             elif node["online"] and node["maintenance"]:
                 word = "Maintenance"
             groups[word].append(node["name"])
+
         yield title
         yield from (f" {word}: {' '.join(names)}".rstrip() for word, names in groups.items())
 

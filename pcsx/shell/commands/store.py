@@ -122,15 +122,14 @@ def watch(run: Run, words: list[str]) -> None:
             if run.as_json:
                 print(json.dumps(line), flush=True)
                 continue
+
             if "entries" in line:
                 prefix = "resync " if line["resync"] else ""
                 print(f"{prefix}revision {line['revision']}", flush=True)
             for key, kind, value in line.get("entries", ()):
                 print(f"{key} ({kind}) = {_one_line(value)}", flush=True)
             if "key" in line:
-                text = (
-                    f"({line['type']}) = {_one_line(line['value'])}"
-                    if line["type"]
-                    else "was deleted"
-                )
+                text = "was deleted"
+                if line["type"]:
+                    text = f"({line['type']}) = {_one_line(line['value'])}"
                 print(f"{line['key']} {text}", flush=True)

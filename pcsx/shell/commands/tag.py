@@ -96,12 +96,15 @@ def update(run: Run, words: list[str]) -> None:
     remove = args.flat(parts.get("remove")) + args.flat(parts.get("delete"))
     before = run.option("before")
     after = run.option("after")
+
     if args.flat(parts[""]) or not (add or remove):
         raise args.misused(run.usage)
     if before and after:
         raise wrong_words("you cannot specify both --before and --after")
     if (before or after) and not add:
         raise wrong_words("you cannot use --before or --after without ids to add")
+
+    # With --idempotent, leave out what is already as requested.
     current = read.tag_members(run.cib(), words[0]) if run.flag("idempotent") else None
     if current is not None:
         add = [id for id in add if before or after or id in remove or id not in current]

@@ -149,10 +149,12 @@ def graph(run: Run, words: list[str]) -> None:
         raise Failed(
             f"the scheduler failed in transition {past.number}, so there is nothing to draw"
         )
+
     extension = words[1].rpartition(".")[2] if len(words) > 1 else ""
     kind = run.option("format") or (extension if extension in RENDERERS else "svg")
     if kind not in RENDERERS:
         raise Failed(f"unknown image format '{kind}'", f"Use one of: {', '.join(RENDERERS)}")
+
     text = RENDERERS[kind](past.transition)
     if len(words) == 1:
         run.print(text.rstrip("\n"))
@@ -180,6 +182,7 @@ def replay(run: Run, words: list[str]) -> None:
             f"{len(replayed.actions)} actions."
         )
         return
+
     same = replayed.canonical() == past.transition.canonical()
     run.give({"number": past.number, "same": same, "actions": len(replayed.actions)})
     if same:
@@ -187,23 +190,14 @@ def replay(run: Run, words: list[str]) -> None:
             f"Transition {past.number}: the result is identical ({len(replayed.actions)} actions)."
         )
         return
+
     before = graph_xml(past.transition).splitlines()
     after = graph_xml(replayed).splitlines()
     import difflib
 
     run.print(f"Transition {past.number}: the results differ:")
-    for line in list(
-        difflib.unified_diff(
-            before,
-            after,
-            fromfile="then",
-            tofile="now",
-            fromfiledate="",
-            tofiledate="",
-            n=1,
-            lineterm="",
-        )
-    )[:40]:
+    diff = difflib.unified_diff(before, after, fromfile="then", tofile="now", n=1, lineterm="")
+    for line in list(diff)[:40]:
         run.print(line)
     run.set_exit_status(1)
 

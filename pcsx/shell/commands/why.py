@@ -261,11 +261,13 @@ def _show_last_fencing(run: Run, node: str) -> bool:
     lines, events = fencing_lines(run, node)
     if not events:
         return False
+
     explanation = CibExplanation(run.cib(), moment_of_file(run, None))
     if any(member.unclean and member.name == node for member in explanation.work.nodes):
         explanation.fencing = run.source.call(GetStatus())["cluster"].get("fencing", {})
         is_open = events[-1]["task"] != "done"
         lines += explanation.of_node(node)[1 if is_open else 0 :]
+
     for line in lines:
         run.print(line)
     number = _latest_transition(run, fenced=node)

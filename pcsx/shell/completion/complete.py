@@ -144,12 +144,14 @@ class LineAdviser:
         if cursor.current.startswith("--"):
             yield from suggest_options(cursor.match, cursor.current)
             return
+
         seen: set[str] = set()
         if cursor.match.path[:1] and cursor.match.path[0] in SPECIAL_COMMANDS:
             for offer in offers(cursor.match.path, cursor.words, self.facts):
                 if can_complete_to(offer.text, cursor.current):
                     seen.add(offer.text)
                     yield offer
+
         for item in sorted(cursor.reading.expected, key=_rank):
             for offer in self._suggest_for_item(item, cursor, may_query=may_query):
                 if offer.text not in seen and can_complete_to(offer.text, cursor.current):
@@ -194,9 +196,8 @@ class LineAdviser:
         noun = cursor.match.path[:1]
         if placeholder == "AGENT":
             for agent in self.facts.agent_names(may_query=may_query):
-                if (agent.standard == "stonith") == (noun == ("stonith",)) or noun == (
-                    "configure",
-                ):
+                is_fitting = (agent.standard == "stonith") == (noun == ("stonith",))
+                if is_fitting or noun == ("configure",):
                     yield Suggestion(agent.type if noun == ("stonith",) else str(agent), "")
                     if agent.standard == "ocf" and cursor.current and ":" not in cursor.current:
                         yield Suggestion(agent.type, str(agent))
@@ -204,11 +205,13 @@ class LineAdviser:
                 for configured in self.facts.of_kinds("template"):
                     yield Suggestion(f"@{configured.id}", f"template of {configured.text}")
             return
+
         if placeholder == "SCORE":
             colon = ":" if item.text.endswith(":") else ""
             for score, text in SCORES.items():
                 yield Suggestion(score + colon, text)
             return
+
         if placeholder in FIXED_CHOICES:
             for word, text in FIXED_CHOICES[placeholder].items():
                 yield Suggestion(word, text)
@@ -222,6 +225,7 @@ class LineAdviser:
 
             for name in shadows.names():
                 yield Suggestion(name, "shadow configuration")
+
         for configured in self._matching_objects(item, cursor):
             if configured.id not in cursor.words[1:]:
                 colon = ":" if item.text.endswith(":") else ""
@@ -297,10 +301,12 @@ class LineAdviser:
                 yield from parameter_values(parameter)
                 return
             table = "fencing"
+
         option = OPTION_TABLES.get(table, {}).get(name)
         if option is not None:
             yield from option_values(option)
             return
+
         plain = UsageItem(item.placeholder, placeholder=item.placeholder)
         yield from self._suggest_for_placeholder(plain, cursor, may_query=may_query)
 

@@ -52,6 +52,7 @@ def _read_from_daemon() -> bytes:
         connection.connect(os.environ.get("PCSX_SOCKET") or "/run/pcsx/pcsx.sock")
         request = json.dumps({"id": 1, "do": "cib", "bare": True}).encode()
         connection.sendall(struct.pack(">I", len(request)) + request)
+
         stream = connection.makefile("rb")
         while True:
             (length,) = struct.unpack(">I", stream.read(4).rjust(4, b"\0"))

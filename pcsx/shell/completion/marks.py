@@ -154,11 +154,13 @@ class Marker:
             return None
         if item.is_pair:
             return self._check_pair(item, word, before)
+
         kinds = kinds_of(item.placeholder, before.match.path)
         word = word.removeprefix(item.prefix_text)
         id = word.partition(":")[0] if "[:" in item.text or item.text.endswith(":") else word
         if not kinds or not id[:1].isalpha() or id in new_ids:
             return None
+
         configured = self.facts.objects.get(id)
         if configured is None and id not in self.facts.nodes:
             return MarkKind.ERROR, f"{KIND_WORDS.get(item.placeholder, 'id')} '{id}' does not exist"

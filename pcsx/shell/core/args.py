@@ -89,6 +89,7 @@ def operations(words: Sequence[str]) -> list[dict[str, str]]:
             raise wrong_words("When using 'op' you must specify an operation name after 'op'")
         else:
             groups[-1][1].append(word)
+
     parsed = [{"name": name, **pairs(options)} for name, options in groups]
     if any(operation.get("interval") == "" for operation in parsed):
         raise wrong_words("'' is not a valid interval value, use time interval (e.g. 1, 2s, 3m)")

@@ -110,11 +110,15 @@ class Run(CommandContext):
             self.live_only("--rollback watches the services")
         if self.wait_s is not None and not self.is_live:
             raise Failed("Cannot use '-f' together with '--wait'")
+
+        # A node that lags behind edits the newest configuration, unless the command has already
+        # based decisions on its own.
         is_unread = self._cib is None
         base = self.cib()
         newest = self.source.newest() if self._stale_reason and not self.flag("dry-run") else base
         if is_unread:
             base = self._cib = newest
+
         new = edit(base)
         if new != base:
             from pcsx.change.review import review_change
@@ -131,8 +135,10 @@ class Run(CommandContext):
                 newest = review.change.base
             base = review.change.base
             new = review.change.new
-        if new == base:
+
+        if new == base:  # "nothing to do" must not rest on an outdated configuration
             _require_same_version(base, newest)
+
         self.mark_changed_if(new != base)
         self.before = self.before or base
         self.wanted.before = self.wanted.before or base
@@ -160,12 +166,14 @@ class Run(CommandContext):
 
         is_bound = exact or (self.source.live and not (self.force or is_agent(os.environ)))
         deadline = time.monotonic() + _REVIEWS_S
+
         while True:
             known = {(f.severity, f.code, f.text) for f in shown}
             self.judge(f for f in review.findings if (f.severity, f.code, f.text) not in known)
             shown += review.findings
             if self.flag("dry-run") or review.change.new == review.change.base:
                 return review
+
             if self._guard_again:
                 self._guard_again(review.change.base)
             try:
@@ -174,6 +182,8 @@ class Run(CommandContext):
             except Conflict:
                 if exact or not is_bound:
                     raise
+
+            # Someone else was faster.
             time.sleep(os.urandom(1)[0] / 255 * _BACKOFF_S)
             self._cib = self.source.newest()
             review = review_again(review, self._cib)
@@ -257,11 +267,13 @@ class Run(CommandContext):
             self.warn(f"This node's configuration may be out of date; {self._stale_reason}")
         if error is not None and self.verification is not None and self.has_acted:
             self.warn("The changes were not verified, so the cluster will undo them.")
+
         has_succeeded = error is None and not self.flag("dry-run")
         if has_succeeded and self.option("confirmed") and not self._is_undo_pending:
             self.warn("Nothing will be undone; --confirmed only undoes configuration changes.")
         if error is None and (text := self.option("confirmed")).isdecimal() and len(text) <= 2:
             self.warn(f"{text} means {text} seconds. For minutes or hours, use {text}m or {text}h.")
+
         if error is None and self.changed is False:
             try:
                 self.require_newest()

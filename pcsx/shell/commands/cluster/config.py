@@ -240,6 +240,7 @@ def _as_setup_command(value: Mapping[str, Any]) -> str:
     for node in value["nodes"]:
         addresses = " ".join(f"addr={addr['addr']}" for addr in node["addrs"])
         parts.append(f"  {node['name']} {addresses}")
+
     parts.append(f"  transport {value['transport'].lower()}")
     if value["transport_options"]:
         parts.append(f"    {_format_pairs(value['transport_options'])}")
@@ -248,6 +249,7 @@ def _as_setup_command(value: Mapping[str, Any]) -> str:
     for word in ("compression", "crypto"):
         if value[f"{word}_options"]:
             parts.append(f"    {word} {_format_pairs(value[f'{word}_options'])}")
+
     for word in ("totem", "quorum"):
         if value[f"{word}_options"]:
             parts.append(f"  {word} {_format_pairs(value[f'{word}_options'])}")

@@ -79,6 +79,7 @@ def _go_forward(run: Run, progress: TakeoverProgress) -> None:
         context = _check(run, progress, shows_report=True)
     if run.flag("dry-run"):
         return
+
     run.mark_changed()
     steps.run_steps(context, () if is_pacemaker_stopped else steps.BESIDE_PACEMAKER)
     if not run.flag("yes"):
@@ -93,6 +94,7 @@ def _go_forward(run: Run, progress: TakeoverProgress) -> None:
         # The question may have been open for hours.
         if not is_pacemaker_stopped:
             steps.run_steps(_check(run, progress, shows_report=False), steps.BESIDE_PACEMAKER)
+
     steps.run_steps(context, steps.REPLACING_PACEMAKER)
     is_managing = steps.hand_over(context)
     outcome = "is now managing" if is_managing else "has replaced Pacemaker in"
@@ -127,6 +129,7 @@ def _check(run: Run, progress: TakeoverProgress, *, shows_report: bool) -> Conte
         failure_timeout_ms=timeout_ms,
         corosync_conf=read_text(_corosync_conf(run)),
     )
+
     ring, _ = ring_rows(_corosync_conf(run), dict(members_of(cib)))
     installed = installed_agents(run)
     if shows_report:
@@ -135,10 +138,12 @@ def _check(run: Run, progress: TakeoverProgress, *, shows_report: bool) -> Conte
         rows = [replace(row, why=carried) if row.what == "status" else row for row in rows]
         show_rows(run, [*rows, *ring, *missing_agents(converted, installed)])
     maintenance = compare.maintenance_of(cib)
+
     # The maintenance mode that this takeover has turned on is not the administrator's setting.
     is_own_maintenance = "freeze" in progress.done and parse_bool(maintenance)
     if not is_own_maintenance:
         progress.maintenance = maintenance
+
     # A dry run also serves to assess a cluster before pcsx is started on it.
     asks_daemons = not run.flag("dry-run") or context.has_daemon()
     preflight.check_cluster(context, cib, ring, installed, asks_daemons=asks_daemons)
@@ -149,6 +154,7 @@ def _check(run: Run, progress: TakeoverProgress, *, shows_report: bool) -> Conte
         elif not context.has_cluster():
             check_setup(run, progress.cluster, context.nodes)
         return context
+
     # Pacemaker is running on all nodes, so nothing is left of an earlier attempt to stop it.
     progress.done = [name for name in progress.done if name not in ("stop", "tools")]
     if not is_own_maintenance:
@@ -166,15 +172,18 @@ def _go_back(run: Run, progress: TakeoverProgress) -> None:
     else:
         context = _context(run, progress, progress.configuration())
     way_back.check(context, is_finished=is_finished)
+
     if run.flag("dry-run"):
         run.mark_changed()
         way_back.preview(context)
         return
+
     if is_finished and not run.flag("yes") and sys.stdin.isatty():
         question = "Delete this cluster, and let Pacemaker manage its services? [y/N] "
         if not yes(question):
             raise Failed("nothing was changed")
         way_back.check(context, is_finished=True)  # the question may have been open for hours
+
     run.mark_changed()
     way_back.give_back(context)
     if parse_bool(progress.maintenance):
@@ -200,6 +209,7 @@ def _finished_takeover(run: Run, progress: TakeoverProgress) -> Context:
     )
     if not progress.cluster or not pacemaker.STORED_CIB.exists():
         raise not_here
+
     context = _context(run, progress, pacemaker.stored_configuration())
     if nodes := context.running_pacemaker():
         raise Failed(
@@ -208,6 +218,7 @@ def _finished_takeover(run: Run, progress: TakeoverProgress) -> Context:
             "those nodes and try again: systemctl stop pacemaker\nIf Pacemaker is managing the "
             "services, remove this node from pcsx: pcsx cluster destroy",
         )
+
     cib = context.cib()
     progress.done = [step.name for step in (*steps.BESIDE_PACEMAKER, *steps.REPLACING_PACEMAKER)]
     progress.maintenance = compare.maintenance_of(cib)

@@ -100,6 +100,7 @@ def _enroll_machine(run: Run, name: str, host: str, port: str) -> Iterator[None]
     if not run.is_live or run.flag("dry-run"):
         yield
         return
+
     address = _address(host, port)
     run.source.call(RemoteAdd(name, address))
     try:

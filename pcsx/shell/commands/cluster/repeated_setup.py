@@ -120,6 +120,7 @@ def _option_differences(run: Run, wanted: Setup) -> _Differences:
     if cipher := run.option("cipher"):
         requested["cipher"] = cipher
         present["cipher"] = run.source.call(GetStatus())["cluster"].get("cipher_suite", "default")
+
     pairs = {name: (present.get(name, ""), value) for name, value in requested.items()}
     return {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
 

@@ -81,10 +81,12 @@ def setup(run: Run, words: list[str]) -> None:
     if not run.option("corosync_conf"):
         _create_cluster(run, read_words(words, live=True))
         return
+
     if run.option("fencing"):
         raise wrong_words("--fencing cannot be used with --corosync_conf")
     wanted = read_words(words)
     run.judge([*corosync_conf.faults(wanted), *_check_resolvable(wanted)])
+
     cluster_uuid = "" if run.flag("no-cluster-uuid") else uuid.uuid4().hex
     text = corosync_conf.render(wanted, cluster_uuid)
     path = Path(run.option("corosync_conf"))
@@ -107,15 +109,19 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
     run.live_only("pcsx cluster setup")
     if timeout := run.option("failure-timeout"):
         wanted = replace(wanted, quorum={**wanted.quorum, FAILURE_TIMEOUT: timeout})
+
+    # Corosync's token timeout becomes the failure timeout, unless that is given.
     has_timeout = FAILURE_TIMEOUT in wanted.quorum
     token_ms = 0 if has_timeout else token_timeout_ms(wanted.totem, len(wanted.nodes))
     if token_ms:
         ignored = {key: value for key, value in wanted.totem.items() if key not in TOKEN_KEYS}
         wanted = replace(wanted, totem=ignored)
+
     run.judge(quorum_findings(wanted.quorum, PROFILES))
     for text in _ignored_option_notes(run, wanted):
         run.note(text)
     search = setup_fencing.requested_search(run)
+
     is_new = not (run.flag("idempotent") and is_set_up(run, wanted))
     if is_new:
         if search and len(wanted.nodes) == 2:
@@ -129,6 +135,7 @@ def _create_cluster(run: Run, wanted: corosync_conf.Setup) -> None:
             pairs = tuple(sorted(wanted.quorum.items()))
             Client(timeout_s=run.request_timeout_s).call(QuorumUpdate(pairs))
         carry_over_timeout(run, token_ms)
+
     if run.flag("enable"):
         run.take({"all": True})
         enable(run, [])

@@ -83,11 +83,13 @@ def take_over(run: Run, words: list[str]) -> None:
         rows += extra_rows
     installed = installed_agents(run)
     rows += missing_agents(converted, installed)
+
     if run.is_live:
         _require_cluster(run, words[0])
         run.judge(_other_managers(run))
         converted, extra_rows = takeover.with_members(converted, run.cib())
         rows += extra_rows
+
     show_rows(run, rows, setup_command)
     faults = [
         Finding.error("import-fault", row.what, row.why, force="import-fault")
@@ -95,6 +97,7 @@ def take_over(run: Run, words: list[str]) -> None:
         if row.verdict == takeover.FAULT
     ]
     run.judge([*faults, *_lost_protection(run, converted, rows, installed)])
+
     _commit(run, converted)
     if run.is_live and run.option("corosync_conf") and not run.flag("dry-run"):
         carry_over_timeout(run, file_timeout_ms(read_corosync_conf(run.option("corosync_conf"))))
@@ -199,11 +202,13 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
     root = read_corosync_conf(path)
     rows: list[TakeoverRow] = []
     sections = {section.name: section for section in root.inside}
+
     token_effect = "the default failure timeout is at least as long"
     setup_option = ""
     if timeout_ms := file_timeout_ms(root):
         token_effect = f"becomes the failure timeout, {format_timeout(timeout_ms)}"
         setup_option = f" --failure-timeout={format_timeout(timeout_ms)}"
+
     totem = _TOTEM | dict.fromkeys(TOKEN_KEYS, token_effect)
     for name, table in (("totem", totem), ("quorum", _QUORUM)):
         for key, value in _keys(sections.get(name)):
@@ -216,6 +221,7 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
                 )
             elif replacement:
                 rows.append(TakeoverRow(f"{name}.{key}={value}", CHANGED, replacement))
+
     for section in root.inside:
         if section.name not in ("totem", "quorum", "nodelist"):
             rows.append(TakeoverRow(section.name, UNSUPPORTED, "has no equivalent in pcsx"))
@@ -231,6 +237,7 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
                     why or "pcsx monitors its own links",
                 )
             )
+
     nodes = [f"{name}={','.join(addresses)}" for name, addresses in nodes_of(root, names)]
     cluster = dict(_keys(sections.get("totem"))).get("cluster_name", "cluster")
     addresses = " ".join(nodes or ["NODE=ADDRESS..."])

@@ -31,6 +31,7 @@ def revoke(run: Run, client: Client, words: list[str]) -> None:
     """Revoke the join tokens with the ids *words*, or all of them."""
     if not words:
         raise args.misused("pcsx cluster token revoke ID... | all")
+
     valid = [token["id"] for token in client.call(TokenList())["tokens"]]
     ids = valid if words == ["all"] else list(dict.fromkeys(words))
     for id in ids:
@@ -38,6 +39,7 @@ def revoke(run: Run, client: Client, words: list[str]) -> None:
             raise Failed(
                 f"token {id!r:.40} does not exist or is no longer valid", "pcsx cluster token list"
             )
+
     for id in ids:
         if run.acts(f"revoke the token {id}"):
             client.call(TokenRevoke(id))

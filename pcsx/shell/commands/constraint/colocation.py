@@ -57,6 +57,7 @@ def add(run: Run, words: list[str]) -> None:
     if not rest or rest[0] != "with":
         raise args.misused(run.usage)
     other_role, other, rest = _parse_role_and_resource(run, rest[1:], stop="")
+
     score = ""
     if rest and "=" not in rest[0]:
         score = constraints.require_score(rest.pop(0))
@@ -65,6 +66,7 @@ def add(run: Run, words: list[str]) -> None:
     if role or other_role:
         options["rsc-role"] = role or "Started"
         options["with-rsc-role"] = other_role or "Started"
+
     run.change(
         lambda base: constraints.colocate(
             base, first, other, options, score=score, id=id, force=run.force

@@ -119,19 +119,21 @@ def set_words(run: Run, words: Sequence[str]) -> tuple[list[sets.SetDraft], dict
         index = body.index("setoptions")
         options = args.filled(body[index + 1 :])
         body = body[:index]
+
     groups: list[list[str]] = [[]]
     for word in body:
         if word == "set":
             groups.append([])
         else:
             groups[-1].append(word)
-    new = []
+
+    drafts = []
     for group in groups:
         ids = [word for word in group if "=" not in word]
         if not ids:
             raise args.misused(run.usage)
-        new.append(sets.SetDraft(tuple(ids), args.filled(word for word in group if "=" in word)))
-    return new, options
+        drafts.append(sets.SetDraft(tuple(ids), args.filled(word for word in group if "=" in word)))
+    return drafts, options
 
 
 def delete(run: Run, words: list[str]) -> None:

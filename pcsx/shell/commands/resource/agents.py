@@ -105,6 +105,7 @@ def print_agents(run: Run, words: list[str], *, stonith: bool) -> None:
         kind = "stonith" if stonith else "resource"
         text = f"No {kind} agents match '{words[0]}'" if words else f"No {kind} agents available"
         raise Failed(text, "" if stonith else APP_HINT)
+
     lines = []
     for name in matches:
         shown = name.type if stonith else str(name)
@@ -242,6 +243,7 @@ def _parameter_lines(parameter: Parameter) -> list[str]:
         marks.append("unique" if alone else f"unique group: {parameter.unique_group}")
     if parameter.deprecated:
         marks.append("deprecated")
+
     head = f"  {parameter.name}" + "".join(f" ({mark})" for mark in marks)
     text = " ".join((parameter.longdesc or parameter.shortdesc).split())
     lines = [f"{head}: {text}"]

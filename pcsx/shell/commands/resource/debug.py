@@ -62,23 +62,19 @@ def _run_manually(run: Run, words: list[str], task: str) -> None:
         raise args.misused(run.usage)
     id = names[0]
     node = options.get("node", "")
+
     agent, params, meta, timeout_ms = _agent_call_settings(run, id, task)
     if task in ACTIVATING_TASKS:
         other_nodes = [
             name for name in nodes_running(run, id) if name != (node or _local_node(run))
         ]
         if other_nodes:
-            run.judge(
-                [
-                    Finding.error(
-                        "runs-elsewhere",
-                        id,
-                        f"'{id}' is running on {', '.join(other_nodes)}, and a second instance "
-                        "could corrupt data",
-                        force="runs-elsewhere",
-                    )
-                ]
+            text = (
+                f"'{id}' is running on {', '.join(other_nodes)}, and a second instance "
+                "could corrupt data"
             )
+            run.judge([Finding.error("runs-elsewhere", id, text, force="runs-elsewhere")])
+
     request = RunAgent(
         agent=str(agent),
         task=task,
@@ -102,10 +98,12 @@ def _print_result(run: Run, what: str, task: str, answer: AgentReply) -> None:
     run.give(answer)
     rc = int(answer["rc"])
     reason = str(answer["reason"])
+
     for name in ("stdout", "stderr"):
         text = str(answer[name]).rstrip()
         if text:
             run.print(text)
+
     summary = (
         f"{task} of {what} on {answer['node']}: {_describe_exit(answer)} after "
         f"{answer['took_ms']} ms"
@@ -179,9 +177,10 @@ def validate_agent(run: Run, words: list[str]) -> None:
     if len(names) != 1:
         raise args.misused(run.usage)
     node = options.pop("node", "")
-    known = Agents(run)
-    name = known.resolve(names[0])
-    metadata = known.metadata(name)
+
+    agents = Agents(run)
+    name = agents.resolve(names[0])
+    metadata = agents.metadata(name)
     if metadata is not None:
         run.judge(check_new_parameters(name, metadata, options, kind="resource"))
         if not metadata.has_action("validate-all"):
@@ -191,6 +190,7 @@ def validate_agent(run: Run, words: list[str]) -> None:
             )
     elif parse_agent(str(name)) is None:
         raise wrong_words(f"'{names[0]}' is not the name of an agent")
+
     if node:
         run.live_only("it runs an agent on another node")
     _print_result(run, str(name), "validate-all", validate(run, name, options, node))

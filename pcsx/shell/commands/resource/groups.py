@@ -119,6 +119,7 @@ def _clone(run: Run, words: list[str], *, promoted: bool) -> None:
     leading, options = args.leading_and_pairs(args.flat(parts[""]))
     if len(leading) > 1:
         raise wrong_words(f"missing value of '{leading[1]}' option")
+
     meta = {**options, **args.pairs(args.flat(parts.get("meta")))}
     if promoted:
         if "promotable" in meta:
@@ -126,6 +127,7 @@ def _clone(run: Run, words: list[str], *, promoted: bool) -> None:
         meta["promotable"] = "true"
     if meta.get("promotable") == "true":
         run.judge(check_promotable(run, words[0]))
+
     clone_id = leading[0] if leading else ""
     run.change(lambda base: clones.clone(base, words[0], clone_id, meta))
 

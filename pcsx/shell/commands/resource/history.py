@@ -131,7 +131,8 @@ def set_count(run: Run, words: list[str]) -> None:
         raise Failed(f"'{count}' is not a valid count; use an integer or INFINITY")
     if read.require_resource(run.cib(), id) != "primitive":
         raise Failed(f"{id} is not a primitive, and only primitives have fail counts")
-    parse_filters(run, [id, f"node={node}"], "node")
+    parse_filters(run, [id, f"node={node}"], "node")  # raises for an unknown node
+
     keys = [
         f"{entry['resource']}#{entry['operation']}_{entry['interval']}"
         for entry in failures(run.cib())
@@ -145,6 +146,7 @@ def set_count(run: Run, words: list[str]) -> None:
             f"several operations of {id} have failed on {node}, so you must specify one",
             f"Usage: {run.usage}",
         )
+
     name = keys[0] if keys else f"{id}#{operation[0] if operation else 'monitor'}_0"
     set_transient(run, node, f"fail-count-{name}", count)
 
@@ -185,11 +187,13 @@ def timing(run: Run, words: list[str]) -> None:
         raise args.misused(run.usage)
     if names:
         read.require_resource(run.cib(), names[0])
+
     reports = diaries(run, names[0] if names else "", options.get("node", ""))
     timings = [(report["node"], times) for report in reports for times in report["times"]]
     operation_of = itemgetter("resource", "task", "interval_ms")
     timings.sort(key=lambda timing: (operation_of(timing[1]), timing[0]))
     run.give([{"node": node, **times} for node, times in timings])
+
     if not timings:
         run.print("No operations have run yet.")
         return

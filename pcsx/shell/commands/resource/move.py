@@ -86,6 +86,7 @@ def move(run: Run, words: list[str]) -> None:
     if run.flag("keep-constraint"):
         move_with_constraint(run, words)
         return
+
     run.live_only(
         "it waits for the resource to move; use move-with-constraint instead", previews=True
     )
@@ -94,11 +95,13 @@ def move(run: Run, words: list[str]) -> None:
     # With --confirmed, the constraint is the change on trial. It expires even if it is kept.
     until = _parse_lifetime(f"PT{ceil(run.confirm_s)}S") if run.confirm_s else ""
     add_constraint = _make_move_edit(run, id, node, until, temporary=not until)
+
     if node and _current_nodes(run, id) == [node] and not _is_in_doubt(run, id, node):
         run.mark_no_change()
         require_members(run, id)
         run.print(f"'{id}' is already running on {node}.")
         return
+
     before = run.cib()
     stuck = migrations.stuck_guests(run.cib(), service=id)
 
@@ -117,18 +120,20 @@ def move(run: Run, words: list[str]) -> None:
             wall=datetime.now(UTC),
         )
     _guard_move(run, add_constraint, node)
+
     if run.flag("dry-run"):
         run.change(add_constraint, guarded=False)
         if not until:
             run.note("The constraint is temporary, and would be removed after the move.")
         return
+
     sources = _current_nodes(run, id)
     run.add_remark(move_remark(sources))
 
     def require_moved() -> None:
         nodes = _current_nodes(run, id)
         _require_finished(run, id)
-        has_failed = node not in nodes if node else nodes == sources and not has_arrived
+        has_failed = (node not in nodes) if node else (nodes == sources and not has_arrived)
         if has_failed and run.verification:  # the rollback reports where it ends up
             raise Failed(f"'{id}' did not move to {node or 'another node'}", f"pcsx why {id}")
         if has_failed and node:
@@ -148,6 +153,7 @@ def move(run: Run, words: list[str]) -> None:
         require_moved()
         if run.verification:
             run.verification.check_finally(require_moved)
+
     require_members(run, id)
     run.print(f"'{id}' is now running on {', '.join(_current_nodes(run, id)) or 'no node'}.")
 
@@ -324,6 +330,7 @@ def _parse_arguments(run: Run, words: list[str], *, lifetime: bool) -> tuple[str
         raise wrong_words("must specify a resource to move/ban", hint=f"Usage: {run.usage}")
     if len(names) > 2 or set(options) - ({"lifetime"} if lifetime else set()):
         raise args.misused(run.usage)
+
     id = names[0]
     kind = read.require_resource(run.cib(), id)
     node = names[1] if len(names) > 1 else ""
@@ -331,6 +338,7 @@ def _parse_arguments(run: Run, words: list[str], *, lifetime: bool) -> tuple[str
         if run.is_live:
             raise Failed(*unknown("Node", node, read.node_names(run.cib())))
         run.warn(f"Node '{node}' is not in this file", code="no-such-node", subject=node)
+
     if (run.flag("promoted") or run.flag("master")) and kind not in ("clone", "master", "bundle"):
         raise Failed(f"when specifying --promoted you must use the promotable clone id, not '{id}'")
     return id, node, _parse_lifetime(options.get("lifetime", ""))

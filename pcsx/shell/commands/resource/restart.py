@@ -41,6 +41,7 @@ def restart(run: Run, words: list[str]) -> None:
         for id in words:
             restart(run, [id])
         return
+
     names, options = args.leading_and_pairs(words)
     node = options.pop("node", names[1] if len(names) == 2 else "")
     if not 1 <= len(names) <= 2 or options:
@@ -53,16 +54,15 @@ def restart(run: Run, words: list[str]) -> None:
             f"'{id}' is not a clone or bundle, so you cannot specify a node",
             f"To restart the whole resource, run: pcsx resource restart {id}",
         )
+
+    on_node = f" on {node}" if node else ""
     before = nodes_running(run, id)
     if not before:  # it may be in the middle of a move
         run.settle()
         before = nodes_running(run, id)
     if not before or (node and node not in before):
-        raise Failed(
-            f"'{id}' is not running"
-            + (f" on {node}" if node else "")
-            + ", so it cannot be restarted"
-        )
+        raise Failed(f"'{id}' is not running{on_node}, so it cannot be restarted")
+
     wait_s = run.wait_s if run.wait_s is not None else LIMIT_S
 
     def stop(base: Cib) -> Cib:
@@ -75,21 +75,23 @@ def restart(run: Run, words: list[str]) -> None:
         run.change(stop, guarded=False)
         run.note("The resource would then be started again.")
         return
+
     watch = None
     if is_verified(run):
         watch = ServiceWatch(ProcedureSession(run, is_procedure=False), is_strict=True)
         watch.include([id], stop(run.cib()))
+
     with reporting_fencings(run), temporary_change(run, stop, wait_s):
         run.settle(wait_s)
         still_running = nodes_running(run, id)
         if (node in still_running) if node else still_running:
             raise Failed(f"'{id}' did not stop on {', '.join(still_running)}", f"pcsx why {id}")
+
     run.settle(wait_s)
     after = nodes_running(run, id)
     if not after or (node and node not in after):
-        raise Failed(
-            f"'{id}' did not start again" + (f" on {node}" if node else ""), f"pcsx why {id}"
-        )
+        raise Failed(f"'{id}' did not start again{on_node}", f"pcsx why {id}")
+
     if watch:
         watch.require_working(wait_s)
         run.wanted.mark_verified()

@@ -110,6 +110,7 @@ def disable(run: Run, words: list[str]) -> None:
     """
     if not words:
         raise wrong_words("You must specify resource(s) to disable")
+
     is_safe = run.flag("safe") or run.flag("no-strict")
     if is_safe or run.flag("simulate"):
         others = _predict_side_effects(run, words)
@@ -118,6 +119,7 @@ def disable(run: Run, words: list[str]) -> None:
         if others:
             raise Refused([_side_effect_error(step.resource, step.sentence) for step in others])
         _require_no_later_outage(run, words)
+
     if is_called("crm"):
         run.change(lambda base: resources.set_state(base, words, "target-role", "Stopped"))
     else:
@@ -148,6 +150,7 @@ def _predict_side_effects(run: Run, words: list[str]) -> list[PlanStep]:
     others = [step for step in steps if step.resource.partition(":")[0] not in targets]
     if run.flag("no-strict"):
         others = [step for step in others if step.do in ("stop", "demote")]
+
     if run.flag("simulate"):
         run.give({"plan": [step.to_json() for step in steps], "others": len(others)})
         if not steps and not run.flag("brief"):
@@ -269,10 +272,13 @@ def parse_filters(run: Run, words: list[str], *known: str) -> tuple[str, dict[st
     names, options = args.leading_and_pairs(words)
     if len(names) > 1 or set(options) - set(known):
         raise args.misused(run.usage)
+
+    # A deleted resource can still have a history.
     if names:
         histories = run.cib().tree.iterfind("status/node_state/lrm/lrm_resources/lrm_resource")
         if names[0] not in {history.get("id") for history in histories}:
             read.require_resource(run.cib(), names[0].partition(":")[0])
+
     node = options.get("node", "")
     if node and node not in read.node_names(run.cib()):
         raise Failed(*unknown("Node", node, read.node_names(run.cib())))

@@ -106,12 +106,14 @@ def show(run: Run, words: list[str]) -> None:
     if not 1 <= len(names) <= 2 or set(options) - {"node"}:
         raise args.misused(run.usage)
     read.require_resource(run.cib(), names[0])
+
     node = options.get("node", "")
     ids = primitive_ids(run.cib(), names[0])
     records = resource_operations(run, ids, node)
     fault_lines = add_causes(run, records, ids, node)
     if len(names) == 2:
         records = [record for record in records if record["task"] == names[1]]
+
     run.give(records)
     if not records:
         run.print(
@@ -151,6 +153,7 @@ def show_failures(run: Run, node: str = "") -> None:
     from pcsx.status.build import status_object
 
     run.live_only("it queries the nodes")
+
     known = [record for record in operation_records(run, "", node) if not is_traced_success(record)]
     value, _ = status_object(run.cib(), None, datetime.now(UTC))
     in_status = [failure for failure in value["failures"] if node in ("", failure["node"])]
@@ -158,6 +161,7 @@ def show_failures(run: Run, node: str = "") -> None:
     fault_lines = add_causes(run, records, None, node)
     cases = run.source.call(FenceHistory())["history"]
     fencing = [case for case in cases if case["verdict"] == "failed" and not node]
+
     run.give({"operations": records, "fencing": fencing})
     if not records and not fencing:
         run.print(
@@ -272,6 +276,7 @@ def record_lines(record: NodeOperation) -> list[str]:
     when = datetime.fromtimestamp(record["wall_s"]).astimezone().strftime("%Y-%m-%d %H:%M:%S")
     if record["task"] == REPORTED:
         return [f"{when} {record['node']}: {record['resource']} check failed: {record['reason']}"]
+
     every = f" every {record['interval_ms'] // 1000}s" if record["interval_ms"] else ""
     outcome = f"{RC_TEXT.get(record['rc'], 'error')} ({record['rc']})"
     if record["status"] == OperationStatus.TIMEOUT:
@@ -279,6 +284,7 @@ def record_lines(record: NodeOperation) -> list[str]:
         outcome = f"did not finish{limit}"
     elif record["timeout_ms"]:
         outcome += f" after {record['took_ms']} ms"
+
     lines = [f"{when} {record['node']}: {record['resource']} {record['task']}{every}: {outcome}"]
     if record.get("cause"):
         lines.append(f"  likely cause: {record['cause']}")
@@ -288,6 +294,7 @@ def record_lines(record: NodeOperation) -> list[str]:
         lines.append(
             "  no details are available, because that node is offline or its daemon has restarted"
         )
+
     if record["evidence"]:
         lines.append("  shortly before the timeout:")
         lines += _indent_untrusted(record["evidence"])

@@ -145,6 +145,7 @@ def record_text(entry: FencingCase) -> str:
     action = entry["action"]
     verdict = entry["verdict"]
     noun = ACTION_NOUNS.get(action, action)
+
     if verdict == "done":
         text = f" {PAST_TENSE.get(action, action)}"
         if entry.get("delegate"):
@@ -157,6 +158,7 @@ def record_text(entry: FencingCase) -> str:
         text = f": {noun} was cancelled"
     else:
         text = f": {noun} FAILED"
+
     if entry.get("reason"):
         text += f" ({entry['reason']})"
     return f"{moment:%Y-%m-%d %H:%M:%S}  {entry['target']}{text}, requested by {entry['origin']}"

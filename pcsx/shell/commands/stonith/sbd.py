@@ -74,12 +74,14 @@ def enable(run: Run, words: list[str]) -> None:
 
     if not run.is_live and not any(word.startswith("device=") for word in words):
         raise _no_disks_error()
+
     nodes = _all_nodes(run)
     changed = _variables_by_node(words, nodes)
     if not any("SBD_DEVICE" in variables for variables in changed.values()):
         stored = _read_stored_variables(nodes)
         if not any(variables.get("SBD_DEVICE") for variables in stored.values()):
             raise _no_disks_error()
+
     sbd_nodes.on_nodes("check-enable", changed)
     if run.acts(f"start the SBD reader on {', '.join(nodes)}"):
         run.mark_changed()
@@ -181,6 +183,7 @@ def disable(run: Run, words: list[str]) -> None:
             sbd_nodes.on_nodes("disable", {node: {} for node in nodes})
             run.print(f"The SBD readers have been stopped on {', '.join(nodes)}.")
         return
+
     if cluster_options(run.cib()).watchdog_timeout_ms:
         value = property_of(run.cib(), "stonith-watchdog-timeout")
         raise NotSupported(
@@ -206,21 +209,22 @@ def status(run: Run, words: list[str]) -> None:
     reports = reader_reports(run.cib())
     rows = list[dict[str, object]]()
     uses_disks = any(reports.values()) or bool(sbd_devices(run.cib()))
+
     for node in answer["nodes"]:
         name = node["name"]
         timeout_ms = node.get("watchdog_ms", 0)
         rows.append({"name": name, "watchdog_ms": timeout_ms})
-        text = (
-            f"watchdog armed, with a timeout of {timeout_ms / 1000:g} s"
-            if timeout_ms
-            else "no watchdog is armed"
-        )
+
+        text = "no watchdog is armed"
+        if timeout_ms:
+            text = f"watchdog armed, with a timeout of {timeout_ms / 1000:g} s"
         if report := reports.get(name):
             rows[-1]["reader"] = {"wait_s": report.wait_s, "fault": report.fault}
             text = f"SBD reader is running; {report.fault or 'all disks are readable'}"
         elif uses_disks:
             text = "SBD reader is not running" if node["online"] else "offline"
         run.print(f"{name}: {text}")
+
     run.give(rows)
     if reports.get(answer["cluster"]["me"]):
         sbd_disks.show(run)

@@ -60,6 +60,7 @@ def setup(run: Run, words: list[str]) -> None:
     if not disks:
         raise args.misused(run.usage)
     timeouts = _timeout_options([word for word in words if not word.startswith("device=")])
+
     for disk in disks:
         _require_unused(run, disk)
     if not run.acts(f"overwrite {', '.join(disks)}"):
@@ -67,6 +68,7 @@ def setup(run: Run, words: list[str]) -> None:
     question = f"Overwrite {', '.join(disks)}? [y/N] "
     if not (run.force or run.flag("yes") or (sys.stdin.isatty() and yes(question))):
         raise Failed(f"this would overwrite {', '.join(disks)}", "To proceed, add --yes.")
+
     run.mark_changed()
     run_sbd(disks, *timeouts, "create")
     run.print(f"Initialized for SBD: {', '.join(disks)}")
@@ -94,10 +96,13 @@ def _require_unused(run: Run, path: str) -> None:
 
     if not Path(path).is_block_device():
         raise Failed(f"{path} is not a block device", "To list the disks, run: lsblk")
+
+    # The kernel refuses to open a mounted or claimed block device exclusively.
     try:
         os.close(os.open(path, os.O_RDONLY | os.O_EXCL))
     except OSError as error:
         raise Failed(f"cannot use {path}: {error.strerror}") from error
+
     try:
         with SbdDisk(path) as disk:
             readers = [name for name, slot in disk.slots().items() if disk.mark(slot)]

@@ -50,6 +50,7 @@ def test(run: Run, words: list[str]) -> None:
     devices = read.fence_devices(run.cib())
     if device and device not in devices:
         raise Failed(*unknown("fence device", device, devices, "pcsx stonith"))
+
     known = run.source.call(GetStatus())["nodes"]
     online = [str(node["name"]) for node in known if node["online"]]
     results: list[tuple[str, DeviceProbe]] = []
@@ -63,6 +64,7 @@ def test(run: Run, words: list[str]) -> None:
             run.warn(f"{name} could not be queried: {error}", code="not-asked", subject=name)
             continue
         results += [(answer["node"], probe) for probe in answer["asked"]]
+
     run.give([{"from": node, **probe} for node, probe in results])
     unusable = [entry for entry in unusable_findings(run.cib()) if device in ("", entry.subject)]
     if not results:
@@ -73,6 +75,7 @@ def test(run: Run, words: list[str]) -> None:
         cause = FailureCause.NO_FENCE_DEVICE
         hint = "pcsx stonith create NAME AGENT NAME=VALUE..."
         raise Failed(FAILURES[cause].wording(), hint, cause)
+
     _print_results(run, results)
     targets = [str(node["name"]) for node in known]
     targets += [
