@@ -100,6 +100,7 @@ def _supervise(
         )
     except OSError as error:
         return f"error {error.strerror}"
+
     status = None
     while True:
         status = _reap_children().get(child.pid, status)

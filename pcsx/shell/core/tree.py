@@ -90,12 +90,14 @@ class Tree:
         exact = level.get_command(self._context, word)
         if exact is not None:
             return (word if word in known or exact.name is None else exact.name), exact
+
         candidates = [name for name in known if name.startswith(word)] if word else []
         if len(candidates) > 1:
             candidates = [name for name in candidates if not self._is_hidden(level, name)]
         if len(candidates) > 1:
             text = f"'{word}' could be {', '.join(candidates)}"
             raise Refused([Finding.error("ambiguous-word", word, text)])
+
         if not candidates:
             return None
         command = level.get_command(self._context, candidates[0])

@@ -81,11 +81,13 @@ def _find_shortcut(path: str) -> str | None:
         )
         if match is None:
             continue
+
         values = list(match.groups())
         if shortcut.startswith("location") and values[0] != values[1]:
             continue
         if any(":" in value for value in values):
             continue
+
         for value in values[: shortcut.count("@")]:
             shortcut = shortcut.replace("@", value, 1)
         return shortcut
@@ -98,6 +100,7 @@ def read_role(cursor: Cursor, _: FindAgent) -> Definition:
     role = Element("acl_role", {"id": cursor.take_id()})
     if cursor.peek().startswith("description="):
         role.attributes["description"] = cursor.take().partition("=")[2]
+
     while not cursor.is_at_end:
         kind = cursor.take().lower()
         if kind not in _PERMISSION_KINDS:
@@ -105,6 +108,7 @@ def read_role(cursor: Cursor, _: FindAgent) -> Definition:
             cursor.fail("expected read, write or deny")
         permission = role.add("acl_permission", kind=kind)
         _read_selectors(cursor, permission)
+
     if not role.children:
         cursor.fail("expected read, write or deny", at_end=True)
     return Definition(role, "acls", cursor.line_number)
@@ -126,6 +130,7 @@ def _read_selectors(cursor: Cursor, permission: Element) -> None:
         else:
             cursor.back()
             cursor.fail(f"{word!r} is not a valid selector, such as xpath:PATH or ref:ID")
+
     if len(permission.attributes) == initial_attribute_count:
         cursor.fail("expected a selector, such as xpath:PATH or ref:ID", at_end=cursor.is_at_end)
 
@@ -146,6 +151,7 @@ def read_user(cursor: Cursor, _: FindAgent) -> Definition:
     cursor.take()
     user = Element("acl_target", {"id": cursor.take("the name of a user")})
     auto_role = Element("acl_role", {"id": f"auto-{user.id}"})
+
     while not cursor.is_at_end:
         word = cursor.take()
         if word.startswith("role:") and len(word) > 5:
@@ -155,6 +161,7 @@ def read_user(cursor: Cursor, _: FindAgent) -> Definition:
         else:
             cursor.back()
             cursor.fail("expected role:ROLE, read, write or deny")
+
     if not auto_role.children:
         return Definition(user, "acls", cursor.line_number)
     user.add("role", id=auto_role.id)

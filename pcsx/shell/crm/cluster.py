@@ -70,12 +70,14 @@ def read_options(cursor: Cursor, _: FindAgent) -> Definition:
         set_id = cursor.take()[:-1]
     elif re.fullmatch(r"[^=]+-options", word) and "=" in cursor.peek(1):  # an id without its colon
         set_id = cursor.take()
+
     if cursor.is_at_end and not set_id:
         cursor.fail("expected name=value", at_end=True)
     element = read_set(cursor, tag, ())
     for child in element.children:
         if child.tag == "nvpair" and not child.attributes.keys() & {"value", "id-ref"}:
             cursor.fail(f"missing value: {child.get('name')}=VALUE", at_end=True)
+
     if set_id:
         element.attributes["id"] = set_id
     cursor.expect_end()
@@ -133,10 +135,12 @@ def format_node(formatter: CrmFormatter, element: Element) -> str:
     kind = element.get("type")
     if not name or (name.rpartition(":")[2] in _NODE_TYPES and ":" in name):
         raise Inexpressible
+
     words = ["node"]
     if element.id != name:
         words.append(f"{quote(element.id)}:")
     words.append(f"{quote(name)}:{kind}" if kind else quote(name))
+
     parts = []
     if "description" in element.attributes:
         parts.append(pair("description", element.get("description")))
@@ -172,6 +176,7 @@ def format_topology(formatter: CrmFormatter, topology: Element, nodes: list[str]
         ]
         levels.append(devices)
         parts.append(" ".join([_format_target(dict(target)), *devices]))
+
     targets = [part.split(" ")[0] for part in parts]
     if nodes and targets == [f"{node}:" for node in nodes] and all(d == levels[0] for d in levels):
         return " ".join(["fencing_topology", *levels[0]])

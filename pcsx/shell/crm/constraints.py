@@ -108,6 +108,7 @@ def read_order(cursor: Cursor, _: FindAgent) -> Definition:
     """Return the order that the line defines."""
     cursor.take()
     element = Element("rsc_order", {"id": cursor.take_id()})
+
     word = cursor.peek()
     if word.endswith(":"):
         kind = _ORDER_KINDS.get(word[:-1].lower())
@@ -120,6 +121,7 @@ def read_order(cursor: Cursor, _: FindAgent) -> Definition:
         )
     elif word.lower() in _ORDER_KINDS:
         cursor.fail(f"missing colon (write '{word}:')")
+
     _read_resources(cursor, element)
     return _finish_definition(element, cursor)
 

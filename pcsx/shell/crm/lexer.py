@@ -90,6 +90,7 @@ def lines(text: str) -> Iterator[LogicalLine]:
             comments.append(rest_of_line.strip())
             _skip(scan, start + len(rest_of_line) + 1)
             continue
+
         if rest_of_line.lstrip().startswith("xml ") and "<" in rest_of_line:
             words = _scan_xml(scan)
         else:

@@ -34,12 +34,14 @@ def read_set(cursor: Cursor, tag: str, stop: Collection[str]) -> Element:
     if cursor.peek().lower().startswith("$id-ref="):
         element.attributes["id-ref"] = cursor.take().partition("=")[2]
         return element
+
     if cursor.peek().lower().startswith("$id="):
         element.attributes["id"] = cursor.take().partition("=")[2]
     word = cursor.peek()
     if word.endswith(":") and (score := normalize_score(word[:-1])) is not None:
         cursor.take()
         element.attributes["score"] = score
+
     while cursor.keyword() == "rule":
         cursor.take()
         element.children.append(read_rule(cursor))
@@ -114,9 +116,11 @@ def format_pair(formatter: CrmFormatter, element: Element) -> str:
     if reference := element.get("id-ref"):
         formatter.allow_attributes(element, ("id-ref", "name"))
         return f"@{reference}:{name}" if name else f"@{reference}"
+
     formatter.allow_attributes(element, ("id", "name", "value"))
     if not name or quote(name).strip('"').replace("#", "") != name.replace("#", "") or "=" in name:
         raise Inexpressible
+
     prefix = ""
     if formatter.is_explicit(element):
         prefix = "$" if element.id == name else f"${element.id}:"

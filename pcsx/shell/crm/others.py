@@ -116,6 +116,7 @@ def read_raw(cursor: Cursor, _: FindAgent) -> Definition:
     except Refused as error:
         cursor.back()
         cursor.fail(error.findings[0].text)
+
     if element.tag in ("cib", "configuration"):
         cursor.fail(f"expected one element of the configuration, not <{element.tag}>", at_end=True)
     if (section := SECTION_OF.get(element.tag)) is None:

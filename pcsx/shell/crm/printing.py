@@ -199,6 +199,7 @@ def _format(
         for line in element.get(COMMENTS).split("\n")
         if line
     ]
+
     try:
         text = _format_piece(piece, CrmFormatter(explicit), nodes)
         if not _round_trips(piece, text, nodes):

@@ -58,6 +58,7 @@ class Pruner:
         index = next(n for n, child in enumerate(parent.children) if child is element)
         members = element.all(*RESOURCES) if element.tag in COLLECTIVES else []
         parent.children[index : index + 1] = members
+
         if members:
             yield from self._move_bans_to_members(element.id, [member.id for member in members])
             yield from self.rename_in_constraints(element.id, members[0].id)
@@ -67,6 +68,7 @@ class Pruner:
                 return
         elif element.tag in RESOURCES or element.tag == "tag":
             yield from self.remove_resource_references(element.id)
+
         if parent.tag in COLLECTIVES and not parent.all(*RESOURCES):
             yield SideEffect(f"{parent.id} had no members left and was deleted")
             yield from self.delete(parent)
@@ -79,6 +81,8 @@ class Pruner:
         for ban in self._section("constraints").all("rsc_location"):
             if all(parse_score(part.get("score") or "0") != -INFINITY for part in ban.walk()):
                 continue
+
+            # Only a resource set can name several resources.
             if ban.get("rsc") == group:
                 taken = {element.id for element in self._root.walk()}
                 ids = (f"{ban.id}-{number}" for number in itertools.count())
@@ -89,6 +93,7 @@ class Pruner:
                 if role := ban.attributes.pop("role", ""):
                     members_set.attributes["role"] = role
                 ban.children.insert(0, members_set)
+
             for members_set in ban.all("resource_set"):
                 if any(reference.id == group for reference in members_set.children):
                     others = (r.id for r in members_set.children if r.id != group)
@@ -215,12 +220,14 @@ def _drop_duplicates(constraint: Element) -> bool:
     ):
         if first in constraint.attributes and constraint.get(first) == constraint.get(second):
             return False
+
     seen: set[str] = set()
     for resource_set in reversed(constraint.all("resource_set")):
         for reference in reversed(list(resource_set.children)):
             if reference.id in seen:
                 resource_set.children = [r for r in resource_set.children if r is not reference]
             seen.add(reference.id)
+
     if not seen:
         return True
     constraint.children = [c for c in constraint.children if c.tag != "resource_set" or c.children]

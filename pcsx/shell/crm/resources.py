@@ -44,12 +44,14 @@ def read_primitive(cursor: Cursor, find_agent: FindAgent) -> Definition:
         if "=" in agent or agent.lower() in _SET_TERMINATORS or not agent.strip(":@"):
             cursor.back()
             cursor.fail("expected the type of the resource")
+
         standard, provider, name = find_agent(agent)
         if standard in ("ocf", "stonith") and ":" in name:
             cursor.back()
             cursor.fail(
                 f"{agent!r} is not a valid agent name; parameters follow the agent, as name=value"
             )
+
         element.attributes["class"] = standard
         if provider:
             element.attributes["provider"] = provider

@@ -65,6 +65,7 @@ def read_sets(cursor: Cursor, suffix: str, *, until: str = "") -> list[Element]:
             continue
         if cursor.peek() in _CLOSING.values():
             cursor.fail("unmatched closing bracket")
+
         name, value = read_member(cursor, suffix)
         if current_set is None or current_set.get(suffix) != value:
             current_set = Element("resource_set", {suffix: value} if value else {})
@@ -126,6 +127,7 @@ def read_member(cursor: Cursor, suffix: str) -> tuple[str, str]:
     word = cursor.take("a resource")
     name, colon, value = word.partition(":")
     value = value.lower() if suffix == "action" else value
+
     if not name or (colon and not value):
         cursor.back()
         cursor.fail("expected a resource")

@@ -51,8 +51,10 @@ def read_rule(cursor: Cursor) -> Element:
         if name not in _OPTIONS:
             break
         rule.attributes[name] = cursor.take().partition("=")[2]
+
     if "id-ref" in rule.attributes:
         return rule
+
     if rule.attributes.get("score") == "":
         del rule.attributes["score"]
     else:
@@ -192,15 +194,18 @@ def format_rule(formatter: CrmFormatter, rule: Element) -> str:
     """Return the text of *rule*, which begins with the keyword `rule`."""
     if reference := rule.get("id-ref"):
         return f"rule {pair('$id-ref', reference)}"
+
     words = ["rule", *formatter.id_word(rule)]
     known = {"id", "role", "score", "score-attribute", "boolean-op"}
     formatter.allow_attributes(rule, known)
     if role := rule.get("role"):
         words.append(pair("$role", role))
+
     expressions = _format_expressions(formatter, rule)
     operator = rule.get("boolean-op")
     if "boolean-op" in rule.attributes and (operator != "or" or len(rule.children) < 2):
         words.append(pair("$boolean-op", operator))
+
     if attribute := rule.get("score-attribute"):
         words.append(f"{quote_attribute(attribute)}:")
     elif "score" not in rule.attributes:

@@ -167,6 +167,7 @@ class Workspace:
             raise Refused([_error("id-taken", new, f"{new} already exists")])
         if element.tag not in NAMED or element.tag == "node":
             raise Refused([_error("rename", old, f"{old} cannot be renamed")])
+
         element.attributes["id"] = new
         for inner in self.root.walk():
             if inner.tag in REFERENCES and inner.id == old:
@@ -187,12 +188,16 @@ class Workspace:
         parent_element = self.root.parent_of(primitive)
         if parent_element is not self.section("resources"):
             raise Refused([_error("taken", member, f"{member} is already in {parent_element.id}")])
+
         position = len(group.children)
         if beside := after or before:
             other = next((c for c in group.children if c.id == beside), None)
             if other is None:
                 raise Refused([_error("group-member", beside, f"{beside} is not in {name}")])
-            position = _index(group, other) + bool(after)
+            position = _index(group, other)
+            if after:
+                position += 1
+
         del parent_element.children[_index(parent_element, primitive)]
         group.children.insert(position, primitive)
 
@@ -352,6 +357,7 @@ class _DefinitionApplier:
             name = definition.name
             key = (definition.element.tag == "node", name)
             old = self.workspace.find_existing(definition)
+
             if key in seen:
                 self.refuse(definition, "id-twice", f"{name} is defined twice")
             elif old is not None and old.tag != definition.element.tag:
@@ -396,11 +402,13 @@ class _DefinitionApplier:
         if element.tag == "node":
             self.put_node(definition, old)
             return
+
         self.id_generator.fill(element)
         self.new.append(element)
         if old is None:
             self.workspace.section(definition.section).children.append(element)
             return
+
         parent_element = self.workspace.root.parent_of(old)
         parent_element.children[_index(parent_element, old)] = element
         if COMMENTS not in element.attributes and COMMENTS in old.attributes:
@@ -413,10 +421,12 @@ class _DefinitionApplier:
             node.attributes.setdefault("id", node.get("uname"))
             self.workspace.section("nodes").children.append(node)
             return
+
         if not self.merge_nodes:
             old.attributes |= node.attributes
             old.children = node.children
             return
+
         if "description" in node.attributes:
             old.attributes["description"] = node.get("description")
         for attributes in node.children:

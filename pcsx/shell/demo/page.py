@@ -36,6 +36,7 @@ class DemoPage:
         out = self._process.stdout
         assert out is not None
         deadline = time.monotonic() + seconds
+
         with selectors.DefaultSelector() as selector:
             selector.register(out, selectors.EVENT_READ)
             while selector.select(max(deadline - time.monotonic(), 0)):

@@ -96,6 +96,7 @@ class ConfigureLevel:
             for xml in self._xml_texts(wanted):
                 self.run.print(self._without_secrets(xml) if sys.stdout.isatty() else xml)
             return
+
         as_crm = is_called("crm")  # like crm, hide generated ids and passwords
         wanted = wanted or self.session.without_check_helpers()
         masked = as_crm or sys.stdout.isatty()
@@ -190,6 +191,7 @@ class ConfigureLevel:
         names = [word for word in words if word not in ("--force", "-f")]
         if not names:
             raise _usage("delete")
+
         if self.run.flag("idempotent"):
             for name in [name for name in names if self.session.workspace.find(name) is None]:
                 self.run.note(
@@ -200,6 +202,7 @@ class ConfigureLevel:
             for name in [name for name in names if self.session.workspace.find(name) is None]:
                 self.run.warn(f"'{name}' does not exist", code="unknown", subject=name)
                 names.remove(name)
+
         for text in self.session.workspace.delete(names):
             self.run.note(text, code="also-changed")
 
@@ -236,6 +239,7 @@ class ConfigureLevel:
         group = self.session.workspace.find(words[0]) if words else None
         if group is None or group.tag != "group":
             return False
+
         members = {primitive.id: primitive for primitive in group.all("primitive")}
         match words[1:]:
             case ["remove", member] if member not in members:

@@ -162,6 +162,7 @@ class Session:
             findings = self.findings
             self.findings = []
             raise Refused(findings)
+
         base = self.base
         new = self.pending().new
         if new == base:
@@ -247,9 +248,11 @@ class Session:
         if before.same(theirs):
             self.base = present
             return ()
+
         result = merged(before, self.workspace.root, theirs, mine_wins=mine_wins is not False)
         if result.conflicts and mine_wins is None:
             return result.conflicts
+
         was_changed = self.changed
         self.workspace = Workspace(result.root)
         self.base = present
@@ -294,11 +297,13 @@ class Session:
 
         if not self.workspace.has(definition):
             return False
+
         self.run.wanted.names.add(definition.name)
         trial = Workspace(self.workspace.root.copy())
         trial.define([definition], replace=True)
         present = self.document()
         desired = seal(self.base, trial.root.copy())
+
         name = definition.name
         if name and is_like(present, desired, name):
             self.run.note(f"Nothing to do: {name} already exists", code="id-exists", subject=name)
@@ -388,6 +393,7 @@ class Session:
             element = self.workspace.find(id)
             if element is None or element.tag not in RESOURCES:
                 raise
+
             agent = _agent_of(element)
             metadata = self.agents().metadata(agent) if agent else None
             if metadata and any(parameter.name == name for parameter in metadata.parameters):
@@ -488,6 +494,7 @@ class Session:
             metadata = agents.metadata(agent) if agent is not None else None
             if metadata is None:
                 raise Failed(f"Cannot read the agent metadata for {name}")
+
             needed = ["start", "stop", *self._extra_operations(element)]
             self._add_missing_operations(
                 element, [a.name for a in metadata.actions if a.timeout], needed

@@ -156,6 +156,7 @@ def ticket_findings(ticket: str, options: Mapping[str, str]) -> list[Finding]:
     if not TICKET_NAME.fullmatch(ticket):
         text = f"booth ticket name '{ticket}' is not valid, use up to 63 alphanumeric characters "
         findings.append(Finding.error("booth-ticket", ticket, f"{text}or dash"))
+
     for name, value in options.items():
         if name in _GLOBAL or not re.fullmatch(r"[A-Za-z_-]+", name):
             text = f"invalid booth ticket option '{name}': it cannot be set on a ticket"
@@ -164,6 +165,7 @@ def ticket_findings(ticket: str, options: Mapping[str, str]) -> list[Finding]:
             text = f"invalid booth ticket option '{name}', allowed options are: "
             text += ", ".join(f"'{option}'" for option in OPTIONS)
             findings.append(Finding.error("booth-option", name, text, force="booth-option"))
+
         if not value.strip():
             findings.append(Finding.error("booth-option", name, f"{name} cannot be empty"))
         elif not value.isprintable():

@@ -17,6 +17,7 @@ def read_corosync_conf(path: str) -> Section:
         text = read_text(path)
     except Failed as error:
         raise Failed(str(error), error.hint or hint) from error
+
     root = parse(text)
     lines = [line for line in map(str.strip, text.splitlines()) if not line.startswith("#")]
     if not text.strip():

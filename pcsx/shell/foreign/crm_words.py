@@ -319,9 +319,11 @@ def as_pcsx(words: Sequence[str]) -> list[str]:
         return [*options, "shell"]
     if queue[:1] in (["status"], ["st"]):
         return ["!crm_mon", "-1", *map(_status_option, queue[1:])]
+
     if queue[:2] == ["cluster", "remove"]:  # -c precedes the node name
         queue = [word for word in queue if word not in ("-c", "-q", "-y")]
     words = _translate(_with_options(queue), _CRM_ONLY_RULES + _SHARED_RULES)
+
     if words[:2] == ["resource", "move-with-constraint"] and queue[1] != words[1]:
         has_node = any("=" not in word and word[:1] != "-" for word in words[3:])
         if not has_node and "--force" not in (*options, *words):
@@ -329,6 +331,7 @@ def as_pcsx(words: Sequence[str]) -> list[str]:
                 "specify a destination node, or the keyword force",
                 "With force, the resource is banned from the node where it is currently running.",
             )
+
     return words if words[:1] and words[0].startswith("!") else [*options, *words]
 
 

@@ -134,6 +134,7 @@ def _translate_create(
     id = arguments[2]
     remaining = _with_clone_keywords(arguments, options)[_CREATE_WORDS:]
     options = _without(options, "future", "master", "clone")
+
     in_clone = False
     while remaining:
         word = remaining.pop(0)
@@ -142,6 +143,7 @@ def _translate_create(
         if is_future and word in _GROUP_KEYWORDS and remaining:
             options.append(_Option(word, (f"--{word}", remaining.pop(0))))
             continue
+
         in_clone |= word == "master" or (is_future and word in _CLONES)
         translated.append("promotable" if word == "master" else word)
         has_no_id = not remaining or "=" in remaining[0] or remaining[0] in ("meta", "op")

@@ -97,6 +97,7 @@ def unpack_backup(data: bytes, name: str) -> Cib:
         raise Failed(
             f"{name} is not a configuration archive", "Create one with pcsx config backup FILE."
         ) from error
+
     text = f"{name} does not contain {DOCUMENT}"
     hint = "Create a backup with pcsx config backup."
     raise Refused([Finding.error("no-backup", name, text, hint=hint)])

@@ -75,6 +75,8 @@ def timeline(run: Run, history: ChangeHistory, since: datetime | None) -> list[T
         recorded = read_events(run, since)
         entries += map(_event_entry, reversed(recorded["events"]))
         entries += _deletion_entries(recorded)
+
+        # For the time before the recording began, other records have to do.
         began = time_of(recorded["began_ms"]) if recorded["began_ms"] else None
         if began is None or since is None or since < began:
             earlier = (*_fencing_entries(run), *_decision_entries(run, since, began))
@@ -82,6 +84,7 @@ def timeline(run: Run, history: ChangeHistory, since: datetime | None) -> list[T
             entries += (older for older in earlier if until is None or older.at < until)
         if not recorded["is_current"]:
             run.note("This node has no quorum, so other nodes might have newer events.")
+
     recent = (entry for entry in entries if since is None or entry.at >= since)
     return sorted(recent, key=sort_key)
 
@@ -95,20 +98,27 @@ def parse_since(text: str, now: datetime, option: str = "--since") -> datetime:
     """Parse the value of *option*, which is a date or a time ago; raise `Failed`."""
     words = text.strip().lower()
     midnight = now.replace(hour=0, minute=0, second=0, microsecond=0)
-    if words in ("today", "yesterday"):
-        return midnight - timedelta(days=words == "yesterday")
+    if words == "today":
+        return midnight
+    if words == "yesterday":
+        return midnight - timedelta(days=1)
+
     match = re.fullmatch(r"-?(\d+) *([a-z]+?)s?(?: +ago)?", words)
     if match is not None:
         duration_ms = parse_duration_ms(match[1] + _UNITS.get(match[2], match[2]))
         if duration_ms is not None:
             return now - timedelta(milliseconds=duration_ms)
+
     moment = moment_of(words.upper().replace(" ", "T"), now.tzinfo, now)
     if moment is None:
         raise Failed(
             f"{option}={text}: not a valid time", 'Examples: 2h, "30 minutes ago", 18:30, today.'
         )
+
     # A time of day that is still ahead means yesterday.
-    return moment - timedelta(days=moment > now and not re.match(r"\d{4}", words))
+    if moment > now and not re.match(r"\d{4}", words):
+        return moment - timedelta(days=1)
+    return moment
 
 
 # --- from the cluster's log -----------------------------------------------------------------------
@@ -207,6 +217,7 @@ def _decision_entries(
     if since is not None:  # include one older decision, to compare with
         later = sum(_parse_time(row["wall"]) >= since for row in rows)
         rows = rows[: later + 1]
+
     deadline = time.monotonic() + READ_LIMIT_S
     now = datetime.now(UTC)
     newer = StateSnapshot.of(working_set(run.cib(), now), now)
@@ -215,10 +226,12 @@ def _decision_entries(
         if since is None and time.monotonic() > deadline:
             run.note("Use --since to show older moves and failures.")
             break
+
         try:
             past = past_decision(run, number)
         except PcsxError:
             continue  # just deleted, or its node is gone
+
         work = working_set(past.cib, past.wall)
         older = StateSnapshot.of(work, past.wall)
         yield from newer.since(older)
@@ -229,6 +242,7 @@ def _decision_entries(
             decisions.append([action_entry(past.wall, number, line.text) for line in lines])
     else:
         yield from newer.failures.values()
+
     yield from deduplicate_actions(decisions)
 
 

@@ -103,6 +103,7 @@ class DaemonRestart:
             is_overdue = now > min(began + TURN_TIMEOUT_S, waited_until + SETTLE_TIMEOUT_S)
             if is_overdue or not blocker.is_brief:
                 raise _put_off(blocker)
+
             if blocker.is_queued and blocker.why != reported:
                 self._report(f"Waiting, because {blocker.why}.")
                 reported = blocker.why

@@ -38,6 +38,7 @@ def find_exposure(paths: Iterable[Path]) -> str:
         # Python also imports from the directory of a script, so not even /tmp will do for that.
         reasons = [_describe_exposure(path.parent)]
         reasons += (_describe_exposure(step, is_passed=True) for step in _steps(path, set()))
+
         real = Path(os.path.realpath(path))
         if real not in seen:
             seen.add(real)
@@ -45,6 +46,7 @@ def find_exposure(paths: Iterable[Path]) -> str:
                 reasons.append(_describe_exposure(entry))
                 if entry.is_symlink():
                     pending.append(entry)
+
         if reason := next(filter(None, reasons), ""):
             return reason
     return ""
@@ -72,6 +74,7 @@ def _describe_exposure(path: Path, *, is_passed: bool = False) -> str:
         status = path.lstat()
     except (FileNotFoundError, NotADirectoryError):
         return _describe_exposure(path.parent)  # whoever can write there can create it
+
     mode = status.st_mode
     if status.st_uid not in _TRUSTED_IDS:
         return f"{path} is not owned by root"

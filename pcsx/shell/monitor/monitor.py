@@ -110,11 +110,13 @@ class Monitor:
         except PcsxError as error:
             self.error = str(error)
             return old_error != self.error
+
         self.error = ""
         now = datetime.now().astimezone()
         events = [f"{now:%H:%M:%S} {line}" for line in events_between(self.value, value)]
         self.events = [*self.events, *events][-EVENTS_MAX:]
         self.value = value
+
         # The timestamp `at` differs on every read, so it is ignored.
         old = {**old_value, "at": ""} if old_value is not None else None
         return old != {**value, "at": ""} or bool(old_error)

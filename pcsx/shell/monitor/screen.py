@@ -112,6 +112,7 @@ def _headline_style(value: Status) -> str:
 def _body(value: Status, view: ScreenView) -> Iterator[tuple[str, str, bool]]:
     for problem in value["problems"]:
         yield problem["severity"], _SIGNS[problem["severity"]] + problem["text"], False
+
     if "nodes" in view.panes:
         yield "title", "Nodes", False
         for node in _nodes(value, view):
@@ -121,6 +122,7 @@ def _body(value: Status, view: ScreenView) -> Iterator[tuple[str, str, bool]]:
             if not node["online"]:
                 style = "critical" if node["unclean"] else "warning"
             yield style, line, True
+
     if "resources" in view.panes:
         yield "title", "Failures" if view.failures_only else "Resources", False
         for depth, resource in _resources(value, view):
@@ -161,18 +163,21 @@ def events_between(old: Status | None, new: Status) -> list[str]:
     """Return the events between two states as sentences; none if there is no older state."""
     if old is None:
         return []
+
     events = []
     nodes = {node["name"]: node["state"] for node in old["nodes"]}
     for node in new["nodes"]:
         if nodes.get(node["name"]) != node["state"]:
             events.append(f"node {node['name']} is {node['state']}")
+
     before = _places(old)
     after = _places(new)
     events += [f"{name} is {place}" for name, place in after.items() if before.get(name) != place]
     events += [f"{name} no longer exists" for name in before if name not in after]
-    quorum = old["cluster"]["quorate"], new["cluster"]["quorate"]
-    if quorum[0] != quorum[1]:
-        events.append("quorum restored" if quorum[1] else "quorum lost")
+
+    is_quorate = new["cluster"]["quorate"]
+    if is_quorate != old["cluster"]["quorate"]:
+        events.append("quorum restored" if is_quorate else "quorum lost")
     return events
 
 

@@ -144,6 +144,7 @@ def _set_command(constraint: Constraint) -> str:
             value = getattr(resource_set, name)
             if value:
                 words.append(f"{name.replace('_', '-')}={value}")
+
     words.append(f"setoptions id={_quote(constraint.id)}")
     for name in ("kind", "symmetrical", "score", "ticket", "loss_policy"):
         value = getattr(constraint, name, None)

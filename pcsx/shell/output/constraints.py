@@ -202,12 +202,11 @@ def _rules_lines(
         is_expired = all(has_expired(rule) for rule in constraint.rules)
         if is_expired and not show_expired:
             continue
+
         mark = " (expired)" if is_expired else ""
-        extra = (
-            f" (resource-discovery={constraint.resource_discovery})"
-            if constraint.resource_discovery
-            else ""
-        )
+        extra = ""
+        if constraint.resource_discovery:
+            extra = f" (resource-discovery={constraint.resource_discovery})"
         lines.append(f"Constraint{mark}: {constraint.id}{extra}")
         for rule in constraint.rules:
             mark = " (expired)" if show_expired and has_expired(rule) else ""

@@ -57,6 +57,7 @@ def defaults_lines(
             mark = " (expired)"
         elif timed and block.rule is not None and is_not_yet_in_effect(block.rule):
             mark = " (not yet in effect)"
+
         score = f" score={block.score}" if block.score else ""
         lines.append(f"Meta Attrs{mark}: {block.id}{score}")
         lines += indented(pair_text(name, value) for name, value in pairs_of(block))

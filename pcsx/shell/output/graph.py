@@ -179,6 +179,7 @@ def _rows(picture: Drawing) -> list[list[str]]:
             depth.setdefault(
                 current, 1 + max((depth.get(n, -1) for n in predecessors[current]), default=-1)
             )
+
     rows: list[list[str]] = [[] for _ in range(max(depth.values(), default=-1) + 1)]
     for name, _ in picture.boxes:
         rows[depth[name]].append(name)

@@ -18,10 +18,12 @@ def acl_lines(cib: Cib, *, enabled: bool) -> list[str]:
     document = Document(cib)
     lines = [f"ACLs are {'enabled' if enabled else _DISABLED}"]
     lines.append("")
+
     for word, targets in (("User", document.acl_targets), ("Group", document.acl_groups)):
         for target in targets:
             roles = " ".join(str(role.id) for role in target.roles)
             lines += [f"{word}: {target.name or target.id}", f"  Roles: {roles}".rstrip()]
+
     for role in document.acl_roles:
         lines.append(f"Role: {role.id}")
         if role.description:
@@ -74,6 +76,7 @@ def alert_lines(cib: Cib) -> list[str]:
     alerts = Document(cib).alerts
     if not alerts:
         return ["Alerts:", " No alerts defined"]
+
     lines = ["Alerts:"]
     for alert in alerts:
         lines.append(f" Alert: {alert.id} (path={alert.path})")

@@ -26,6 +26,7 @@ def show_running(run: Run, words: Sequence[str], *, stonith: bool) -> None:
     names, options = args.leading_and_pairs(words)
     if len(names) > 1 or set(options) - {"node"}:
         raise args.misused(run.usage)
+
     work = read_now(run.cib())
     chosen = _select_resources(run, work, names[0] if names else "", stonith=stonith)
     node = options.get("node", "")
@@ -37,6 +38,7 @@ def show_running(run: Run, words: Sequence[str], *, stonith: bool) -> None:
     if run.flag("hide-inactive"):
         chosen = [resource for resource in chosen if is_active(resource, partly=True)]
     run.give([resource_object(resource) for resource in chosen])
+
     lines = resource_lines(work, chosen)
     if not lines:
         what = "stonith devices" if stonith else "resources"
@@ -44,6 +46,7 @@ def show_running(run: Run, words: Sequence[str], *, stonith: bool) -> None:
             _is_stonith(resource) == stonith for resource in work.resources
         )
         lines = [f"NO active {what}" if has_any else f"NO {what} configured"]
+
     if stonith and not words:
         level_text = level_lines(levels.levels(run.cib()))
         if level_text:

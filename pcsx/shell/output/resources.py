@@ -48,6 +48,7 @@ def show_resources(run: Run, words: Sequence[str], *, stonith: bool) -> None:
     form = run.output_format
     value = resources_object(chosen)
     run.give(value)
+
     if form == "json":
         run.print(json.dumps(value))
         return
@@ -57,6 +58,7 @@ def show_resources(run: Run, words: Sequence[str], *, stonith: bool) -> None:
         text = "\n".join(
             line for resource in sorted(chosen, key=_kind_rank) for line in resource_lines(resource)
         )
+
     if stonith and not words and form == "text":
         level_text = level_lines(levels.levels(run.cib()))
         if level_text:
@@ -73,6 +75,7 @@ def _select_resources(
     ]
     if not words:
         return [resource for resource in definitions if _is_stonith(resource) == stonith]
+
     selected: list[ResourceDefinition] = []
     for id in dict.fromkeys(words):
         resource = next((r for r in _flatten(definitions) if r.id == id), None)
@@ -132,6 +135,7 @@ def resource_lines(resource: ResourceDefinition) -> list[str]:
         case _:
             title = f"Group: {resource.id}"
             lines = []
+
     if resource.description:
         lines.insert(0, f"Description: {resource.description}")
     lines += _blocks_lines("Attributes", resource.params)
@@ -160,6 +164,7 @@ def _primitive_lines(primitive: PrimitiveDefinition) -> list[str]:
         parts.append(f"type={primitive.type}")
     if primitive.template:
         parts.append(f"template={primitive.template}")
+
     lines = [f"Description: {primitive.description}"] if primitive.description else []
     lines += _blocks_lines("Attributes", primitive.params)
     lines += _blocks_lines("Meta Attributes", primitive.meta)
@@ -227,6 +232,7 @@ def _bundle_lines(bundle: BundleDefinition) -> list[str]:
     container = container_of(bundle)
     if container is not None:
         lines.append(f"{container.tag.capitalize()}: {_fields_text(container, CONTAINER_ORDER)}")
+
     if bundle.network is not None:
         text = _fields_text(bundle.network, NETWORK_ORDER)
         if text:
@@ -235,6 +241,7 @@ def _bundle_lines(bundle: BundleDefinition) -> list[str]:
             lines.append("Port Mapping:")
             for port in bundle.network.ports:
                 lines.append(f"  {_fields_text(port, PORT_ORDER)} ({port.id})")
+
     if bundle.storage is not None and bundle.storage.mappings:
         lines.append("Storage Mapping:")
         for mapping in bundle.storage.mappings:
@@ -330,6 +337,7 @@ def _bundle_command(bundle: BundleDefinition) -> str:
     if container is not None:
         parts.append(f"  container {container.tag}")
         parts.append(f"    {_fields_words(container, CONTAINER_ORDER)}")
+
     if bundle.network is not None:
         words = _fields_words(bundle.network, NETWORK_ORDER)
         if words:
@@ -340,6 +348,7 @@ def _bundle_command(bundle: BundleDefinition) -> str:
             f"  storage-map {_mapping_words(mapping, STORAGE_ORDER)}"
             for mapping in bundle.storage.mappings
         ]
+
     meta = _pair_words(bundle.meta)
     if meta:
         parts.append(f"  meta {meta}")

@@ -32,6 +32,7 @@ def rule_lines(rule: Rule, *, ids: bool, mark: str = "") -> list[str]:
         words.append(f"id-ref={rule.id_ref}")
     if ids and rule.id:
         words.append(f"(id:{rule.id})")
+
     lines = [f"Rule{mark}: {' '.join(words)}".rstrip()]
     for condition in rule.conditions:
         lines += indented(_condition_lines(condition, ids=ids))
@@ -72,6 +73,7 @@ def condition_words(condition: Condition) -> list[str]:
         return [*_date_words(condition), *length.split()]
     if not isinstance(condition, Rule):
         return condition_text(condition).split()
+
     words: list[str] = []
     for inner in condition.conditions:
         if words:

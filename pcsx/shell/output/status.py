@@ -52,6 +52,7 @@ def screen(value: Status, *, signs: Mapping[str, str], width: int = 0) -> list[s
     lines += [line[:width] for line in (*_readiness_hints(value), *_wait_lines(value))]
     if value["problems"]:
         lines += ["", *_problem_lines(value["problems"], signs, width)]
+
     rows = [*_placement(value)]
     size = max((len(name) for name, _ in rows), default=0)
     lines.append("")
@@ -59,6 +60,7 @@ def screen(value: Status, *, signs: Mapping[str, str], width: int = 0) -> list[s
         f"{name:<{size}}  {_join_to_width(items, width - size - 2)}".rstrip()
         for name, items in rows
     ]
+
     if health := [*_health_lines(value)]:
         lines += ["", *(line[:width] for line in health[:HEALTH_MAX])]
         if len(health) > HEALTH_MAX:
@@ -230,6 +232,7 @@ def _problem_lines(
         else:
             yield f"{signs[problem['severity']]} {text}"
             yield f"    {command}"
+
     if (omitted := len(ordered) - PROBLEMS_MAX) > 0:
         yield f"  {omitted} more: pcsx status --full"
 
@@ -381,6 +384,7 @@ def headline(value: Status) -> str:
     name = _title(value)
     if value["source"] == "file":
         name = f"{name} (from a file)"
+
     words = [f"{counts['nodes_online']} of {counts['nodes']} nodes online"]
     words.append("quorate" if cluster["quorate"] else "no quorum")
     words.append(f"DC {cluster['dc']}" if cluster["dc"] else "no DC")
@@ -396,12 +400,14 @@ def _fencing_text(fencing: FencingSummary, *, uses_watchdogs: bool) -> str:
         return "fencing unknown"
     if not fencing["required"]:
         return "fencing off"
+
     devices = fencing["devices"]
     text = f"{devices} fence device{'' if devices == 1 else 's'}"
     if fencing.get("watchdog_timeout_ms") and not uses_watchdogs:
         text = text if devices else "watchdog fencing not active"
     elif fencing.get("watchdog_timeout_ms"):
         text = f"{text} and watchdogs" if devices else "watchdog fencing"
+
     last = fencing.get("last_done_s")
     if last:
         text += time.strftime(", last fencing %Y-%m-%d %H:%M", time.localtime(last))

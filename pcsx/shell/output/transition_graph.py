@@ -127,6 +127,7 @@ def _topological_order(by_id: dict[int, GraphAction]) -> list[int]:
         for input_id in sorted(set(action.inputs)):
             if input_id in by_id:
                 followers[input_id].append(number)
+
     ready = [n for n in by_id if not unmet[n]]
     for number in ready:
         for follower in followers[number]:
@@ -199,11 +200,13 @@ def _assign_positions(columns: list[list[_Place]], widths: list[float]) -> float
             place.y = y
             y += place.height + _GAP_Y
         x += width + _GAP_X
+
     for sweep in range(_SWEEPS):
         forward = sweep % 2 == 0
         ordered = columns if forward else columns[::-1]
         for column in ordered:
             _align_column(column, forward=forward)
+
     _close_gaps(sorted((p for column in columns for p in column), key=lambda p: p.y))
     low = max((p.y + p.height for column in columns for p in column), default=float(_TITLE_HEIGHT))
     return low + _MARGIN
@@ -299,6 +302,7 @@ def _curve(first: _Place, then: _Place, widths: list[float]) -> str:
     x = first.x + widths[first.column]
     y = first.y + first.height / 2
     path = [f"M{x:.1f},{y:.1f}"]
+
     current: _Place = then
     while True:
         to_x = current.x
@@ -311,6 +315,7 @@ def _curve(first: _Place, then: _Place, widths: list[float]) -> str:
         y = to_y
         path.append(f"L{x:.1f},{y:.1f}")
         current = current.after[0]
+
     return (
         f'<path d="{" ".join(path)}" fill="none" stroke="#889" stroke-width="1.3" '
         'marker-end="url(#tip)"/>'

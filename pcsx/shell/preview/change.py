@@ -90,10 +90,13 @@ def difference(old: Cib, new: Cib, private: Collection[str] = ()) -> Difference:
     """
     if old == new:
         return Difference()
+
+    # Compare without masks, so that a changed secret counts, but show only masked text.
     unmasked_old = _definition_lines(old, None)
     unmasked_new = _definition_lines(new, None)
     masked_old = _definition_lines(old, private)
     masked_new = _definition_lines(new, private)
+
     builder = _DiffBuilder()
     for name in dict.fromkeys([*unmasked_old, *unmasked_new]):
         if unmasked_old.get(name) != unmasked_new.get(name):
@@ -133,6 +136,7 @@ def _definition_lines(cib: Cib, private: Collection[str] | None) -> dict[str, li
     current: list[str] = []
     masked = private is not None
     text = show(unseal(cib), masked=masked, private=private or (), brief=True)
+
     for line in text.splitlines():
         if masked:
             line = _OPERATION_ID.sub(r"\1", line)

@@ -191,6 +191,7 @@ class CibExplanation:
             causes += (Statement(f"Nodes that could take over{limit}: {', '.join(takeovers)}."),)
         elif takeovers is not None and not is_only_node:
             causes += (Statement("No other node could take over."),)
+
         for row in explanation.nodes:
             notes = row.statements
             if fault := self.start_faults.get((rsc.base_id, row.node)):
@@ -270,10 +271,12 @@ class CibExplanation:
         attempts: list[tuple[Remedy, RemedyOutcome | None]] = []
         first_by_command = {remedy.command or remedy.aim: remedy for remedy in reversed(remedies)}
         remedies = dict.fromkeys(r for r in remedies if first_by_command[r.command or r.aim] is r)
+
         for remedy in list(remedies)[: 2 * _ADVICE_MAX]:
             attempts.append((remedy, self.attempt(remedy, primitives)))
             if sum(outcome is None or outcome.helps for _, outcome in attempts) >= _ADVICE_MAX:
                 break
+
         helpful = [
             (remedy, result) for remedy, result in attempts if result is None or result.helps
         ]

@@ -218,6 +218,7 @@ class Drill:
         meters = {
             id: OutageMeter(check) for id in step.services if (check := self._downtime_checks[id])
         }
+
         for meter in meters.values():
             meter.start()
         began_s = time.monotonic()
@@ -235,6 +236,7 @@ class Drill:
             watch.require_running(self._limit_s)
             if step.action != FENCE:
                 self._relocator.require_arrival(step.services[0], step.node)
+
             # Once the service works on its node, waiting longer would only prolong the outage.
             probe_ms = max((meter.check.timeout_ms for meter in meters.values()), default=0)
             reach_s = SHORT_WAIT_S + probe_ms / 1000
@@ -252,6 +254,7 @@ class Drill:
             took_s = (settled_s or time.monotonic()) - began_s
             if not has_passed:
                 time.sleep(0.2)  # let the meters see whether the service is already back
+
             for id in step.services or ("",):
                 service_meter = meters.get(id)
                 self.rows.append(

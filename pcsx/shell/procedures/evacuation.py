@@ -69,6 +69,7 @@ def leaving(run: Run, names: Sequence[str], limit_s: float, *, verifies: bool) -
 
     hosts = [] if run.force else migrations.hosts_to_drain(run.cib(), names, always=verifies)
     unmarked = [host for host in hosts if transient_value(run.cib(), host, "standby") is None]
+
     try:
         if hosts:
             run.note(f"Moving the services off {', '.join(hosts)}...")

@@ -19,6 +19,7 @@ def fence_node(run: Run, node: str) -> None:
     """Fence *node* as the options of *run* say; raise `Failed` if no device succeeds."""
     run.live_only("it fences a node")
     guard_departure(run, [node], is_fenced=True)
+
     action = "off" if run.flag("off") else "reboot"
     limit_s = run.wait_s or 120.0
     began_s = time.time()
@@ -26,11 +27,13 @@ def fence_node(run: Run, node: str) -> None:
     if not run.wait_s:
         reports = reader_reports(run.cib()).values()
         limit_s += max((report.wait_s for report in reports if report), default=0)
+
     try:
         answer = run.source.call(request, timeout_s=limit_s + 10)
     except NoQuorum as error:
         # The fenced node may have been the leader. The next leader then finishes the fencing.
         answer = await_fence_result(run, node, began_s, limit_s, error)
+
     run.give(answer)
     if answer.get("ok") is False:
         raise Failed(f"Node '{node}' was not fenced: {answer.get('reason', 'no device succeeded')}")

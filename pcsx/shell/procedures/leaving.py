@@ -142,6 +142,7 @@ def _consequence(run: Run, status: StatusReply, remaining: list[str]) -> str:
     watched = {node["name"] for node in status["nodes"] if node.get("watchdog_bites")}
     if reset := [name for name in remaining if name in watched]:
         return f"watchdog fencing would reset {' and '.join(reset)}"
+
     cib = run.cib()
     who = " and ".join(remaining)
     policy = cluster_options(cib).no_quorum_policy.value

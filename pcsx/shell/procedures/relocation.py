@@ -124,12 +124,14 @@ class Relocator:
         self._session.report(
             f"Clearing the failure that prevents {id} from running on any node ..."
         )
+
         # Without the constraints, the cleanup could start the service on the broken node again.
         with suppress(NotAuthorised):
             self.set_scores(repair.service, repair.scores)
         for node in repair.failed_on:
             retry(partial(call, Cleanup(id, node, strict=True)))
         self._session.settle(self._limit_s)
+
         # Ban the broken nodes until the next cleanup, as an ordinary failed start would.
         for node in repair.banned:
             for name, value in (("last-failure", int(time.time())), ("fail-count", "INFINITY")):

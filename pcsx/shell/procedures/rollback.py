@@ -104,6 +104,7 @@ class Verification:
                 for why, hint in map(describe_failure, self.watch.new_failures()):
                     self._run.warn(why, hint=hint)
         self._needs_verifying = False
+
         if self._run.confirm_s:  # the user has the last word
             return
         while self._unconfirmed:

@@ -49,6 +49,7 @@ def rolling(run: Run, words: list[str]) -> None:
         raise wrong_words("missing command or --reboot: pcsx node rolling [--reboot] -- COMMAND...")
     if words and "--" not in run.argv:  # pcsx would mistake the command's options for its own
         raise wrong_words("the command must follow --: pcsx node rolling [--reboot] -- COMMAND...")
+
     session = ProcedureSession(run)
     machine.check_prerequisites(words, reboots=reboots)
     steps = [f"move the services off {session.me}", *(f"run {program}" for program in words[:1])]
@@ -60,6 +61,7 @@ def rolling(run: Run, words: list[str]) -> None:
         if blocker := rolling_plan.wait_reason(status, session.me):
             run.print(f"The update would have to wait first: {blocker.why}.")
         return
+
     try:
         with interruptible(), machine.update_lock(waits=False):
             state = RollingUpdate(session, words, reboots=reboots).begin()

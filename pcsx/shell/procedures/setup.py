@@ -89,7 +89,7 @@ def _run_setup(run: Run, client: Client, request: ClusterSetup) -> SetupReply:
         else:
             run.note(f"{time.monotonic() - began:6.2f} s  {line['text']}")
 
-    # allow time for the user to compare codes
+    # Allow time for the user to compare codes.
     timeout_s = 5 * wait_s if request.terminal else wait_s
     try:
         answer = client.call(request, show_progress, timeout_s=timeout_s + 30)
@@ -103,6 +103,7 @@ def _run_setup(run: Run, client: Client, request: ClusterSetup) -> SetupReply:
         raise
     finally:
         prompter.end()
+
     for warning in answer["warnings"]:
         run.warn(warning["message"])
     return answer
@@ -168,6 +169,7 @@ class _CodePrompter:
             codes = sorted(self._codes.get() for _ in range(max(1, self._codes.qsize())))
             if len(codes) > 1:
                 self._run.note("Codes: " + ", ".join(f"{node} {digits}" for node, digits in codes))
+
             for node, digits in codes:
                 self._is_question_open = True
                 is_match = yes_or_no(f"Does {node} show {digits}? [y/N] ")

@@ -124,6 +124,7 @@ class Interpreter:
             parsed = list(lines(text))
         except Refused as error:
             return print_error(error)
+
         while parsed and not self.ended:
             batch = self._leading_definitions(parsed)
             if batch:
@@ -167,6 +168,7 @@ class Interpreter:
                 findings += error.findings
         if findings:
             raise Refused(findings)
+
         more = f" (and {len(batch) - 1} more)" if len(batch) > 1 else ""
         with session.one_line(f"{batch[0].raw}{more}"):
             session.add(definitions)
@@ -177,6 +179,7 @@ class Interpreter:
         """Run one line."""
         word = line.words[0]
         rest = list(line.words[1:])
+
         if pipe := self._pipe_of(line):
             return run_piped(lambda: self.do(pipe[0]), pipe[1])
         if word == "?" or line.words[-1] == "?":
@@ -206,11 +209,13 @@ class Interpreter:
             return self.run_program(words)
         if words == ["/"]:
             return self.go(())
+
         was_undoing = self._is_undoing
         self._is_undoing = False
         if words == ["undo"] and self.path == CONFIGURE and (self._has_edits() or was_undoing):
             self._is_undoing = True
             return self.undo_line()
+
         if is_called("crm") and (status := self._run_with_tools(words)) is not None:
             return status
         match = self.tree.find(self.path, words)
@@ -220,12 +225,12 @@ class Interpreter:
             except Refused:
                 from pcsx.shell.foreign.crm_words import translate_crm_command
 
-                translated = translate_crm_command([*self.path, *words]) or translate_crm_command(
-                    words
-                )
+                translated = translate_crm_command([*self.path, *words])
+                translated = translated or translate_crm_command(words)
                 if translated is None:
                     raise
                 return self.run(replace(line, words=tuple(translated)))
+
         if match.path[:1] == CONFIGURE and match.path != CONFIGURE:
             return self.run_configure(line, match)
         if match.is_level and not match.rest and match.path != ("status",):
@@ -236,6 +241,7 @@ class Interpreter:
             if self.pending():
                 raise Failed("there are uncommitted changes", "Run commit or refresh first.")
             self.drop()
+
         words = [*self._command_words(match), *match.rest]
         if is_called("crm") and match.path[:1] in (("resource",), ("node",), ("maintenance",)):
             from pcsx.shell.foreign.crm_words import as_pcsx, translate_crm_command
@@ -243,11 +249,10 @@ class Interpreter:
             if (status := self._run_with_tools(words, is_absolute=True)) is not None:
                 return status
             crm_words = as_pcsx([*(word for word in self.options if word == "--force"), *words])
-            words = (
-                (translate_crm_command(words) or words)
-                if crm_words[0].startswith("!")
-                else crm_words
-            )
+            if crm_words[0].startswith("!"):  # it stands for one of Pacemaker's tools
+                words = translate_crm_command(words) or words
+            else:
+                words = crm_words
         return self.run_program(words)
 
     def _run_with_tools(self, words: list[str], *, is_absolute: bool = False) -> int | None:
@@ -263,10 +268,12 @@ class Interpreter:
             return None
         if self.path == CONFIGURE:  # a tool would change the cluster before the commit
             return None
+
         host = LocalHost(lambda argv: run_words(self.tree.root, argv))
         result = run_with_tools(host, self.options, command, self._file() or "")
         if result is None:
             return None
+
         print(result.stdout, end="", flush=True)
         print(result.stderr, end="", file=sys.stderr)
         if not self._has_edits():
@@ -421,6 +428,7 @@ class Interpreter:
         parts = [part for word in words for part in word.split("/") if part]
         if not words or words[0].startswith("/"):
             path = ()
+
         for part in parts:
             if part == "..":
                 path = path[:-1]

@@ -88,10 +88,14 @@ def ask_commit(session: Session) -> bool:
         session.run.judge(proposal.findings)
         print("What the cluster will do:")
         _print_lines(proposal.plan)
+
         if choice("Commit? [y]es [n]o", "yn") != "y":
             return False
+
+        # The answer may have taken long. Ask again if the proposal has changed meanwhile.
         catch_up(session)
-        session.agreement, proposal = proposal, _build_proposal(session)
+        session.agreement = proposal
+        proposal = _build_proposal(session)
     return True
 
 

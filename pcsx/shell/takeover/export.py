@@ -50,6 +50,7 @@ def _check_agents(cib: Cib) -> Iterator[Finding]:
             continue
         text = f"{id} uses the agent {agent}, which only pcsx can run"
         yield _refusal(id, text, f"Replace {id} with a resource whose agent Pacemaker has.")
+
     for alert in cib.tree.iterfind("configuration/alerts/alert"):
         id = alert.get("id", "")
         path = alert.get("path", "")
@@ -71,6 +72,7 @@ def _check_own_daemons(cib: Cib) -> Iterator[Finding]:
             kind = "guest" if node.kind is NodeKind.GUEST else "remote"
             text = f"the {kind} node {name} runs the pcsx daemon instead of pacemaker_remote"
             yield _refusal(name, text, f"To remove it, run: pcsx cluster node delete-{kind} {name}")
+
     for top in read_now(cib).resources:
         active = [primitive for primitive in top.primitives() if primitive.active]
         if active and isinstance(top, Bundle):

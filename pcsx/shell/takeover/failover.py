@@ -30,10 +30,11 @@ def check_failover(old: Cib, probed: Cib, corosync_conf: str) -> Iterator[Findin
     """Yield what pcsx, with the CIB *probed*, would recover worse than Pacemaker with *old*."""
     # The takeover's own maintenance mode would make both forecasts equally bad.
     theirs = PacemakerCluster(Evidence(with_maintenance(old, ""), "", corosync_conf)).forecast
-    alike: dict[tuple[RegressionCause, str], list[FailoverRegression]] = {}
+    by_cause: dict[tuple[RegressionCause, str], list[FailoverRegression]] = {}
     for regression in find_regressions(theirs, with_maintenance(probed, "")):
-        alike.setdefault((regression.cause, regression.why), []).append(regression)
-    for (cause, why), regressions in alike.items():
+        by_cause.setdefault((regression.cause, regression.why), []).append(regression)
+
+    for (cause, why), regressions in by_cause.items():
         nodes = sorted({regression.node for regression in regressions})
         services = sorted({id for regression in regressions for id in regression.services})
         opening = f"Pacemaker would fail over {listed(services)} from {listed(nodes, 'or')}"
@@ -41,6 +42,7 @@ def check_failover(old: Cib, probed: Cib, corosync_conf: str) -> Iterator[Findin
             text = f"{opening} at once, but pcsx would wait first, because {why}"
             yield Finding.warning("takeover-failover", nodes[0], text)
             continue
+
         hint = _HINTS.get(cause, "")
         if cause is RegressionCause.UNFENCED_PAIR:
             hint = instructions.for_unfenced_pair(services)

@@ -146,6 +146,7 @@ def check_services(context: Context, old: Cib) -> Iterator[Finding]:
             yield service_error(me, "stop", result["reason"] or result["stderr"])
         yield from _check_own_units(old)
         return
+
     reachable = context.reachable()
     for name in (name for name in context.names if name not in reachable):
         hint = f"On {name}, run: systemctl start pcsx; pcsx cluster start --force"

@@ -59,6 +59,7 @@ def _import(context: Context) -> None:
     client = context.client
     old = pacemaker.configuration()
     imported, _ = takeover.take_over(old)
+
     run.reread()
     is_repeated = run.cib().tree.find("status//lrm_resource") is not None
     imported, _ = takeover.with_members(compare.with_maintenance(imported, "true"), run.cib())
@@ -68,6 +69,7 @@ def _import(context: Context) -> None:
         # Pacemaker or an administrator may have moved services since the last probes.
         client.call(Cleanup(refresh=True))
         client.call(WaitIdle(int(IDLE_TIMEOUT_S * 1000)))
+
     _carry_state(context, old)
     _check_locations(context, compare.resource_locations(old))
     cib = context.cib()

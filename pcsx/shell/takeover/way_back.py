@@ -49,6 +49,7 @@ def check(context: Context, *, is_finished: bool) -> None:
     """
     if not _must_start_pacemaker(context):
         return
+
     run = context.run
     cib = context.cib()
     reachable = context.reachable()
@@ -59,6 +60,7 @@ def check(context: Context, *, is_finished: bool) -> None:
     if not _has_new_configuration(context, cib):
         run.judge(findings)
         return
+
     run.judge([*findings, *export.check_portable(cib, context.names)])
     stops = pacemaker.simulate_stops(as_probed(_exported(cib), cib), reachable)
     run.judge(_check_stops(context, stops, "Remove the cause"))
@@ -69,11 +71,13 @@ def _check_cluster(context: Context, reachable: Sequence[str]) -> Iterator[Findi
         text = f"{name} is offline, so it would stay in the pcsx cluster and be fenced by Pacemaker"
         hint = f"Start it first: pcsx cluster start {name}"
         yield Finding.error("takeover-node", name, text, hint=hint, force="takeover-node")
+
     for timer in context.client.call(GetStatus())["cluster"]["unconfirmed"]:
         change = timer["change"]
         text = f"change {change} is due to be undone by a timer, which Pacemaker does not have"
         hint = f"Wait for the timer, or run: pcsx config keep {change}"
         yield Finding.error(export.CODE, change, text, hint=hint)
+
     if context.client.call(QuorumInfo(()))["witness"]:
         text = "the witness would stop voting, because it works only with pcsx"
         hint = "Remove it, and add a quorum device afterwards: pcsx quorum witness remove"
@@ -199,10 +203,13 @@ def _destroy_cluster(context: Context) -> None:
     """Remove every node from the pcsx cluster, and leave the services running."""
     if not context.has_cluster():
         return
+
     name = context.progress.cluster
     client = context.client
     if context.cib().tree.find("configuration/resources/*") is not None:
         _freeze_pcsx(context)
+
+    # This node goes last, because its daemon passes on the other requests.
     me = client.call(NodeInfo())["name"]
     reachable = context.reachable()
     for node in (node for node in reachable if node != me):
@@ -210,6 +217,7 @@ def _destroy_cluster(context: Context) -> None:
             client.call(Destroy(name, node))
         except PcsxError:
             reachable = [other for other in reachable if other != node]
+
     wait_until(lambda: _others(context, me) == [], IDLE_TIMEOUT_S)
     left_behind = {*context.names} - {*reachable} | {*_others(context, me)}
     _warn_of_nodes(context, sorted(left_behind))
@@ -257,6 +265,7 @@ def give_back(context: Context) -> None:
     except PcsxError:
         context.run.note(EITHER_WAY)
         raise
+
     try:
         _run_phase(context, _destroy_cluster, "delete the pcsx cluster", undone=())
     except PcsxError as error:
