@@ -176,6 +176,8 @@ NO_USABLE_DEVICE = _kind("no-usable-device", "fence-device", "critical", "pcsx s
     "None of the fence devices can be used.")
 DEVICE_UNUSABLE = _kind("device-unusable", "fence-device", "warning", "pcsx stonith test",
     "One of the fence devices cannot be used.")
+FENCING_FAILED = _kind("fencing-failed", "fence-device", "warning", "pcsx stonith history",
+    "Pacemaker's last attempt to fence a node has failed. Fix the device, then clear the history.")
 WRONG_POWER_STATE = _kind("wrong-power-state", "fence-device", "warning",
     "pcsx stonith test {resource}",
     "A fence device does not report a running node as powered on.")
@@ -296,6 +298,10 @@ FENCING_OFF = _kind("fencing-off", "fencing-setup", "warning",
 NO_FENCING = _kind("no-fencing", "fencing-setup", "warning",
     "pcsx stonith create NAME AGENT NAME=VALUE...\npcsx stonith watchdog status",
     "Fencing is off, so a service can run twice. Create a fence device before you enable it.")
+SPLIT_BRAIN = _kind("split-brain", "fencing-setup", "warning", "{commands}",
+    "If the network split, both sides of a Pacemaker cluster would run the services.")
+FENCE_RACE = _kind("fence-race", "fencing-setup", "warning", "{commands}",
+    "If the network split, the nodes of a Pacemaker cluster could all be fenced by each other.")
 CHECKS_NOT_RUNNING = _kind("checks-not-running", "checks-not-running", "warning",
     "pcsx why {checker}",
     "Health checks are not running on a node.")

@@ -4,18 +4,18 @@ The simulation assumes that quorum is kept and that fencing succeeds; `verdict` 
 separately. A forecast takes one scheduler run per node, so the DC computes it in advance, at low
 priority.
 
-A *service* is a top-level resource, and consists of *parts* (`_Part`). It stays down if a part that
-runs now has no node in the plan after the loss. The scheduler may choose a node on which the start
-is known to fail (`Unfit`). That start is then replaced by a ban, and the scheduler runs again.
-A *dead link* is a failing network health check, and a *barred* standby is one that the scheduler
-avoids because of its health or an earlier failure. `model.LossForecast` describes the result.
+A *service* is a top-level resource, and consists of *parts* (`parts.py`). It stays down if a part
+that runs now has no node in the plan after the loss. The scheduler may choose a node on which the
+start is known to fail (`Unfit`). That start is then replaced by a ban, and the scheduler runs
+again. A *dead link* is a failing network health check, and a *barred* standby is one that the
+scheduler avoids for its health or an earlier failure. `model.LossForecast` describes the result.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
 from datetime import datetime
-from typing import Final, NamedTuple
+from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.objects import LocationConstraint
@@ -24,9 +24,9 @@ from pcsx.cib.state.status import WILL_FAIL
 from pcsx.pe.constraints.location import check_attribute
 from pcsx.pe.constraints.names import resolve_names
 from pcsx.pe.explain.hints import not_meant_to_run, reasons_of_idle
-from pcsx.pe.explain.why import Explainer, is_start_blocked
-from pcsx.pe.health.checks import has_failed_checks_too_often, is_checker
-from pcsx.pe.model import Bundle, Clone, Node, Primitive, Resource, Role, WorkingSet
+from pcsx.pe.explain.why import Explainer
+from pcsx.pe.health.checks import has_failed_checks_too_often
+from pcsx.pe.model import Bundle, Node, Primitive, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.reasons import Why
 from pcsx.pe.schedule import decide
@@ -45,11 +45,10 @@ from pcsx.readiness.model import (
     Stoppage,
     TakeoverGroup,
 )
+from pcsx.readiness.parts import Part, is_healthy, is_stuck, list_parts, planned_node, should_run
 from pcsx.text.listing import listed
-from pcsx.values import parse_bool, score_of
+from pcsx.values import score_of
 
-NEEDS_FAILOVER: Final = "pcsx-reserve"
-"""The meta attribute that, if false, exempts a service from failover readiness."""
 DOWN_MAX: Final = 20
 """The maximum number of services listed for one node."""
 IDLE_MAX: Final = 100
@@ -61,47 +60,21 @@ Placement = tuple[tuple[str, ...], tuple[str, ...]]
 """The nodes that a service is running on, and its standbys."""
 
 
-class _Part(NamedTuple):
-    """A *primitive* of a top-level *service* in one role.
-
-    The service is up if at least one instance of each of its parts is running.
-    """
-
-    service: str
-    primitive: str
-    is_promoted: bool
-
-
-class PlannedMove(NamedTuple):
-    """A *service* that would be started or promoted on a *node* where it is not so now."""
-
-    service: str
-    node: str
-    is_promotion: bool
-
-
-class DetailedForecast(NamedTuple):
-    """A *forecast*, the *moves* after each node's loss, and the scheduled present state."""
-
-    forecast: LossForecast
-    moves: Mapping[str, list[PlannedMove]]
-    work: WorkingSet
-
-
 def forecast(cib: Cib, wall: datetime, unfit: Unfit = ()) -> LossForecast:
     """Return what happens after the loss of each online node, if the starts in *unfit* fail."""
-    return plan_losses(cib, _schedule(cib, wall), unfit).forecast
+    return plan_losses(LossForecaster(cib, _schedule(cib, wall), unfit))
 
 
-def plan_losses(cib: Cib, work: WorkingSet, unfit: Unfit = ()) -> DetailedForecast:
-    """Return the `forecast` with its details. *work* is *cib* after scheduling."""
-    planner = _LossPlanner(cib, work, unfit)
-    hosts = [node for node in work.nodes if node.online and not node.is_guest]
+def plan_losses(planner: LossForecaster) -> LossForecast:
+    """Let *planner* plan the loss of each of its hosts, and return the `forecast`."""
+    work = planner.work
+    hosts = planner.hosts
     failed = {failure.rsc.base_id for failure in work.failures if failure.rsc.is_fence_device}
     down = {node.name: planner.plan_loss(node) for node in hosts}
     takeovers, members = planner.list_takeovers()
     idle = reasons_of_idle(work, IDLE_MAX)
-    result: LossForecast = {
+
+    return {
         "down": down,
         "failing_starts": planner.failing_starts,
         "successors": planner.successors,
@@ -112,7 +85,7 @@ def plan_losses(cib: Cib, work: WorkingSet, unfit: Unfit = ()) -> DetailedForeca
         "barred": planner.barred,
         # Competing services can take the good nodes, and leave only one that will fail.
         "skips_faults": any(WILL_FAIL in node.attrs for node in hosts)
-        and not has_competing_services(cib),
+        and not has_competing_services(planner.cib),
         "unknown_memory": _hosts_with_unknown_memory(work),
         "idle": {id: why.text for id, why in idle.items()},
         "idle_details": {id: (why.code, why.brief) for id, why in idle.items()},
@@ -122,7 +95,6 @@ def plan_losses(cib: Cib, work: WorkingSet, unfit: Unfit = ()) -> DetailedForeca
             if not any(instance.assigned for instance in work.by_base_id.get(id, ()))
         ),
     }
-    return DetailedForecast(result, planner.moves, work)
 
 
 def _hosts_with_unknown_memory(work: WorkingSet) -> list[str]:
@@ -138,30 +110,27 @@ def _hosts_with_unknown_memory(work: WorkingSet) -> list[str]:
     ]
 
 
-def requires_failover(resource: Resource) -> bool:
-    """Return whether the administrator expects *resource* to survive the loss of any node."""
-    return parse_bool(resource.meta.get(NEEDS_FAILOVER, "")) is not False
-
-
-class _LossPlanner:
+class LossForecaster:
     """Compares the plan after the loss of each node with the current plan, `work`.
 
     `plan_loss` also fills `failing_starts`, `successors` and `_too_small`, so it must be called for
-    every node before `list_takeovers`, which in turn fills `barred`.
+    every node before `list_takeovers`, which in turn fills `barred`. A subclass for another cluster
+    manager overrides `_find_causes`.
     """
 
     def __init__(self, cib: Cib, work: WorkingSet, unfit: Unfit) -> None:
-        self._cib = cib
+        self.cib = cib
         self._wall = work.wall
         self.work = work
+        self.hosts = [node for node in work.nodes if node.online and not node.is_guest]
         self._unfit = {pair for pair in unfit if not _is_active(work, *pair)}
         self._dead_links = _find_dead_links(cib, work)
         self._depends_on_choice = bool(self._unfit) or has_competing_services(cib)
         """Whether the choice among the standbys can decide if a service recovers."""
-        self._running: dict[_Part, list[str]] = {}
+        self._running: dict[Part, list[str]] = {}
         """The nodes on which each part is currently running."""
-        for part, instance in _list_parts(work):
-            if node := _planned_node(part, instance):
+        for part, instance in list_parts(work):
+            if node := planned_node(part, instance):
                 # Prefer the actual node to the planned one: a plan for only a subset of the
                 # resources may balance the load differently.
                 has_role = instance.active and (
@@ -173,14 +142,13 @@ class _LossPlanner:
         # If services compete for nodes, a new plan may displace a service that the previous plan
         # started. The DC computes that plan at the next event, so the loss of any node stops the
         # service.
-        unplanned = [(part, rsc) for part, rsc in _list_parts(work) if part not in self._running]
-        displaced = [(part, rsc) for part, rsc in unplanned if _is_healthy(part, rsc)]
+        unplanned = [(part, rsc) for part, rsc in list_parts(work) if part not in self._running]
+        displaced = [(part, rsc) for part, rsc in unplanned if is_healthy(part, rsc)]
         for part, instance in displaced:
             self._running.setdefault(part, []).append(instance.active[0].name)
         self._has_displaced = bool(displaced)
         self.failing_starts: dict[str, list[FailingStart]] = {}
         self.successors: dict[str, dict[str, str]] = {}
-        self.moves: dict[str, list[PlannedMove]] = {}
         self.barred: list[BarredStandby] = []
         self._too_small: set[tuple[str, str]] = set()
         """(service, node) for each node that would have no room for a service that moves."""
@@ -190,10 +158,10 @@ class _LossPlanner:
 
         A service that is about to start or move is in that plan, and so is not listed.
         """
-        parts = [*_list_parts(self.work)]
-        up = {part for part, rsc in parts if part in self._running and not _is_stuck(rsc)}
-        down = [(part, rsc) for part, rsc in parts if part not in up and _should_run(part, rsc)]
-        excused = not_meant_to_run(self._cib, self._wall) if down else ()
+        parts = [*list_parts(self.work)]
+        up = {part for part, rsc in parts if part in self._running and not is_stuck(rsc)}
+        down = [(part, rsc) for part, rsc in parts if part not in up and should_run(part, rsc)]
+        excused = not_meant_to_run(self.cib, self._wall) if down else ()
         stopped: dict[str, Stoppage] = {}
         for part, instance in down:
             if instance.base_id not in excused and len(stopped) < DOWN_MAX:
@@ -204,76 +172,67 @@ class _LossPlanner:
         """Return the services that stay down after the loss of the node *lost*."""
         if all(resource.is_fence_device for resource in lost.running) and not self._has_displaced:
             return []
-        if self._is_first_plan_enough(lost) and not self._plan_recovery(lost, is_fenced=False):
-            return []
+
+        causes = [*self._find_causes(lost).items()][:DOWN_MAX]
+        return [
+            DownService(service=service, resource=id, why=why, next=command, lacks_memory=is_memory)
+            for service, (id, why, command, is_memory) in causes
+        ]
+
+    def _find_causes(self, lost: Node) -> dict[str, Cause]:
+        """Return why each service stays down after the loss of the node *lost*."""
         causes = self._plan_recovery(lost, is_fenced=True)
+
         # The DC plans before fencing, and again afterwards if anything else has changed. The two
         # plans may choose different nodes, and either one can end up being executed.
         if self._depends_on_choice and not lost.is_pcmk_remote:
             for service, cause in self._plan_recovery(lost, is_fenced=False).items():
                 causes.setdefault(service, cause)
-        return [
-            DownService(service=service, resource=id, why=why, next=command, lacks_memory=is_memory)
-            for service, (id, why, command, is_memory) in [*causes.items()][:DOWN_MAX]
-        ]
-
-    def _is_first_plan_enough(self, lost: Node) -> bool:
-        """Return whether a plan from before the fencing of *lost* settles it, if all recovers.
-
-        Pacemaker usually fences and recovers in that one transition.
-        """
-        is_tight = self._unfit or self.work.options.placement_strategy != "default"
-        # That plan would count an unmanaged resource as still running on the lost node.
-        is_plain = not lost.is_pcmk_remote and all(rsc.managed for rsc in lost.running)
-        return self.work.as_pacemaker and is_plain and not is_tight
+        return causes
 
     def _plan_recovery(self, lost: Node, *, is_fenced: bool) -> dict[str, Cause]:
         """Return why each service stays down, by the plan before or after the fencing of *lost*."""
-        cib_after_loss = _inject_node_loss(self._cib, self.work, lost, is_fenced=is_fenced)
+        cib_after_loss = inject_node_loss(self.cib, self.work, lost, is_fenced=is_fenced)
         after = _schedule(cib_after_loss, self._wall)
-        causes: dict[str, Cause] = {}
-        if missing := list(self._missing_parts(after).values())[:DOWN_MAX]:
-            explainer = Explainer(after)
-            causes = {part.service: self._explain(explainer, part, rsc) for part, rsc in missing}
-        moving = {part.service for part, nodes in self._running.items() if lost.name in nodes}
-        # A service that finds room elsewhere recovers, but the full nodes are not its standbys.
-        self._too_small |= {
-            (service, node)
-            for why, id, node, _ in after.notes
-            if why in (Why.NO_CAPACITY, Why.NO_MEMORY) and is_fenced
-            if (service := after.by_id[id].topmost.id) in moving and service not in causes
-        }
+        causes = self._explain_missing(after)
+        if is_fenced:
+            self._record_full_nodes(after, lost, causes)
+
         after, bans = self._plan_failed_starts(cib_after_loss, after, lost)
         if bans:
             for service in self._missing_parts(after):
-                resource = _find_failing_resource(after, service, [id for id, _ in bans])
+                resource = find_failing_resource(after, service, [id for id, _ in bans])
                 # The reason stays empty here; `verdict` takes it from the nodes' start checks.
                 causes.setdefault(service, Cause(resource, "", ""))
-        if is_fenced or self.work.as_pacemaker:
-            for part, instance in _list_parts(after):
-                node = _planned_node(part, instance) if part.is_promoted else ""
-                if node and lost.name in self._running.get(part, ()):
-                    self.successors.setdefault(part.service, {})[lost.name] = node
-        # Where both plans move a service, the one before the fencing usually runs.
-        known = self.moves.get(lost.name, [])
-        planned = [*dict.fromkeys(self._list_moves(after))]
-        first, second = (known, planned) if is_fenced else (planned, known)
-        services = {move.service for move in first}
-        self.moves[lost.name] = first + [move for move in second if move.service not in services]
+
+        if is_fenced:
+            self._record_successors(after, lost)
         return causes
 
-    def _list_moves(self, after: WorkingSet) -> Iterator[PlannedMove]:
-        for part, instance in _list_parts(after):
-            node = _planned_node(part, instance)
-            if node and part in self._running and node not in self._running[part]:
-                yield PlannedMove(part.service, node, part.is_promoted)
-        # The service in a bundle stays on its bundle node when the container moves.
-        for bundle in (top for top in after.resources if isinstance(top, Bundle)):
-            for container in (replica.container for replica in bundle.replicas):
-                before = self.work.by_id.get(container.id)
-                host = container.assigned
-                if before and before.active and host and host.name != before.active[0].name:
-                    yield PlannedMove(bundle.id, host.name, is_promotion=False)
+    def _explain_missing(self, after: WorkingSet) -> dict[str, Cause]:
+        """Return why each service that is running now is not in the plan *after*."""
+        missing = list(self._missing_parts(after).values())[:DOWN_MAX]
+        if not missing:
+            return {}
+        explainer = Explainer(after)
+        return {part.service: self._explain(explainer, part, rsc) for part, rsc in missing}
+
+    def _record_full_nodes(self, after: WorkingSet, lost: Node, down: Collection[str]) -> None:
+        """Record the nodes that have no room for a service that recovers on another one."""
+        moving = {part.service for part, nodes in self._running.items() if lost.name in nodes}
+        self._too_small |= {
+            (service, node)
+            for why, id, node, _ in after.notes
+            if why in (Why.NO_CAPACITY, Why.NO_MEMORY)
+            if (service := after.by_id[id].topmost.id) in moving and service not in down
+        }
+
+    def _record_successors(self, after: WorkingSet, lost: Node) -> None:
+        """Record the node that the plan *after* promotes in place of each primary on *lost*."""
+        for part, instance in list_parts(after):
+            node = planned_node(part, instance) if part.is_promoted else ""
+            if node and lost.name in self._running.get(part, ()):
+                self.successors.setdefault(part.service, {})[lost.name] = node
 
     def _plan_failed_starts(
         self, cib_after_loss: Cib, after: WorkingSet, lost: Node
@@ -295,7 +254,7 @@ class _LossPlanner:
             starts = self.failing_starts.setdefault(lost.name, [])
             for (id, node), instance in attempted.items():
                 # A resource may also leave a surviving node, to follow one that fails over.
-                part = _Part(instance.topmost.id, id, is_promoted=False)
+                part = Part(instance.topmost.id, id, is_promoted=False)
                 is_moved = instance.active or lost.name in self._running.get(part, ())
                 if is_moved and isinstance(instance, Primitive):
                     stays_there = _stays_failed(after, instance)
@@ -308,19 +267,19 @@ class _LossPlanner:
             after = _schedule(_with_bans(cib_after_loss, self.work, bans), self._wall)
         return after, bans
 
-    def _missing_parts(self, after: WorkingSet) -> dict[str, tuple[_Part, Primitive]]:
+    def _missing_parts(self, after: WorkingSet) -> dict[str, tuple[Part, Primitive]]:
         """Return, by service, the first part that is running now but not in the plan *after*."""
-        parts = list(_list_parts(after))
+        parts = list(list_parts(after))
         serving = {part for part, instance in parts if self._is_serving(after, part, instance)}
         first_instances = dict(reversed(parts))
-        missing: dict[str, tuple[_Part, Primitive]] = {}
+        missing: dict[str, tuple[Part, Primitive]] = {}
         for part in self._running:
             if part not in serving and part in first_instances:
                 missing.setdefault(part.service, (part, first_instances[part]))
         return missing
 
-    def _is_serving(self, after: WorkingSet, part: _Part, instance: Primitive) -> bool:
-        node = _planned_node(part, instance)
+    def _is_serving(self, after: WorkingSet, part: Part, instance: Primitive) -> bool:
+        node = planned_node(part, instance)
         if not node or node in self._running.get(part, ()):
             return bool(node)
         # If a health check fails on all remaining nodes, the scheduler still places the service,
@@ -329,12 +288,12 @@ class _LossPlanner:
             after, instance
         )
 
-    def _explain(self, explainer: Explainer, part: _Part, instance: Primitive) -> Cause:
+    def _explain(self, explainer: Explainer, part: Part, instance: Primitive) -> Cause:
         id = part.primitive
         if not instance.managed:
             return Cause(id, f"{id} is not managed", f"pcsx why {id}")
         others = explainer.work.by_base_id.get(id, ())
-        targets = (_planned_node(part, other) for other in others if isinstance(other, Primitive))
+        targets = (planned_node(part, other) for other in others if isinstance(other, Primitive))
         if check := next(filter(None, (self._dead_links.get((part, n)) for n in targets)), ""):
             nodes = sorted(node for dead, node in self._dead_links if dead == part)
             why = f"the health check {check} is failing on {listed(nodes)}"
@@ -349,10 +308,10 @@ class _LossPlanner:
     def list_takeovers(self) -> tuple[list[TakeoverGroup], dict[str, list[str]]]:
         """Return the `takeovers` and the `members` of the forecast."""
         work = self.work
-        candidates = Candidates(self._cib, self._wall)
+        candidates = Candidates(self.cib, self._wall)
         bars = _find_bars(work)
         available = {node.name for node in work.nodes if node.available and not node.is_bundle}
-        services: dict[str, list[_Part]] = {}
+        services: dict[str, list[Part]] = {}
         for part in self._running:
             services.setdefault(part.service, []).append(part)
         services_by_nodes: dict[Placement, list[str]] = {}
@@ -401,63 +360,6 @@ def _schedule(cib: Cib, wall: datetime) -> WorkingSet:
     return work
 
 
-def _list_parts(work: WorkingSet) -> Iterator[tuple[_Part, Primitive]]:
-    """Yield each part of each service, once with each of its instances."""
-    for top in work.resources:
-        if isinstance(top, Bundle):
-            instances = [(top.id, replica.child or replica.container) for replica in top.replicas]
-        else:
-            instances = [(rsc.base_id, rsc) for rsc in top.primitives() if not rsc.internal]
-        for id, instance in instances:
-            is_service = not (instance.removed or instance.is_fence_device or is_checker(top))
-            if is_service and requires_failover(top) and requires_failover(instance):
-                yield _Part(top.id, id, is_promoted=False), instance
-                if instance.promotable:
-                    yield _Part(top.id, id, is_promoted=True), instance
-
-
-def _planned_node(part: _Part, instance: Primitive) -> str:
-    """Return the node on which *instance* will run in the role of *part*, or ""."""
-    if not instance.managed:
-        has_role = instance.role == Role.PROMOTED or not part.is_promoted
-        return instance.active[0].name if instance.active and has_role else ""
-    if (
-        instance.assigned is None
-        or instance.next_role <= Role.STOPPED
-        or is_start_blocked(instance)
-    ):
-        return ""
-    has_role = instance.next_role == Role.PROMOTED or not part.is_promoted
-    return instance.assigned.name if has_role else ""
-
-
-def _is_healthy(part: _Part, instance: Primitive) -> bool:
-    """Return whether *instance* is running in the role of *part*, and is meant to keep it."""
-    role = Role.PROMOTED if part.is_promoted else Role.STARTED
-    excluding_target_roles = (
-        (Role.STOPPED, Role.UNPROMOTED) if part.is_promoted else (Role.STOPPED,)
-    )
-    return (
-        instance.role >= role
-        and instance.target_role not in excluding_target_roles
-        and not instance.failed
-        and any(node.available for node in instance.active)
-    )
-
-
-def _should_run(part: _Part, instance: Primitive) -> bool:
-    """Return whether the configuration asks for *instance* to run in the role of *part*."""
-    if instance.target_role == Role.STOPPED or not (instance.managed or _is_stuck(instance)):
-        return False
-    has_primary = not isinstance(instance.top, Clone) or instance.top.promoted_max > 0
-    return not part.is_promoted or (has_primary and instance.target_role != Role.UNPROMOTED)
-
-
-def _is_stuck(instance: Primitive) -> bool:
-    """Return whether *instance* has failed, and the cluster will not recover it."""
-    return instance.failed and instance.blocked
-
-
 def _find_bars(work: WorkingSet) -> dict[tuple[str, str], BarredStandby]:
     """Return the faults for which the scheduler keeps a service off a node, by service and node."""
     bars = {}
@@ -469,9 +371,9 @@ def _find_bars(work: WorkingSet) -> dict[tuple[str, str], BarredStandby]:
     return bars
 
 
-def _find_dead_links(cib: Cib, work: WorkingSet) -> dict[tuple[_Part, str], str]:
+def _find_dead_links(cib: Cib, work: WorkingSet) -> dict[tuple[Part, str], str]:
     """Return the label of each failing network health check, by part and node."""
-    dead: dict[tuple[_Part, str], str] = {}
+    dead: dict[tuple[Part, str], str] = {}
     labels: dict[str, str] = {}
     for constraint in work.cib.constraints:
         if not isinstance(constraint, LocationConstraint):
@@ -483,7 +385,7 @@ def _find_dead_links(cib: Cib, work: WorkingSet) -> dict[tuple[_Part, str], str]
         labels = labels or {entry.check.attribute: entry.check.label for entry in configured(cib)}
         for resource in resolve_names(work, (constraint.rsc,)):
             for primitive in resource.primitives():
-                part = _Part(resource.topmost.id, primitive.base_id, primitive.promotable)
+                part = Part(resource.topmost.id, primitive.base_id, primitive.promotable)
                 dead |= {(part, node.name): labels.get(attribute, attribute) for node in nodes}
     return dead
 
@@ -502,7 +404,7 @@ def _stays_failed(work: WorkingSet, primitive: Primitive) -> bool:
     return is_unlimited and not work.options.start_failure_is_fatal
 
 
-def _inject_node_loss(cib: Cib, work: WorkingSet, node: Node, *, is_fenced: bool) -> Cib:
+def inject_node_loss(cib: Cib, work: WorkingSet, node: Node, *, is_fenced: bool) -> Cib:
     """Return *cib* after the loss of *node*, before or after it is fenced.
 
     Stopped instances of a promotable clone get a promotion score, because their agent would set one
@@ -542,7 +444,7 @@ def _with_bans(cib: Cib, work: WorkingSet, bans: Unfit) -> Cib:
     )
 
 
-def _find_failing_resource(work: WorkingSet, service: str, unfit: list[str]) -> str:
+def find_failing_resource(work: WorkingSet, service: str, unfit: list[str]) -> str:
     """Return the resource in *unfit* that is part of *service*, or else one that stays down."""
     instances = [rsc for id in unfit for rsc in work.by_base_id.get(id, ())]
     own = (rsc for rsc in instances if rsc.topmost.id == service)

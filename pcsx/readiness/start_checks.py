@@ -31,8 +31,8 @@ from pcsx.pe.scores import NEVER
 from pcsx.pe.transition import GUEST_AGENTS
 from pcsx.pe.transitions.describe import inherited_meta
 from pcsx.readiness.candidates import Candidates
-from pcsx.readiness.forecast import requires_failover
 from pcsx.readiness.model import CheckSeverity, FileTraits, ServiceSetup, StartReport
+from pcsx.readiness.parts import requires_failover
 from pcsx.readiness.reports import UNCHECKED, ReportedKind
 
 TIMEOUT_MS: Final = 20_000

@@ -44,7 +44,7 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.pe.reasons import Why
 from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.readiness.causes import find_cause
-from pcsx.readiness.forecast import requires_failover
+from pcsx.readiness.parts import requires_failover
 from pcsx.readiness.replicas import can_take_over, count_needed, find_uncounted
 from pcsx.text.listing import listed
 from pcsx.values import parse_score

@@ -108,12 +108,13 @@ class HistoryOperation:
 class ResourceOperations:
     """A node's record of a resource. It never changes; operations are read on request."""
 
-    __slots__ = ("_element", "_operations", "id")
+    __slots__ = ("_element", "_is_plain_probe", "_operations", "id")
     tag: ClassVar[str] = "lrm_resource"
 
     def __init__(self, element: etree._Element) -> None:
         self._element = element
         self._operations: tuple[HistoryOperation, ...] | None = None
+        self._is_plain_probe: bool | None = None
         self.id: str = element.get("id") or ""
 
     @classmethod
@@ -154,6 +155,11 @@ class ResourceOperations:
         This is by far the most common history. A probe recorded as the last failure does not count,
         because it may clear a fail count.
         """
+        if self._is_plain_probe is None:
+            self._is_plain_probe = self._has_only_plain_probe()
+        return self._is_plain_probe
+
+    def _has_only_plain_probe(self) -> bool:
         if len(self._element) != 1:
             return False
         get: Callable[[str], str | None] = self._element[0].get

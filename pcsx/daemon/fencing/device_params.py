@@ -5,13 +5,13 @@ These are Pacemaker's `pcmk_*` parameters, which are for the fencer and not for 
 
 from __future__ import annotations
 
-import re
 import sys
 
+from pcsx.cib.nodes.fence_delays import delay_base_ms, delay_max_ms
 from pcsx.cib.nodes.fence_reach import SEPARATORS, host_map
 from pcsx.cib.nodes.fencing import Device
 from pcsx.common.checksums import blake2_of
-from pcsx.values import parse_count, parse_duration_ms
+from pcsx.values import parse_count
 
 
 def names_in(output: bytes) -> frozenset[str]:
@@ -35,21 +35,6 @@ def drawn_delay_ms(device: Device, target: str, *, case: int, node: str) -> int:
     spread_ms = max(0, delay_max_ms(device, target) - base_ms)
     digest = blake2_of("blake2s", [f"{node}\0{target}\0{case}".encode()], 4)
     return base_ms + spread_ms * int.from_bytes(digest, "big") // (1 << 32)
-
-
-def delay_max_ms(device: Device, target: str) -> int:
-    """Return the longest delay before *device* fences *target*, in ms."""
-    max_ms = parse_duration_ms(device.param("pcmk_delay_max")) or 0
-    return max(max_ms, delay_base_ms(device, target))
-
-
-def delay_base_ms(device: Device, target: str) -> int:
-    """Return the device's base delay in ms, which may differ by node: `node:0s;other:5s`."""
-    text = device.param("pcmk_delay_base")
-    if ":" not in text:
-        return parse_duration_ms(text) or 0
-    pairs = (entry.partition(":") for entry in re.split(r"[;\s]+", text))
-    return parse_duration_ms({node: delay for node, _, delay in pairs}.get(target, "")) or 0
 
 
 def calls_max(device: Device) -> int | None:

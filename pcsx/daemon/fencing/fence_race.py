@@ -17,11 +17,10 @@ from dataclasses import replace
 from itertools import cycle
 from typing import Final
 
+from pcsx.cib.nodes.fence_delays import delay_base_ms, delay_max_ms, fixed_delay_ms
 from pcsx.cib.nodes.fencing import Device
 from pcsx.common.lean import dataclass
-from pcsx.daemon.fencing.device_params import delay_base_ms, delay_max_ms
 from pcsx.daemon.state.ledger import Fencing
-from pcsx.values import parse_duration_ms
 
 POWER_CUT_MS: Final = 10_000
 """Time that any device is given to cut the power, from the start of its agent."""
@@ -168,10 +167,7 @@ def timing_of(
 
     *history* has past fencings, the newest first. *status_ms* is the usual time of a status call.
     """
-    fixed_ms = sum(
-        delay_base_ms(device, target) + (parse_duration_ms(device.param("delay")) or 0)
-        for device in level
-    )
+    fixed_ms = sum(fixed_delay_ms(device, target) for device in level)
     random_ms = sum(
         delay_max_ms(device, target) - delay_base_ms(device, target) for device in level
     )

@@ -36,13 +36,13 @@ from pcsx.agents import (
     Outcome,
     outcome_of,
 )
+from pcsx.cib.nodes.fence_delays import delay_max_ms
 from pcsx.cib.nodes.fencing import Device
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Kill, LoadAgent, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.device_params import (
     calls_max,
-    delay_max_ms,
     drawn_delay_ms,
 )
 from pcsx.daemon.fencing.fence_race import MARGIN_MS, POWER_CUT_MS, FenceTurn

@@ -7,7 +7,8 @@ described by a line of output.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
+from copy import deepcopy
 from dataclasses import field
 from datetime import datetime
 from typing import Final
@@ -103,11 +104,16 @@ def inject_events(
 def without_histories(cib: Cib) -> Cib:
     """Return *cib* as if no operation had run on any node."""
 
-    def forget(tree: etree._Element) -> None:
-        for history in tree.findall("status/node_state/lrm"):
-            _remove_element(history)
+    # The histories are most of a large CIB, so they are not even copied.
+    def copy(element: etree._Element) -> etree._Element:
+        if element.tag not in ("cib", "status", "node_state"):
+            return deepcopy(element)
+        container = etree.Element(element.tag)
+        container.attrib.update(element.attrib)
+        container.extend(copy(inner) for inner in element if inner.tag != "lrm")
+        return container
 
-    return cib.edited(forget)
+    return Cib(copy(cib.tree))
 
 
 def with_bans(cib: Cib, bans: Iterable[tuple[str, str]]) -> Cib:
@@ -120,6 +126,16 @@ def with_bans(cib: Cib, bans: Iterable[tuple[str, str]]) -> Cib:
             etree.SubElement(constraints, "rsc_location", values)
 
     return cib.edited(ban)
+
+
+def without_constraints(cib: Cib, ids: Collection[str]) -> Cib:
+    """Return *cib* without the constraints *ids*."""
+
+    def remove(tree: etree._Element) -> None:
+        for section in tree.iterfind("configuration/constraints"):
+            section[:] = [constraint for constraint in section if constraint.get("id") not in ids]
+
+    return cib.edited(remove)
 
 
 def with_removal(cib: Cib, removal: Removal) -> Cib:

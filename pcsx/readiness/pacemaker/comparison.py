@@ -19,7 +19,7 @@ from pcsx.cib.resources.duplicable import duplicable_resources
 from pcsx.cib.resources.stop_time import stop_rules_of
 from pcsx.readiness.assessment import Grade
 from pcsx.readiness.fence_readiness import FenceDeviceFacts
-from pcsx.readiness.forecast import plan_losses
+from pcsx.readiness.forecast import LossForecaster, plan_losses
 from pcsx.readiness.pacemaker.facts import PacemakerForecast
 from pcsx.readiness.pacemaker.fencing import grader_for
 from pcsx.readiness.pacemaker.settling import settle
@@ -48,7 +48,7 @@ class FailoverRegression(NamedTuple):
 def find_regressions(theirs: PacemakerForecast, probed: Cib) -> Iterator[FailoverRegression]:
     """Compare Pacemaker's forecast with that for the CIB *probed*, which pcsx would have."""
     settled, work, _ = settle(probed, theirs.plans.work.wall)
-    ours = plan_losses(settled, work).forecast
+    ours = plan_losses(LossForecaster(settled, work, ()))
     duplicable = duplicable_resources(probed)
     for id, node in members_of(probed):
         if node in theirs.stranded:

@@ -2,24 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
-from pcsx.cib.pacemaker.of_pacemaker import describe_fencing_doubt, pacemaker_version
+from pcsx.cib.pacemaker.of_pacemaker import describe_fencing_doubt
 from pcsx.cib.properties.cluster_options import QuorumPolicy
+from pcsx.common import problem_kinds as kinds
+from pcsx.common.problems import Problem, new_problem
 from pcsx.pe.model import Node, WorkingSet
+from pcsx.pe.read.working_set import working_set
 from pcsx.readiness.assessment import Assessment, Grade
-from pcsx.readiness.forecast import DetailedForecast, plan_losses
-from pcsx.readiness.model import LossFacts, Obstacle, Readiness, ReadinessFacts, StartReport
-from pcsx.readiness.pacemaker.fencing import PacemakerFencing, SbdDaemonConfig
-from pcsx.readiness.pacemaker.quorum import CorosyncVotes, assumed_votes
+from pcsx.readiness.model import LossFacts, Obstacle, Readiness, ReadinessFacts
+from pcsx.readiness.pacemaker.fencing import FenceFailure, PacemakerFencing
+from pcsx.readiness.pacemaker.losses import (
+    Casualty,
+    DetailedForecast,
+    Progress,
+    StartError,
+    StartErrors,
+    simulate_losses,
+)
+from pcsx.readiness.pacemaker.quorum import assumed_votes
 from pcsx.readiness.pacemaker.settling import settle
-from pcsx.readiness.reports import empty_report, find_failing_starts
+from pcsx.readiness.pacemaker.split import find_split_problem, loses_quorum_in_even_split
+from pcsx.readiness.pacemaker.stack import StackFacts
+from pcsx.readiness.pacemaker.unchecked import list_unchecked
+from pcsx.readiness.reports import empty_report, find_failing_starts, is_fatal_start
 from pcsx.readiness.verdict import assess_readiness
-from pcsx.text.listing import listed
 
+_CHECK_COMMAND: Final = "pcsx cluster check"
 _QUORUM_COMMAND: Final = "pcsx quorum status"
 _WITHOUT_QUORUM: Final = {
     QuorumPolicy.STOP: "all services stop",
@@ -27,23 +40,6 @@ _WITHOUT_QUORUM: Final = {
     QuorumPolicy.DEMOTE: "all services stop or are demoted",
     QuorumPolicy.FENCE: "the other nodes fence themselves",
 }
-_VERSION_DEPENDENT: Final = (
-    "rsc_location/rule[@role='Started']/..",
-    "rsc_colocation[@with-rsc-role='Master'][@score='-INFINITY']",
-    "rsc_colocation[@with-rsc-role='Promoted'][@score='-INFINITY']",
-)
-"""Constraints that some releases before 3.0 read differently; see docs/internals/scheduler.md."""
-
-
-class StackFacts(NamedTuple):
-    """What is known about the cluster apart from its CIB."""
-
-    votes: CorosyncVotes | None = None
-    sbd: SbdDaemonConfig | None = None
-    reports: Mapping[str, StartReport] = {}
-    """The start checks of the nodes that could be examined."""
-    missing_fence_agents: Collection[tuple[str, str]] = ()
-    """Each fence agent that such a node lacks, with that node."""
 
 
 class PacemakerForecast(NamedTuple):
@@ -58,37 +54,40 @@ class PacemakerForecast(NamedTuple):
     """What Pacemaker is about to do. The forecast starts from their result."""
     stale_nodes: list[str]
     """The offline nodes that corosync.conf does not list."""
+    doubt: str
+    """Why nothing can be predicted; empty if the verdict stands."""
+    has_fatal_tie: bool
+    """Whether a split into two halves would leave neither with quorum."""
 
 
-def predict_failovers(cib: Cib, wall: datetime, stack: StackFacts) -> PacemakerForecast:
+def predict_failovers(
+    cib: Cib, wall: datetime, stack: StackFacts, progress: Progress | None = None
+) -> PacemakerForecast:
     """Return the failover readiness of the Pacemaker cluster whose CIB, with status, is *cib*."""
     settled, work, pending = settle(cib, wall)
-    plans = plan_losses(settled, work, find_failing_starts(stack.reports))
+    plans = simulate_losses(settled, work, _list_start_faults(stack), progress)
     analysis = _Analysis(plans, stack)
-    hosts = (node for node in plans.work.nodes if node.name in plans.forecast["down"])
-    facts = ReadinessFacts(
-        nodes=[analysis.analyse(node) for node in hosts],
-        readiness={name: stack.reports.get(name) or empty_report() for name in analysis.online},
-        checked=analysis.online,
-        forecast={**plans.forecast, "basis": "", "fault": ""},
-        faults={},
-        health={},
-        health_fields={},
-        replicas={},
-        failed_moves={},
-        extra_copies=[],
-        needs_witness=False,
-        is_single_node=False,
-        has_services=True,
-        lacks_fence_device=False,
-    )
+    facts = analysis.gather_facts()
+
     readiness = assess_readiness(facts)
-    readiness["unknown"] = [*analysis.list_unchecked(), *readiness["unknown"]]
-    if doubt := describe_fencing_doubt(cib):
+    unchecked = list_unchecked(plans, stack, analysis.votes, analysis.fencing)
+    readiness["unknown"] = [*unchecked, *readiness["unknown"]]
+    if split_problem := analysis.find_split_problem():
+        readiness["problems"].append(split_problem)
+
+    # `settle` has let all fencing succeed, although the history may say otherwise.
+    unfenced = _list_unfenced(cib, wall, stack) if settled is not cib else []
+    doubt = describe_fencing_doubt(cib) or (unfenced[0].text if unfenced else "")
+    if doubt:
         _withdraw_verdict(readiness, doubt)
         pending = []
     elif settled is not cib:
         readiness["unknown"].insert(0, "Pacemaker's pending actions are assumed to succeed")
+    readiness["problems"] += (
+        _describe_failed_fencing(failure, is_waiting=failure in unfenced)
+        for failure in analysis.failed_fencings.values()
+    )
+
     # Without running an agent nothing can be verified, which is no reason to alarm anyone.
     are_all_safe = all(node["survives"] for node in readiness["nodes"])
     if readiness["state"] == "whole" and are_all_safe and readiness["answer"] != "will-fail":
@@ -97,9 +96,46 @@ def predict_failovers(cib: Cib, wall: datetime, stack: StackFacts) -> PacemakerF
             readiness["text"] = "no service to fail over"
         readiness["answer"] = "unverified"
         readiness["why"] = "no agent or fence device was run"
+
     return PacemakerForecast(
-        readiness, facts, plans, analysis.stranded, pending, analysis.stale_nodes
+        readiness,
+        facts,
+        plans,
+        analysis.stranded,
+        pending,
+        analysis.stale_nodes,
+        doubt,
+        has_fatal_tie=loses_quorum_in_even_split(work, analysis.votes, len(analysis.online)),
     )
+
+
+def _list_start_faults(stack: StackFacts) -> StartErrors:
+    faults = dict.fromkeys(stack.missing_agents, StartError.NO_AGENT)
+    for resource, node in find_failing_starts(stack.reports):
+        is_fatal = is_fatal_start(stack.reports, resource, node)
+        faults.setdefault(
+            (resource, node), StartError.NOT_CONFIGURED if is_fatal else StartError.GENERIC
+        )
+    return faults
+
+
+def _list_unfenced(cib: Cib, wall: datetime, stack: StackFacts) -> list[FenceFailure]:
+    """Return the failed fencing of the nodes that still have to be fenced."""
+    if not stack.failed_fencings:
+        return []
+    unclean = {node.name for node in working_set(cib, wall).nodes if node.unclean}
+    return [failure for failure in stack.failed_fencings if failure.target in unclean]
+
+
+def _describe_failed_fencing(failure: FenceFailure, *, is_waiting: bool) -> Problem:
+    if is_waiting:
+        text = f"{failure.text}, so its services are not recovered. Fix the fence device."
+    else:
+        text = (
+            f"{failure.text}. Fix and test the fence device, then clear the failure with "
+            f"pcsx stonith history cleanup {failure.target}."
+        )
+    return new_problem(kinds.FENCING_FAILED, text, nodes=[failure.target])
 
 
 def _withdraw_verdict(readiness: Readiness, why: str) -> None:
@@ -131,40 +167,103 @@ class _Analysis:
         self.stale_nodes = [name for name in self._members if is_comparable and name not in known]
         self._members = [name for name in self._members if name not in self.stale_nodes]
         self.stranded: dict[str, list[str]] = {}
-        self._votes = stack.votes or assumed_votes(self._members)
-        self._fencing = PacemakerFencing(
+        self.votes = stack.votes or assumed_votes(self._members)
+        self.fencing = PacemakerFencing(
             plans.work, plans.forecast["failed_devices"], stack.sbd, stack.missing_fence_agents
         )
 
-    def analyse(self, node: Node) -> LossFacts:
+        # A mistyped name in a fence command fails too, and says nothing about the cluster.
+        names = {node.name for node in plans.work.nodes}
+        self.failed_fencings = {
+            failure.target: failure
+            for failure in stack.failed_fencings or ()
+            if failure.target in names and plans.work.options.fencing_enabled
+        }
+
+    def gather_facts(self) -> ReadinessFacts:
+        """Return the inputs of the verdict. This also fills `stranded`."""
+        forecast = self._plans.forecast
+        hosts = (node for node in self._work.nodes if node.name in forecast["down"])
+        reports = self._stack.reports
+        return ReadinessFacts(
+            nodes=[self._analyse(node) for node in hosts],
+            readiness={name: reports.get(name) or empty_report() for name in self.online},
+            checked=self.online,
+            forecast={**forecast, "basis": "", "fault": ""},
+            faults={},
+            health={},
+            health_fields={},
+            replicas={},
+            failed_moves={},
+            extra_copies=[],
+            needs_witness=False,
+            is_single_node=False,
+            has_services=True,
+            lacks_fence_device=False,
+        )
+
+    def find_split_problem(self) -> Problem | None:
+        """Return the harm that a split would do, now or once all members are back."""
+        if not self._plans.forecast["takeovers"]:
+            return None
+        is_assumed = self._stack.votes is None
+        return find_split_problem(
+            self._work, self._members, self.votes, self.fencing, are_votes_assumed=is_assumed
+        )
+
+    def _analyse(self, node: Node) -> LossFacts:
         others = [name for name in self.online if name != node.name]
         obstacle = self._find_obstacle(node, others)
+        doubts = [*self._doubt_promotions(node.name)]
+
         fencing = None
         is_unfenceable = False
         if self._work.options.fencing_enabled:
-            fencing = self._fencing.assess(node.name, others)
+            fencing = self.fencing.assess(node.name, others)
             if obstacle is None and fencing.grade is Grade.FAILS:
                 # The status already warns of a cluster that has no device at all.
                 command = fencing.next if self._work.fencing_available else ""
                 why = f"it cannot be fenced, because {fencing.why}"
                 obstacle = Obstacle(why, command)
                 is_unfenceable = True
+            elif fencing.grade < Grade.SUSPECT and node.name in self.failed_fencings:
+                # No command is suggested, because the failure is a problem of its own.
+                fencing = Assessment(Grade.SUSPECT, self.failed_fencings[node.name].text)
+
+        if obstacle is None and (casualties := self._plans.casualties.get(node.name)):
+            obstacle = self._find_obstacle_after(node, casualties)
+            doubts += (Assessment(Grade.SUSPECT, c.text, _CHECK_COMMAND) for c in casualties)
         if obstacle is not None:
             self.stranded.setdefault(node.name, services_only_on(self._plans, node.name))
+
         return LossFacts(
             name=node.name,
             remote=node.is_pcmk_remote,
             obstacle=obstacle,
             fencing=fencing,
             is_unfenceable=is_unfenceable,
-            doubts=[*self._doubt_promotions(node.name)],
+            doubts=doubts,
             fence_ways=[],
             faulty_devices=[],
         )
 
+    def _find_obstacle_after(self, node: Node, casualties: list[Casualty]) -> Obstacle | None:
+        """Return why nothing recovers once the *casualties* have been fenced as well as *node*."""
+        lost = {node.name, *(casualty.node for casualty in casualties)}
+        policy = self._work.options.no_quorum_policy
+        if lost.issuperset(self.online):
+            consequence = "no node is left"
+        elif policy is QuorumPolicy.IGNORE or self.votes.has_quorum_without(lost, self.online):
+            return None
+        else:
+            consequence = f"quorum is lost, and {_WITHOUT_QUORUM[policy]}"
+
+        self._strand_all(node)
+        return Obstacle(f"{casualties[0].text}; then {consequence}", _CHECK_COMMAND)
+
     def _find_obstacle(self, node: Node, others: list[str]) -> Obstacle | None:
         options = self._work.options
-        votes = self._votes
+        votes = self.votes
         needs_quorum = options.no_quorum_policy is not QuorumPolicy.IGNORE
         if not others:
             return Obstacle("no other node is online")
@@ -174,11 +273,11 @@ class _Analysis:
             return Obstacle("services are not recovered while the cluster is in maintenance mode")
         if node.is_pcmk_remote:
             return None
-        if self._stack.votes and votes.is_two_node and self._fencing.is_diskless_sbd:
+        if self._stack.votes and votes.is_two_node and self.fencing.is_diskless_sbd:
             self._strand_all(node)
             why = "sbd resets the other node too, because two_node needs an SBD disk"
             return Obstacle(why, "pcsx stonith sbd status")
-        if not needs_quorum or votes.has_quorum_without(node.name, self.online):
+        if not needs_quorum or votes.has_quorum_without([node.name], self.online):
             return None
         if options.no_quorum_policy is not QuorumPolicy.FREEZE:
             self._strand_all(node)
@@ -207,29 +306,6 @@ class _Analysis:
                     "might not get a promotion score"
                 )
                 yield Assessment(Grade.SUSPECT, why, f"pcsx why {service}")
-
-    def list_unchecked(self) -> Iterator[str]:
-        work = self._work
-        stack = self._stack
-        if stack.votes is None and work.options.no_quorum_policy is not QuorumPolicy.IGNORE:
-            rule = "two_node" if self._votes.is_two_node else "one vote for each node"
-            yield f"corosync.conf is not available, so {rule} is assumed"
-        if self._votes.has_device and self._votes.device_votes:
-            yield "the quorum device is assumed to vote for the remaining nodes"
-        if work.options.fencing_enabled and self._fencing.devices:
-            yield "the fence devices were not queried"
-        if work.options.have_watchdog:
-            yield "SBD's watchdogs and disks were not read"
-            if stack.sbd is None:
-                yield "SBD's settings are not available"
-        if names := [name for name in self.online if name not in stack.reports]:
-            yield f"the agents, files and disks on {listed(names)} were not examined"
-        if self._plans.forecast["successors"]:
-            yield "agents can change their promotion scores during a failover"
-        if pacemaker_version(work.cib.cib).startswith(("1.", "2.")):
-            for path in _VERSION_DEPENDENT:
-                for element in work.cib.cib.tree.iterfind(f"configuration/constraints/{path}"):
-                    yield f"Pacemaker before 3.0 might read {element.get('id')} differently"
 
 
 def services_only_on(plans: DetailedForecast, node: str) -> list[str]:

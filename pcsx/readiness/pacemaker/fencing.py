@@ -31,6 +31,19 @@ class SbdDaemonConfig(NamedTuple):
     watchdog_timeout_s: int
 
 
+class FenceFailure(NamedTuple):
+    """Pacemaker's last attempt to fence *target*, which has failed. Its *time* may be empty."""
+
+    target: str
+    time: str
+
+    @property
+    def text(self) -> str:
+        """The failure as a clause."""
+        when = f" at {self.time}" if self.time else ""
+        return f"Pacemaker's last attempt to fence {self.target} failed{when}"
+
+
 class PacemakerFencing:
     """The fencing of the cluster *work*. The *broken* devices cannot start on any node."""
 
@@ -83,6 +96,13 @@ class PacemakerFencing:
         if self._options.have_watchdog and tries_watchdog:
             return self._assess_watchdog(target, assessment)
         return assessment
+
+    def first_level(self, target: str, executors: Sequence[str]) -> list[Device]:
+        """Return the devices that *executors* would use first to fence *target*, if any."""
+        facts = {device.id: self._describe(device, target, executors) for device in self.devices}
+        usable = grader_for(target, executors, self._config.levels_for(target), facts).usable_levels
+        devices = {device.id: device for device in self.devices}
+        return [devices[id] for id in usable[0]] if usable else []
 
     def _describe(self, device: Device, target: str, executors: Sequence[str]) -> FenceDeviceFacts:
         covers_target = is_configured_for(device, target)

@@ -27,11 +27,12 @@ class CorosyncVotes(NamedTuple):
         """Return the votes of a partition of *nodes*."""
         return sum(self.votes.get(node, 1) for node in nodes) + self.device_votes
 
-    def has_quorum_without(self, lost: str, online: Collection[str]) -> bool:
-        """Return whether the nodes *online* keep quorum if *lost* fails."""
-        remaining = self.count({*online} - {lost})
-        tie_breaker = next((node for node in self.tie_breakers if node in online), lost)
-        return remaining >= self.needed or (2 * remaining == self.expected and tie_breaker != lost)
+    def has_quorum_without(self, lost: Collection[str], online: Collection[str]) -> bool:
+        """Return whether the nodes *online* keep quorum if the nodes *lost* fail."""
+        remaining = self.count({*online}.difference(lost))
+        tie_breaker = next((node for node in self.tie_breakers if node in online), None)
+        wins_tie = tie_breaker is not None and tie_breaker not in lost
+        return remaining >= self.needed or (2 * remaining == self.expected and wins_tie)
 
 
 def assumed_votes(members: Collection[str]) -> CorosyncVotes:

@@ -177,6 +177,8 @@ def _report_check(run: Run, value: Status) -> None:
     if readiness and texts:
         texts.append(f"{labelled_readiness(value)}.")
     summary = " ".join(texts) or ", ".join(filter(None, (nodes_online, readiness)))
+    if run.pacemaker is not None and not run.exit_status:
+        summary += ". Fencing and the start of services were not tested."
     run.print(f"{level}: {'' if run.pacemaker is None else '[Pacemaker] '}{summary}")
 
 

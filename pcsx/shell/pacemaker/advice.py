@@ -43,9 +43,11 @@ _COMMANDS: Final = (
     ("stonith (?:config|test)(?: @)?", "pcs stonith config", "crm configure show"),
     ("stonith confirm", "", "crm node clearstate"),
     ("stonith create NAME AGENT", "", "crm configure primitive NAME stonith:AGENT params"),
+    ("stonith history cleanup @", "", r"stonith_admin --cleanup --history \1"),
     ("stonith history @", r"pcs stonith history show \1", r"stonith_admin --history \1"),
     ("stonith history", "pcs stonith history show", "stonith_admin --history '*'"),
     ("stonith sbd status", "", "systemctl status sbd"),
+    ("stonith update @ @=@", "", r"crm resource param \1 set \2 \3"),
     ("stonith watchdog enable", "pcs stonith sbd enable", "crm cluster init sbd -S"),
     # This follows the advice to create a device, when fencing is off.
     (

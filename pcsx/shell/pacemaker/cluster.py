@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import gc
 import os
+import time
 from datetime import UTC, datetime
 from functools import cached_property
+from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.nodes.members import members_of
@@ -18,17 +21,24 @@ from pcsx.cib.pacemaker.of_pacemaker import (
 from pcsx.cib.state.triggers import exempt_triggers
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
-from pcsx.readiness.forecast import NEEDS_FAILOVER
-from pcsx.readiness.pacemaker.facts import PacemakerForecast, StackFacts, predict_failovers
+from pcsx.readiness.pacemaker.assumed_status import assume_status
+from pcsx.readiness.pacemaker.facts import PacemakerForecast, predict_failovers
+from pcsx.readiness.pacemaker.losses import Progress
+from pcsx.readiness.pacemaker.stack import StackFacts
+from pcsx.readiness.parts import NEEDS_FAILOVER
 from pcsx.shell.base.called import is_called
 from pcsx.shell.context import CommandContext
 from pcsx.shell.pacemaker.access import mark_output
 from pcsx.shell.pacemaker.evidence import Evidence
+from pcsx.shell.pacemaker.fence_history import find_failures, parse_status_failures
 from pcsx.shell.pacemaker.settings import parse_sbd, parse_votes
 from pcsx.shell.pacemaker.source import PacemakerSource
 from pcsx.status.build import PacemakerFacts, status_object
 from pcsx.status.model import Status
 from pcsx.values import count_of
+
+_QUIET_S: Final = 2.0
+"""A forecast shows its progress only after this time."""
 
 
 def find_pacemaker(run: CommandContext, *, is_assumed: bool = False) -> PacemakerCluster | None:
@@ -40,11 +50,25 @@ def find_pacemaker(run: CommandContext, *, is_assumed: bool = False) -> Pacemake
         return None
     cib = run.cib()
     if isinstance(run.source, PacemakerSource):
-        return PacemakerCluster(run.source.evidence)
+        return PacemakerCluster(run.source.evidence, _progress_of(run))
     if is_from_pcsx(cib) or not (is_assumed or pacemaker_version(cib)):
         return None
     mark_output(run, evidence := Evidence(cib, run.file or ""))
-    return PacemakerCluster(evidence)
+    return PacemakerCluster(evidence, _progress_of(run))
+
+
+def _progress_of(run: CommandContext) -> Progress:
+    began = time.monotonic()
+
+    def show(node: str, number: int, count: int) -> None:
+        if time.monotonic() - began < _QUIET_S:
+            return
+        # Plans are cyclic and large, and the automatic collection would let dozens pile up.
+        gc.collect()
+        # An action, unlike a text, is shown only on a terminal.
+        run.progress({"action": f"Simulating the loss of {node}", "done": number, "of": count})
+
+    return show
 
 
 def time_of_cib(cib: Cib) -> datetime:
@@ -56,30 +80,53 @@ def time_of_cib(cib: Cib) -> datetime:
 class PacemakerCluster:
     """The cluster as its *evidence* shows it at the time `wall`."""
 
-    def __init__(self, evidence: Evidence) -> None:
+    def __init__(self, evidence: Evidence, progress: Progress | None = None) -> None:
         self.evidence = evidence
-        self.cib = for_predictions(evidence.cib)
-        if evidence.node:  # a file may have been converted for a later release
-            self.cib = without_unknown_options(self.cib)
-        self.wall = datetime.now(UTC) if evidence.node else time_of_cib(self.cib)
+        self._progress = progress
+        self.wall = datetime.now(UTC) if evidence.node else time_of_cib(evidence.cib)
+
+    @cached_property
+    def cib(self) -> Cib:
+        """The CIB of the evidence, prepared for predictions."""
+        cib = for_predictions(self.evidence.cib)
+        # A file may have been converted for a later release.
+        return without_unknown_options(cib) if self.evidence.node else cib
+
+    def with_evidence(self, evidence: Evidence) -> PacemakerCluster:
+        """Return the cluster that *evidence* shows, with the same reporting of progress."""
+        return PacemakerCluster(evidence, self._progress)
+
+    def with_assumed_status(self) -> tuple[PacemakerCluster, list[str]]:
+        """Return this configuration as a healthy cluster, and what that assumes."""
+        cib, assumptions = assume_status(self.cib, self.wall)
+        return self.with_evidence(self.evidence._replace(cib=cib)), assumptions
 
     def read_status(self) -> tuple[Status, WorkingSet]:
         """Return the status, and the working set that it comes from."""
         forecast = self.forecast if has_status(self.cib) else None
         facts = PacemakerFacts(bool(self.evidence.node), forecast)
-        return status_object(self.cib, None, self.wall, facts)
+        status, work = status_object(self.cib, None, self.wall, facts)
+
+        # The state is unknown, but the faults of the configuration are not.
+        if forecast is None:
+            status["problems"] += self.with_assumed_status()[0].forecast.readiness["problems"]
+        return status, work
 
     @cached_property
     def forecast(self) -> PacemakerForecast:
         """What the loss of each node would do."""
-        votes = parse_votes(self.evidence.corosync_conf, dict(members_of(self.cib)))
-        stack = StackFacts(votes, parse_sbd(self.evidence.sbd_config))
+        stack = StackFacts(
+            parse_votes(self.evidence.corosync_conf, dict(members_of(self.cib))),
+            parse_sbd(self.evidence.sbd_config),
+            parse_status_failures(self.evidence.status_text),
+        )
         if self.evidence.node:
             stack = self._with_local_facts(stack)
-        return predict_failovers(exempt_triggers(self.cib, NEEDS_FAILOVER), self.wall, stack)
+        cib = exempt_triggers(self.cib, NEEDS_FAILOVER)
+        return predict_failovers(cib, self.wall, stack, self._progress)
 
     def _with_local_facts(self, stack: StackFacts) -> StackFacts:
-        from pcsx.shell.pacemaker.local import current_votes
+        from pcsx.shell.pacemaker.local import current_votes, fence_history
         from pcsx.shell.pacemaker.machine import check_this_node, find_missing_fence_agents
 
         work = working_set(self.cib, self.wall)
@@ -95,7 +142,17 @@ class PacemakerCluster:
                 is_two_node=(current["Quorum"], current["Expected votes"]) == (1, 2),
                 device_votes=max(0, of_others),
             )
+
+        history = fence_history()
+        stack = stack._replace(
+            votes=votes,
+            failed_fencings=None if history is None else find_failures(history),
+            missing_fence_agents=[(agent, name) for agent in find_missing_fence_agents(work)],
+        )
+
         # To other users, a file that they may not read would seem to be missing.
-        reports = {} if os.geteuid() else {name: check_this_node(work, name)}
-        missing = [(agent, name) for agent in find_missing_fence_agents(work)]
-        return StackFacts(votes, stack.sbd, reports, missing)
+        if os.geteuid():
+            return stack
+        report, without_agent = check_this_node(work, name)
+        missing_agents = [(resource, name) for resource in without_agent]
+        return stack._replace(reports={name: report}, missing_agents=missing_agents)

@@ -26,3 +26,5 @@ class Evidence(NamedTuple):
     list_inputs: Callable[[], Sequence[StoredFile]] = tuple
     node: str = ""
     """The name of this node in a running cluster; empty for files."""
+    status_text: str = ""
+    """The output of crm_mon or pcs status in a report."""

@@ -69,7 +69,7 @@ def pacemaker_timeline(
         unexplained += _unexplained_starts(None, newer)
     entries += (*deduplicate_actions(decisions), *unexplained)
     if cluster.evidence.node:
-        for at, node, text in fence_history():
+        for at, node, text, *_ in fence_history() or ():
             entries.append(TimelineEntry(at, EventKind.FENCING, text, about=frozenset([node])))
 
     def is_selected(entry: TimelineEntry) -> bool:

@@ -5,10 +5,8 @@ from __future__ import annotations
 import os
 import re
 from contextlib import suppress
-from datetime import datetime
 from pathlib import Path
-from typing import Final, NamedTuple
-from xml.etree import ElementTree
+from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.pacemaker.of_pacemaker import is_from_pcsx
@@ -17,18 +15,11 @@ from pcsx.errors import Failed, NoCluster
 from pcsx.sbd.settings import FILES as SBD_CONFIGS
 from pcsx.shell.pacemaker import tools
 from pcsx.shell.pacemaker.evidence import Evidence, StoredFile
+from pcsx.shell.pacemaker.fence_history import FenceEvent, parse_history
 from pcsx.shell.pacemaker.reports import list_directory
 
 INPUTS: Final = "/var/lib/pacemaker/pengine"
 _RIGHTS_HINT: Final = "Run the command as root, or as a member of the group haclient."
-
-
-class FenceEvent(NamedTuple):
-    """An attempt to fence *target*, from the history of Pacemaker's fencer."""
-
-    at: datetime
-    target: str
-    text: str
 
 
 def read_evidence() -> Evidence:
@@ -84,19 +75,9 @@ def current_votes() -> dict[str, int]:
     return {name: int(n) for name, n in re.findall(pattern, _query("corosync-quorumtool", "-s"))}
 
 
-def fence_history() -> list[FenceEvent]:
-    """Return the fencer's finished attempts, oldest first. It forgets them when all nodes stop."""
-    events = []
-    with suppress(ElementTree.ParseError):
-        text = _query("stonith_admin", "--history=*", "--verbose", "--output-as=xml")
-        for event in ElementTree.fromstring(text).iter("fence_event"):
-            target = event.get("target", "")
-            client = event.get("client", "").partition(".")[0]
-            outcome = "was fenced" if event.get("status") == "success" else "could not be fenced"
-            request = f"{event.get('action')}, requested by {client} on {event.get('origin')}"
-            with suppress(ValueError):  # an attempt that is still pending has no time
-                at = datetime.fromisoformat(re.sub(" (?=[-+])", "", event.get("completed", "")))
-                if event.get("action") != "on":
-                    text = f"{target} {outcome} ({request})"
-                    events.append(FenceEvent(at.astimezone(), target, text))
-    return sorted(events)
+def fence_history() -> list[FenceEvent] | None:
+    """Return the fencer's finished attempts, oldest first, or None if it does not answer.
+
+    It forgets them when all nodes stop.
+    """
+    return parse_history(_query("stonith_admin", "--history=*", "--verbose", "--output-as=xml"))

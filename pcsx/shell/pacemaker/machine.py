@@ -31,8 +31,11 @@ _AGENTS: Final = (*ADDRESS_AGENTS, "Filesystem", "apache", "nginx", "nfsserver",
 """The agents whose checks need no other query, and hold under any cluster manager."""
 
 
-def check_this_node(work: WorkingSet, name: str) -> StartReport:
-    """Return whether this machine, the node *name*, has what the resources in *work* need."""
+def check_this_node(work: WorkingSet, name: str) -> tuple[StartReport, list[str]]:
+    """Return whether this machine, the node *name*, has what the resources in *work* need.
+
+    Also return the resources whose agent it lacks.
+    """
     host = Host(node=name)
     report = empty_report()
     node = facts_of_host(host, _QUERIES)
@@ -40,16 +43,23 @@ def check_this_node(work: WorkingSet, name: str) -> StartReport:
     running = {
         rsc.base_id for member in work.nodes if member.name == name for rsc in member.running
     }
+
+    without_agent = []
     for check in start_checks(work.cib.cib, work.wall, name):
+        agent = AgentName(*check.agent)
         remarks: list[CheckRemark] = []
         try:
-            remarks += _check_resource(check, node, installed)
+            if _is_missing(agent, installed):
+                without_agent.append(check.resource)
+                remarks.append(CheckRemark(FAULTS, f"its agent {agent} is not installed", FAILED))
+            else:
+                remarks += _check_resource(check, node)
             if check.resource not in running:
                 remarks += _check_files(check, node)
         except PcsxError as error:
             remarks.append(CheckRemark(UNCHECKED, str(error)))
         add_remarks(report, check.resource, [r._replace(text=redacted(r.text)) for r in remarks])
-    return report
+    return report, without_agent
 
 
 def find_missing_fence_agents(work: WorkingSet) -> set[str]:
@@ -59,9 +69,11 @@ def find_missing_fence_agents(work: WorkingSet) -> set[str]:
     return {name for name in names if not os.path.exists(f"{Host().fence_dir}/{name}")}
 
 
-def _check_resource(
-    check: StartCheck, node: MachineFacts, installed: InstalledAgents
-) -> Iterator[CheckRemark]:
+def _is_missing(agent: AgentName, installed: InstalledAgents) -> bool:
+    return agent.standard in ("ocf", "lsb") and "/" not in agent.type and not installed.has(agent)
+
+
+def _check_resource(check: StartCheck, node: MachineFacts) -> Iterator[CheckRemark]:
     agent = AgentName(*check.agent)
     excuses = ExcuseFinder(check, node)
     if agent.standard == "systemd" and "unit" not in check.skipped:
@@ -69,8 +81,6 @@ def _check_resource(
         with_mounts = replace(check, mounts=(*check.mounts, *unit.pending_mounts))
         excuses = ExcuseFinder(with_mounts, node, unit.own_directories)
         yield from (classify_unmet(need, excuses) for need in unit.unmet(is_clone=check.is_clone))
-    elif agent.standard in ("ocf", "lsb") and "/" not in agent.type and not installed.has(agent):
-        yield CheckRemark(FAULTS, f"its agent {agent} is not installed", FAILED)
     elif agent.type in _AGENTS and "machine" not in check.skipped:
         yield from (classify_unmet(need, excuses) for need in agents.unmet_by(check, node))
 

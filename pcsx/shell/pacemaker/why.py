@@ -164,9 +164,8 @@ class PacemakerQuestion:
         def is_unclean(state: RecordedState) -> bool:
             return any(member.unclean and member.name == node for member in state.work.nodes)
 
-        attempts = (
-            [event for event in fence_history() if event.target == node] if self._is_local else []
-        )
+        history = fence_history() if self._is_local else None
+        attempts = [event for event in history or () if event.target == node]
         attempts = [event for event in attempts if not self._until or event.at <= self._until][-1:]
         results = [f"{_format_time(event.at)} {event.text}." for event in attempts]
         states = self._search(NODES_AND_FAILURES)

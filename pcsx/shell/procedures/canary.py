@@ -17,7 +17,7 @@ from pcsx.cib.edit import nodes
 from pcsx.common.checksums import checksum_of
 from pcsx.pe.health.checks import instances_on
 from pcsx.pe.read.working_set import working_set
-from pcsx.readiness.forecast import requires_failover
+from pcsx.readiness.parts import requires_failover
 from pcsx.shell.procedures.drill_plan import places_of, scores_for
 from pcsx.shell.procedures.health import required_checks
 

@@ -17,7 +17,7 @@ from pcsx.errors import Failed, unknown
 from pcsx.pe.model import Clone, Resource, Role
 from pcsx.pe.output.report import is_disabled
 from pcsx.pe.read.working_set import working_set
-from pcsx.readiness.forecast import requires_failover
+from pcsx.readiness.parts import requires_failover
 from pcsx.shell.preview.placement import settled
 from pcsx.text.listing import listed
 

@@ -6,9 +6,10 @@ import pytest
 
 from pcsx.cib import Cib
 from pcsx.cib.edit.nodes import with_node_renamed
+from pcsx.cib.nodes.fence_delays import delay_base_ms
 from pcsx.cib.nodes.fence_reach import static_names
 from pcsx.cib.nodes.fencing import devices_of
-from pcsx.daemon.fencing.device_params import delay_base_ms, plug_of
+from pcsx.daemon.fencing.device_params import plug_of
 
 TEXT = """<cib><configuration><crm_config/><nodes><node id="1" uname="n1"/><node id="3" uname="n3"/>
 </nodes><resources><primitive id="power" class="stonith" type="fence_ipmilan">

@@ -6,9 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from pcsx.cib.nodes.fence_delays import delay_max_ms
 from pcsx.cib.nodes.fence_reach import host_map, static_names
 from pcsx.cib.nodes.fencing import Device
-from pcsx.daemon.fencing.device_params import delay_max_ms, drawn_delay_ms, names_in, plug_of
+from pcsx.daemon.fencing.device_params import drawn_delay_ms, names_in, plug_of
 
 
 def device(**params: str) -> Device:

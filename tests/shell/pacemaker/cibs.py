@@ -11,6 +11,9 @@ from pcsx.pe.output.transcript import ReplayPlan, play
 from pcsx.pe.simulation.injections import InjectedEvents
 
 NODES = ("n1", "n2", "n3")
+PAIR = ("n1", "n3")
+QDEVICE = "device {\nmodel: net\nvotes: 1\n}"
+HISTORY_QUERY = "stonith_admin --history=* --verbose --output-as=xml"
 NOON_S = 1_700_000_000
 
 

@@ -7,12 +7,16 @@ import re
 import pytest
 
 from pcsx.errors import Failed
-from pcsx.shell.pacemaker import local, tools
+from pcsx.readiness.reports import empty_report
+from pcsx.shell.core.run import Run
+from pcsx.shell.pacemaker import cluster, machine, tools
 from pcsx.shell.pacemaker.advice import reword
 from tests.shell.pacemaker.cibs import (
     DATABASE,
     HOME,
     NODES,
+    PAIR,
+    QDEVICE,
     WEB,
     corosync_conf,
     device,
@@ -26,8 +30,6 @@ from tests.shell.support import shell
 
 __all__ = ["shell"]
 
-PAIR = ("n1", "n3")
-QDEVICE = "device {\nmodel: net\nvotes: 1\n}"
 DISKLESS = {"resources": WEB, "options": "have-watchdog=true stonith-watchdog-timeout=10"}
 BANNED = HOME + location("web", "-INFINITY", "n1", "n2")
 LOSSES = {
@@ -216,7 +218,7 @@ def test_node_that_corosync_lacks_is_not_to_be_started(shell):
     shell.path.write_bytes(replay(running(), nodes_down=("n2",))[1].to_bytes())
     shell.path.with_name("corosync.conf").write_text(corosync_conf("two_node: 1", PAIR))
     status = shell.bare("-f", str(shell.path.parent), "status", "--json").json["data"]
-    assert [problem["kind"] for problem in status["problems"]] == ["node-stale"]
+    assert [problem["kind"] for problem in status["problems"]] == ["node-stale", "fence-race"]
 
 
 def test_dry_run_warns_of_a_failover_that_it_would_end(shell):
@@ -261,25 +263,72 @@ def test_cib_without_status_is_not_judged(shell):
         assert "no status section" in ran.out + ran.err, line
 
 
-@pytest.fixture
-def answers(monkeypatch, tmp_path):
-    """What Pacemaker's tools answer, by command line. Any other call fails the test."""
-    answers = {
-        "cibadmin --query": running(PAIR).to_bytes().decode(),
-        "crm_node --name": "elsewhere\n",
-        "corosync-quorumtool -s": "Expected votes:   3\nTotal votes:      3\nQuorum:    2  \n",
-    }
+def test_cib_without_status_gets_advice(shell):
+    shell.path.write_bytes(stored(constraints=BANNED).to_bytes())
+    for line in ("status", "cluster check"):
+        assert "\n    pcs resource clear web\n" in shell(line).out, line
 
-    def call(*words):
-        return answers[" ".join(words)]
+    shell.path.write_bytes(stored().to_bytes())
+    ran = shell("cluster check")
+    assert "If n3 fails, web moves to" in ran.out and "assumed to be online" in ran.out
+    assert ran.status == 1 and "tolerates" not in ran.out
 
-    (tmp_path / "corosync.conf").write_text(corosync_conf(QDEVICE, PAIR))
-    monkeypatch.setattr(tools, "COROSYNC_CONF", str(tmp_path / "corosync.conf"))
-    monkeypatch.setattr(tools, "call", call)
-    monkeypatch.setattr(local, "SBD_CONFIGS", ())
-    monkeypatch.setattr("subprocess.Popen", None)
-    monkeypatch.delenv("PCSX_AGENT_METADATA")
-    return answers
+
+@pytest.mark.parametrize(
+    ("kind", "parts"),
+    [
+        ("fence-race", {"nodes": PAIR}),
+        ("fence-race", {"options": "no-quorum-policy=ignore"}),
+        ("split-brain", {**DISKLESS, "options": f"{DISKLESS['options']} no-quorum-policy=ignore"}),
+    ],
+)
+def test_advice_against_a_split_ends_the_problem(shell, kind, parts):
+    shell.path.write_bytes(running(**parts).to_bytes())
+    (problem,) = shell("status --json").json["data"]["problems"]
+    assert problem["kind"] == kind
+
+    shell.must(f"{problem['next'].partition(' ')[2]} --force")
+    kinds = [problem["kind"] for problem in shell("status --json").json["data"]["problems"]]
+    assert kind not in kinds
+
+
+def test_ok_names_what_was_not_tested(shell):
+    shell.path.write_bytes(running().to_bytes())
+    ran = shell("status --check")
+    assert ran.status == 0 and "were not tested" in ran.out and ran.out.count("\n") == 1
+    assert "the fence history is not available" in shell("cluster check").out
+
+
+def test_examined_standby_is_not_said_to_have_a_tested_configuration(shell, answers, monkeypatch):
+    answers["crm_node --name"] = "n1\n"
+    monkeypatch.setattr("os.geteuid", lambda: 0)
+    monkeypatch.setattr(machine, "check_this_node", lambda *_: (empty_report(), []))
+    unknown = shell.bare("--pacemaker", "cluster", "check", "--json").json["data"]["unknown"]
+    assert any("configuration of web was not tested on n1" in text for text in unknown)
+    assert any("on n3 were not examined" in text for text in unknown)
+
+
+def test_agent_that_this_node_lacks_has_it_fenced(shell, answers, monkeypatch):
+    resources = device(agent="external/ipmi") + WEB + service("report", agent="Vanished")
+    cib = running(PAIR, resources=resources, constraints=HOME + location("report", 100, "n3"))
+    answers.update({"cibadmin --query": cib.to_bytes().decode(), "crm_node --name": "n1\n"})
+    monkeypatch.setattr("os.geteuid", lambda: 0)
+    monkeypatch.setattr(machine.InstalledAgents, "has", lambda _, agent: agent.type != "Vanished")
+
+    ran = shell.bare("--pacemaker", "cluster", "check")
+    assert "If n3 fails, n1 is fenced too, because report can neither start nor stop" in ran.out
+    assert ran.status == 1 and "moves to n1" not in ran.out
+
+
+def test_long_forecast_shows_progress_only_on_a_terminal(shell, monkeypatch):
+    shell.path.write_bytes(running().to_bytes())
+    monkeypatch.setattr(cluster, "_QUIET_S", 0)
+    assert "Simulating" not in shell("status --check").err
+
+    shown = []
+    monkeypatch.setattr(Run, "progress", lambda _, line: shown.append((line["done"], line["of"])))
+    shell("status --check")
+    assert shown == [(1, 3), (2, 3), (3, 3)]
 
 
 def test_fence_agent_that_this_node_lacks_is_noticed(shell, answers):
@@ -339,6 +388,8 @@ def test_hint_names_the_option_beside_pacemaker(shell, monkeypatch, tmp_path):
         ),
         ("pcsx resource op delete m", """cibadmin --delete --xml-text '<op id="m"/>'"""),
         ("pcsx ticket revoke site", "crm_ticket -t site --revoke --force"),
+        ("pcsx stonith history cleanup n1", "stonith_admin --cleanup --history n1"),
+        ("pcsx stonith update f pcmk_delay_max=15", "crm resource param f set pcmk_delay_max 15"),
         ("pcsx why web", "pcsx --pacemaker why web"),
     ],
 )

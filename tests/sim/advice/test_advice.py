@@ -109,7 +109,8 @@ def test_advice_to_enable_fencing_without_a_device_would_be_noticed(typed, monke
 
 
 def test_each_kind_whose_advice_changes_something_has_a_case():
-    tried = {kind for kind, _ in CASES}
+    # Only a Pacemaker cluster has these; tests/shell/pacemaker follows their advice.
+    tried = {kind for kind, _ in CASES} | {kinds.FENCE_RACE, kinds.SPLIT_BRAIN}
     untried = {
         kind.name: line
         for kind in set(kinds.KINDS.values()) - tried
