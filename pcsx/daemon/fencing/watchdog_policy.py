@@ -18,15 +18,12 @@ When the cluster asks for another timeout, the watchdog is withdrawn, disarmed a
 
 from __future__ import annotations
 
-from typing import Final
-
 from pcsx.common.fencing_hardware import WatchdogFault, WatchdogHealth, WatchdogSearch
 from pcsx.common.watchdog_tests import TEST_DURATION, WatchdogTest, WatchdogVerdict
 from pcsx.daemon.state.node_states import WATCHDOG
+from pcsx.daemon.state.watchdog_attribute import QUORUM_SUFFIX
 from pcsx.ring.transport.frames import Armed, Guard, Watch
 from pcsx.values import Now, earlier
-
-QUORUM_SUFFIX: Final = ":quorum"
 
 
 class WatchdogPolicy:

@@ -42,6 +42,7 @@ from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.messages import LostNode, NodeStatus, Pairs
 from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord
 from pcsx.daemon.state.under_way import UNDER_WAY
+from pcsx.daemon.state.watchdog_attribute import weaker_watchdog
 from pcsx.pe.transition import MOVES
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.text.released_texts import ExitFact, exit_fact
@@ -666,6 +667,17 @@ class NodeStatusTable:
                 self.history.take(_as_start(record))
         self._unanswered.clear()
 
+    def merge_watchdog(self, reported: Mapping[str, str]) -> None:
+        """Rely on this lost node's watchdog only as far as the *reported* attributes do too.
+
+        A member that was away has missed that the watchdog was withdrawn or given a longer timeout.
+        """
+        if not reported or WATCHDOG not in self.attributes:
+            return  # a member without any attributes never had the status of this boot
+
+        value = weaker_watchdog(self.attributes[WATCHDOG], reported.get(WATCHDOG, ""))
+        self.set(((WATCHDOG, value),))
+
     def set(self, pairs: Pairs) -> None:
         """Store changed attributes. An empty value deletes an attribute."""
         for name, value in pairs:
@@ -740,6 +752,7 @@ class NodeTable:
             # boot, or of a lost boot that is new to us.
             if known is not None and not known.present and known.boot == lost.boot:
                 known.history.merge(lost.records)
+                known.merge_watchdog(dict(lost.attributes))
             elif known is not None and known.present and lost.boot < known.boot:
                 known.history.inherit_locks(lost.records)
             elif known is None or (not known.present and known.boot < lost.boot):

@@ -14,10 +14,10 @@ from typing import Final
 from pcsx.cib.resources.stop_time import StopRules, worst_of
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.node_states import WATCHDOG, NodeStatusTable
+from pcsx.daemon.state.watchdog_attribute import parse_watchdog
 from pcsx.ring.config import RingConfig
 from pcsx.ring.quorum import longest_keep_ms
 from pcsx.ring.transport.frames import ReachReason
-from pcsx.values import parse_count
 
 PARALLEL_STOPS: Final = 8
 """How many stops a node runs at once."""
@@ -208,10 +208,8 @@ def watchdog_of(node_state: NodeStatusTable | None) -> tuple[int, bool]:
 
     The timeout is 0 if no watchdog is armed.
     """
-    text = node_state.attributes.get(WATCHDOG, "") if node_state is not None else ""
-    limit, _, trigger = text.partition(":")
-    limit_ms = parse_count(limit)
-    return (0, False) if limit_ms is None else (limit_ms, trigger == "quorum")
+    value = node_state.attributes.get(WATCHDOG, "") if node_state is not None else ""
+    return parse_watchdog(value)
 
 
 def _add_drift_margin(wait_ms: int) -> int:

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from pcsx.daemon.state.messages import LostNode, NodeStatus
-from pcsx.daemon.state.node_states import NodeHistory, NodeStatusTable, NodeTable, failed
+from pcsx.daemon.state.node_states import WATCHDOG, NodeHistory, NodeStatusTable, NodeTable, failed
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.status.build import status_object
@@ -150,6 +150,28 @@ def test_of_a_lost_node_what_another_member_has_heard_later_is_taken_and_nothing
     probed = replace(record("monitor", 7, wanted=7), call=1)
     assert table_after([started], [], boot_of_theirs=Boot(8, 1)) == ["r"]
     assert table_after([started], [probed], boot_of_theirs=Boot(8, 1)) == []
+
+
+@pytest.mark.parametrize(
+    ("reported", "expected"),
+    [
+        ({WATCHDOG: "5000:quorum"}, "5000:quorum"),
+        ({WATCHDOG: "2000:quorum"}, "5000:quorum"),
+        ({WATCHDOG: "30000:quorum"}, "30000:quorum"),
+        ({WATCHDOG: "5000"}, "5000"),
+        ({"#other": "1"}, None),
+        ({}, "5000:quorum"),
+    ],
+)
+def test_watchdog_of_a_lost_node_counts_only_as_far_as_all_reports_agree(reported, expected):
+    boot = Boot(7, 1)
+    table = NodeTable()
+    table.nodes[1] = NodeStatusTable(boot, attributes={WATCHDOG: "5000:quorum"})
+    lost = LostNode(1, boot, ReachReason.SILENCE, 0, tuple(reported.items()), ())
+
+    table.take(3, NodeStatus(Boot(1, 1), 0, (), (), (lost,), (), (), (), 0, 0, 0))
+
+    assert table.nodes[1].attributes.get(WATCHDOG) == expected
 
 
 def test_a_recovered_instance_is_not_failed_while_it_is_promoted():
