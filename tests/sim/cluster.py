@@ -25,7 +25,7 @@ from pcsx.cib import Cib
 from pcsx.cib.changes.patch import diff
 from pcsx.cib.changes.replica import Replica
 from pcsx.cib.new_cluster import first_document
-from pcsx.common.fencing_hardware import FencingHardware, WatchdogSearch
+from pcsx.common.fencing_hardware import FencingHardware
 from pcsx.common.group_wire import pack_reply, read_reply
 from pcsx.common.releases import OLDEST_LEVEL
 from pcsx.daemon import effects as out
@@ -48,7 +48,6 @@ from pcsx.protocol import HEADER, GroupSend
 from pcsx.readiness.partial_forecast import update_forecast
 from pcsx.readiness.reports import empty_report
 from pcsx.readiness.start_checks import RoundResult
-from pcsx.readiness.watchdogs import check_watchdog
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.port import Note, Persist, Snapshot
@@ -81,6 +80,7 @@ from tests.sim.sealing import CHEAP
 from tests.sim.storage import Storage
 from tests.sim.streams import Streams
 from tests.sim.switch import BOOT_MS, LATE_S, Switch, is_of_switch
+from tests.sim.watchdogs import Watchdogs
 from tests.sim.witness import SimulatedWitness
 
 PSK: Final = bytes(range(32))
@@ -156,6 +156,8 @@ class Cluster(Provisioning):
         self.random = Random(seed)
         self.psk = PSK
         self.watchdog_ms = watchdog_ms
+        """The timeout of the watchdogs unless the cluster sets one; 0: there are none."""
+        self.watchdogs = Watchdogs(self, seed)
         self.discovers_watchdogs = False
         """Whether `pcsx.toml` names no watchdog, so that they are armed only on request."""
         self.hardware: dict[int, FencingHardware] = {}
@@ -710,7 +712,9 @@ class Cluster(Provisioning):
             case out.OpenStream() | out.SendStream() | out.CloseStream():
                 self.streams.act(machine, effect)
             case out.InspectHardware(ticket):
-                self.hand(machine, events.HardwareInspected(ticket, self._hardware_of(machine)))
+                self.hand(
+                    machine, events.HardwareInspected(ticket, self.watchdogs.hardware_of(machine))
+                )
             case out.ResetMachine(why):
                 self.tell(machine, "sim", f"reset: {why}")
                 self.at(0, lambda: self.power_off(machine.id))
@@ -752,16 +756,15 @@ class Cluster(Provisioning):
                     self._send(machine, link, address, data)
                 case heart_port.StoreDeathNotices():
                     machine.notices = effect
-                case heart_port.ArmWatchdog(search, timeout_s):
-                    self._arm(machine, search, timeout_s)
-                case heart_port.PetWatchdog():
-                    machine.bites_ms = self.now_ms + machine.watchdog_ms
-                    self._heart(machine, heart_port.WatchdogPetted())
+                case (
+                    heart_port.ArmWatchdog()
+                    | heart_port.PetWatchdog()
+                    | heart_port.DisarmWatchdog()
+                ):
+                    self.watchdogs.call(machine, effect)
                 case heart_port.ResetWithoutWatchdog():
                     self.tell(machine, "sim", "reset: the watchdog has not fired")
                     self.at(0, lambda: self.power_off(machine.id))
-                case heart_port.DisarmWatchdog():
-                    machine.bites_ms = None
                 case heart_port.Bind(addresses) if addresses:
                     self._bind(machine, addresses)
                 case heart_port.ReportToBrain(DirectSessions() as frame):
@@ -788,32 +791,6 @@ class Cluster(Provisioning):
         self._sources[machine.id] = addresses
         for address in addresses:
             self._addresses.setdefault(address, machine.copies or machine.id)
-
-    def _hardware_of(self, machine: Machine) -> FencingHardware:
-        return self.hardware.get(machine.id, {"watchdog": "/dev/sim"} if self.watchdog_ms else {})
-
-    def _arm(self, machine: Machine, search: WatchdogSearch, timeout_s: int) -> None:
-        """Start the machine's watchdog; it goes on whatever becomes of the daemon."""
-        is_missing = any(check_watchdog("", self._hardware_of(machine), search))
-        if self.discovers_watchdogs and (is_missing or not search):
-            self._heart(machine, heart_port.WatchdogArmed(0))
-            return
-        timeout_ms = machine.watchdog_ms = self.watchdog_ms and (
-            timeout_s * 1000 or self.watchdog_ms
-        )
-        if timeout_ms and machine.bites_ms is None:
-            self.at(timeout_ms, lambda: self._bite(machine))
-        machine.bites_ms = self.now_ms + timeout_ms if timeout_ms else None
-        self._heart(machine, heart_port.WatchdogArmed(timeout_ms, self.discovers_watchdogs))
-
-    def _bite(self, machine: Machine) -> None:
-        if machine.bites_ms is None:
-            return
-        if self.now_ms < machine.bites_ms:
-            self.at(machine.bites_ms - self.now_ms, lambda: self._bite(machine))
-            return
-        self.tell(machine, "sim", "the watchdog bites")
-        self.power_off(machine.id)
 
     def _node(self, machine: Machine, event: events.Event) -> None:
         assert machine.node is not None

@@ -36,6 +36,10 @@ class Faults:
     """The ways in which they fail, if not in all."""
     early_arrivals: float = 0.5
     """The share of live migrations in which the service arrives long before the agent ends."""
+    watchdog_call_ms: tuple[int, int] | None = None
+    """How long it takes to arm, feed or disarm a watchdog."""
+    watchdog_fires: float = 1.0
+    """The part of its timeout after which a watchdog fires."""
     fence_ms: tuple[int, int] = (20, 200)
     fence_lingers_ms: int = 0
     """An agent that has switched a machine off ends so much later."""

@@ -176,8 +176,6 @@ class Machine:
     children: dict[int, Invocation] = field(default_factory=dict)
     barren_until_ms: int = 0
     """Until when no process can be begun: there is no memory left, or no descriptor."""
-    watchdog_ms: int = 0
-    """The timeout with which its watchdog was armed last."""
     bites_ms: int | None = None
     """When the watchdog ends this machine, unless it is petted; None: it is not armed."""
     notices: StoreDeathNotices | None = None

@@ -204,6 +204,24 @@ def test_timeout_and_wait_follow_a_longer_failure_timeout():
     assert powered_off(cluster) == [lost]
 
 
+@pytest.mark.parametrize(
+    ("options", "limit_ms"),
+    [
+        (AUTOMATIC, 6000),
+        ((("watchdog_timeout", "15s"),), 16_000),
+        ((*AUTOMATIC, ("failure_timeout", "8s")), 16_000),
+    ],
+)
+def test_network_outage_resets_nodes_only_beyond_the_documented_limit(options, limit_ms: int):
+    cluster = start(options=options)
+    for outage_ms, reset_nodes in ((limit_ms, []), (limit_ms + 2500, [1, 2, 3])):
+        cluster.partition((1,), (2,), (3,))
+        cluster.run(outage_ms)
+        cluster.partition()
+        cluster.run(10_000)
+        assert powered_off(cluster) == reset_nodes
+
+
 # --- without fencing ------------------------------------------------------------------------------
 
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from tests.sim import fence_races, half_alive, hand_moves, roles, trouble
 from tests.sim.administrators import DEEDS, Administrators, administrators_of
-from tests.sim.swarm import service_faults
+from tests.sim.swarm import service_faults, watchdog_faults
 from tests.sim.swarm.commands import command
 from tests.sim.swarm.traits import (
     DEVICE,
@@ -25,6 +25,7 @@ _CARRIER: Final = (*REMOTE_OR_GUEST, "bundle")
 _ROLES: Final = ("promotable",)
 _MONITOR: Final = ("monitor",)
 _TICKET: Final = ("ticket",)
+_WATCHDOG: Final = ("watchdog",)
 
 
 def _name_of(function: Callable[..., object]) -> str:
@@ -96,6 +97,12 @@ FAULTS: Final = (
     _fault(trouble.gather_garbage, FENCING),
     _fault(trouble.starve, FENCING, reaches_remotes=True, needs_cleanup=True),
     _fault(trouble.stall_between, FENCING),
+
+    # --- watchdogs
+    _fault(watchdog_faults.stall_watchdog, _WATCHDOG, recovery_ms=20_000),
+    _fault(watchdog_faults.fail_watchdog, _WATCHDOG),
+    _fault(watchdog_faults.early_watchdog, _WATCHDOG, share=0.6),
+    _fault(watchdog_faults.isolate_and_hang, ("watchdog-fencing",), share=0.6),
 
     # --- disks. Nothing is promised if a second one loses its data.
     _fault(trouble.fill, FENCING, group="failing disk"),
@@ -170,6 +177,8 @@ COMMANDS: Final = (
     _command("disable-device", "stonith disable power", "stonith enable power", DEVICE),
     _command("enable-watchdogs", "stonith watchdog enable", "stonith watchdog disable",
              ("unarmed-watchdog",), (*THREE_OR_MORE, "witness"), recovery_ms=20_000),
+    _command("lengthen-watchdogs", "quorum update watchdog_timeout=12s",
+             "quorum update watchdog_timeout=auto", _WATCHDOG, share=0.6, recovery_ms=35_000),
     _command("shorten-detection", "quorum update failure_timeout=2s",
              "quorum update failure_timeout=8s", ("slow-detection",)),
     _command("clear-fence-history", "stonith history cleanup"),

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.common.fencing_hardware import LATEST_RESET
 from tests.sim import configurations as xml
 from tests.sim import fence_races, roles
 from tests.sim.swarm import set_up, workloads
@@ -92,6 +93,8 @@ FEATURES: Final = (
             properties={"arm-watchdog": "hardware"}, before_boot=set_up.discover_watchdogs),
     Feature("unarmed-watchdog", share=0.5, needs=(("watchdog",), ("no-fencing", *DEVICE)),
             before_boot=set_up.discover_watchdogs),
+    Feature("automatic-watchdog", share=0.5, needs=(("watchdog",),),
+            set_up=set_up.let_watchdogs_follow_failure_timeout),
     Feature("host-list", share=0.7, needs=(("fence-race",),), rewrite=fence_races.with_host_list),
     Feature("fence-race", share=0.03, allows_only=_RACE,
             needs=(("fence_late_ms", "fence_unverified_ms"), ("cut-link", "reboot-switch")),
@@ -157,6 +160,10 @@ LASTING_FAULTS: Final = (
                  evidence="agent_hangs", needs_cleanup=True),
     LastingFault("migration_fails", share=0.5, values=(0.5, 1.0), needs=(("migration",),),
                  evidence="migration_fails"),
+    LastingFault("watchdog_call_ms", share=0.3, values=((1, 300), (500, 1200), (200, 2000)),
+                 needs=(("watchdog",),)),
+    # `stonith watchdog test` accepts both. A watchdog that fires later is not relied on.
+    LastingFault("watchdog_fires", share=0.3, values=(0.75, LATEST_RESET), needs=(("watchdog",),)),
     LastingFault("fence_ms", share=0.08, values=((20, 3000), (8000, 8000)), needs=_FENCES,
                  evidence="fencing"),
     LastingFault("fence_lingers_ms", share=0.08, values=(2000, 6000), needs=_FENCES,

@@ -82,6 +82,7 @@ class Recovery:
         cluster.snares.clear()
         cluster.hung_workers.clear()
         cluster.switch.dead.clear()
+        cluster.watchdogs.repair()
         cluster.scripted_agents.failing.clear()
         cluster.delays_ms.clear()
         if cluster.witness is not None:

@@ -9,7 +9,7 @@ from lxml import etree
 
 from pcsx.cib.new_cluster import DEFAULTS_PREFIX, RESOURCE_DEFAULTS
 from pcsx.common.sbd_report import ATTRIBUTE, ReaderReport
-from pcsx.protocol import TicketSet, Tool
+from pcsx.protocol import QuorumUpdate, TicketSet, Tool
 from tests.sim.agents import AgentCall, AgentModel
 from tests.sim.configurations import set_meta
 from tests.sim.machine import Machine
@@ -51,6 +51,12 @@ def enable_forecasts(scene: Scene) -> None:
 
 def discover_watchdogs(scene: Scene) -> None:
     scene.cluster.discovers_watchdogs = True
+
+
+def let_watchdogs_follow_failure_timeout(scene: Scene) -> None:
+    """Set the option that `cluster setup` stores. A cluster of mixed releases refuses it."""
+    scene.ask(QuorumUpdate((("watchdog_timeout", "auto"),)))
+    scene.cluster.run(1000)
 
 
 def add_setup_defaults(scene: Scene) -> None:
