@@ -1,12 +1,14 @@
 """The downtime of a program from the recipe `app`: `python -m tests.bench.application [RUNS]`.
 
-Needs root, systemd and keepalived. All settings are the defaults. A client outside the cluster
-connects every 5 ms. `--only` selects from these parts:
+Needs root, systemd, keepalived, Pacemaker and sbd. All settings are the defaults. A client outside
+the cluster connects every 5 ms. `--only` selects from these parts:
 
 - crash: `kill -9`, beside the same program under systemd's `Restart=always` on the same machine.
 - dependency: the program exits at each start for a minute. The time counts from the end of that.
-- watchdog: a power cut with watchdog fencing. The watchdogs are pipes; the wait is the same.
+- watchdog: a power cut with watchdog fencing, beside Pacemaker with diskless SBD and pcsx 0.6.0.
+  The watchdogs are pipes; the wait is the same.
 - two-nodes: a power cut under a virtual IP with `requires=nothing`, beside keepalived.
+- saturation, only on request: the longest time between two feeds in ten minutes of full load.
 """
 
 from __future__ import annotations
@@ -19,17 +21,22 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 from typing import Final
 
+from tests.bench.diskless_sbd import pacemaker_with_sbd
 from tests.bench.figures import compared, median
+from tests.bench.saturation import saturated, timing_feeds
 from tests.bench.virtual_ip import POWER, downtime_s, measure_keepalived
 from tests.live import shop
 from tests.live.blows import come_back
 from tests.live.cluster import SERVICE, Cluster
-from tests.live.lab import Lab, Machine, until
+from tests.live.lab import Lab, Machine
 from tests.live.systemd import SystemdMachine
+from tests.released.tree import compiled_release
 
 OUTAGE_S: Final = 60
+SATURATION_S: Final = 600
 QUIET_S: Final = 5
 """The pause before a fault, in which the checks that follow a start come to an end."""
 CLIENT: Final = """import socket, sys, time
@@ -113,52 +120,103 @@ def measure_dependency(cluster: Cluster, runs: int) -> None:
     print(f"after a minute without the dependency: {_format(times)}; {_verdict(median(times), 30)}")
 
 
-def _cut_power(cluster: Cluster) -> tuple[float, float, float, float]:
-    """Return the downtime after a power cut, and its three parts."""
-    victim = cluster.holder()
-    others = [machine for machine in cluster.lab.machines if machine is not victim]
-    with _client(cluster.lab) as (_, await_return):
+def _cut_power(lab: Lab, victim: Machine, *, is_dc: bool) -> float:
+    """Return the downtime after *victim* loses power."""
+    with _client(lab) as (answer, await_return):
+        assert answer, "the program is not running"
         cut = victim.power_off()
-        until(lambda: len(cluster.online(others[0])) == len(others), 60, "the loss", 0.05)
-        lost = time.time()
-        until(lambda: any(machine.holds(SERVICE) for machine in others), 120, "the takeover")
-        moved = time.time()
-        serving = await_return()
-    come_back(cluster, victim)
-    return serving - cut, lost - cut, moved - lost, serving - moved
+        downtime_s = await_return() - cut
 
-
-def measure_watchdog(cluster: Cluster, runs: int) -> None:
-    """Print the downtime after a power cut, with its parts."""
-    results = []
-    for _ in range(runs):
-        _recover(cluster)
-        results.append(_cut_power(cluster))
-    names = (
-        "power cut with watchdog fencing",
-        "  detecting the failure",
-        "  waiting for the watchdog, and adding the virtual IP",
-        "  starting the program",
+    role = "the DC" if is_dc else "not the DC"
+    print(
+        f"  {victim.name} ({role}): {downtime_s:.2f} s, load {os.getloadavg()[0]:.1f}", flush=True
     )
-    for name, *times in zip(names, *results, strict=True):
-        print(f"{name}: {_format(times)}")
+    return downtime_s
+
+
+def _measure_pcsx_watchdog(runs: int, source: Path | None = None) -> list[float]:
+    times = []
+    with _three_nodes(source) as cluster:
+        print(cluster.pcsx("--version").out.strip())
+        for _ in range(runs):
+            _recover(cluster)
+            victim = cluster.holder()
+            times.append(_cut_power(cluster.lab, victim, is_dc=cluster.dc() is victim))
+            come_back(cluster, victim)
+    return times
+
+
+def _measure_pacemaker_watchdog(runs: int) -> list[float]:
+    times = []
+    with pacemaker_with_sbd() as cluster:
+        print("Pacemaker with diskless SBD")
+        for _ in range(runs):
+            time.sleep(QUIET_S)
+            victim = cluster.holder()
+            times.append(_cut_power(cluster.lab, victim, is_dc=cluster.is_dc(victim)))
+            cluster.rejoin(victim)
+    return times
+
+
+def measure_watchdog(runs: int) -> None:
+    """Print the downtime after a power cut, beside Pacemaker's and that of release 0.6.0."""
+    ours = _measure_pcsx_watchdog(runs)
+    pacemaker = _measure_pacemaker_watchdog(runs)
+    with compiled_release("0.6.0", parent="/var/tmp") as source:  # the machines have their own /tmp
+        released = _measure_pcsx_watchdog(runs, source)
+
+    name = "power cut with watchdog fencing"
+    rows = [(name, ours, "Pacemaker, SBD", pacemaker, 1.0), (name, ours, "0.6.0", released, 0.6)]
+    print(compared(rows))
+
+
+def measure_saturation(busy_loops: int | None) -> None:
+    """Print how close saturated processors and a saturated disk bring each node to a reset."""
+    with _three_nodes() as cluster:
+        lab = cluster.lab
+        loads = []
+        with saturated(lab, busy_loops), timing_feeds(map(_watchdog_of, lab.machines)) as gaps_s:
+            for _ in range(SATURATION_S // 10):
+                time.sleep(10)
+                loads.append(os.getloadavg()[0])
+
+        print(f"load average on {os.cpu_count()} cores: {min(loads):.1f} … {max(loads):.1f}")
+        print(cluster.pcsx("stonith watchdog status").out.strip())
+        for machine in lab.machines:
+            gap_s = gaps_s[_watchdog_of(machine)]
+            losses = (machine.place / "share/daemon.log").read_text().count("has no quorum")
+            print(f"{machine.name}: at most {gap_s:.2f} s between feeds; {losses} losses of quorum")
+
+
+def _watchdog_of(machine: Machine) -> Path:
+    return machine.place / "share/dev/watchdog0"
 
 
 @contextmanager
-def _three_nodes() -> Iterator[Cluster]:
-    """Yield a cluster with watchdog fencing that is running the program."""
+def _three_nodes(source: Path | None = None) -> Iterator[Cluster]:
+    """Yield a cluster with watchdog fencing that is running the program.
+
+    *source* is the tree of another release of pcsx.
+    """
     with Lab(3, SystemdMachine) as lab, ExitStack() as pipes:
+        drop_in = "[Service]\nEnvironment=PCSX_TEST_WATCHDOG=/rig\n"
+        if source is not None:
+            drop_in += f"Environment=PYTHONPATH={source}\n"
+            lab.environment["PYTHONPATH"] = str(source)
+
         cluster = Cluster(lab)
         shop.install(lab)
         for machine in lab.machines:
-            drop_in = b"[Service]\nEnvironment=PCSX_TEST_WATCHDOG=/rig\n"
-            machine.put("/etc/systemd/system/pcsx.service.d/watchdog.conf", drop_in)
-            share = machine.place / "share"
-            (share / "sys/class/watchdog/watchdog0").mkdir(parents=True)
-            (share / "sys/class/watchdog/watchdog0/identity").write_text("pipe")
-            (share / "dev").mkdir()
-            os.mkfifo(share / "dev/watchdog0")
-            pipes.callback(os.close, os.open(share / "dev/watchdog0", os.O_RDWR))
+            machine.put("/etc/systemd/system/pcsx.service.d/watchdog.conf", drop_in.encode())
+            entry = machine.place / "share/sys/class/watchdog/watchdog0"
+            entry.mkdir(parents=True)
+            (entry / "identity").write_text("pipe")
+
+            watchdog = _watchdog_of(machine)
+            watchdog.parent.mkdir()
+            os.mkfifo(watchdog)
+            pipes.callback(os.close, os.open(watchdog, os.O_RDWR))
+
         cluster.form()
         cluster.pcsx("stonith watchdog enable")
         cluster.pcsx(f"{shop.RECIPE} --wait")
@@ -185,11 +243,12 @@ def measure_two_nodes(runs: int) -> None:
 
 def main() -> None:
     """Measure the selected parts."""
-    parts = {"crash": measure_crash, "dependency": measure_dependency, "watchdog": measure_watchdog}
-    names = [*parts, "two-nodes"]
+    parts = {"crash": measure_crash, "dependency": measure_dependency}
+    names = [*parts, "watchdog", "two-nodes"]
     parser = argparse.ArgumentParser(prog="python -m tests.bench.application")
     parser.add_argument("runs", type=int, nargs="?", default=3)
-    parser.add_argument("--only", nargs="+", choices=names, default=names)
+    parser.add_argument("--only", nargs="+", choices=[*names, "saturation"], default=names)
+    parser.add_argument("--busy-loops", type=int, help="for saturation; default: two for each core")
     given = parser.parse_args()
     if os.geteuid() != 0:
         sys.exit("this benchmark runs real nodes, which needs root")
@@ -197,8 +256,12 @@ def main() -> None:
         with _three_nodes() as cluster:
             for measure in selected:
                 measure(cluster, given.runs)
+    if "watchdog" in given.only:
+        measure_watchdog(given.runs)
     if "two-nodes" in given.only:
         measure_two_nodes(given.runs)
+    if "saturation" in given.only:
+        measure_saturation(given.busy_loops)
 
 
 if __name__ == "__main__":

@@ -37,9 +37,9 @@ def unpack_released(place: Path, version: str = RELEASED_VERSION) -> None:
 
 
 @contextlib.contextmanager
-def compiled_release(version: str) -> Iterator[Path]:
+def compiled_release(version: str, parent: str | None = None) -> Iterator[Path]:
     """Provide the sources of *version* for a benchmark, with their bytecode."""
-    with tempfile.TemporaryDirectory() as place:
+    with tempfile.TemporaryDirectory(dir=parent) as place:
         os.chmod(place, 0o755)
         unpack_released(Path(place), version)
         compileall.compile_dir(Path(place, "pcsx"), quiet=1)
