@@ -28,7 +28,7 @@ pytestmark = [
 ]
 
 PATIENCE_S = 300
-EXPIRY_S = 20
+EXPIRY_S = 24
 """Twice the watchdogs' timeout."""
 ADDRESS = f"{NET}.9"
 PROGRAM = f"""#!/bin/bash
