@@ -31,7 +31,8 @@ from pcsx.agents.types import (
 )
 from pcsx.common.fence_kinds import is_plugin, is_sbd
 from pcsx.common.lean import dataclass
-from pcsx.services.app.config import APP_AGENT, Application, unit_name
+from pcsx.services.app.config import Application, unit_name
+from pcsx.services.catalog import COMMAND_AGENTS
 from pcsx.text.redact import secrets_in
 
 Pairs = tuple[tuple[str, str], ...]
@@ -153,7 +154,7 @@ def invocation_of(
     if call.agent[0] == "ocf":
         secrets = _secrets(call, host)
         env.update(_ocf_environment(call, host))
-        if call.agent == APP_AGENT and not secrets:
+        if call.agent in COMMAND_AGENTS and not secrets:
             unit = _application_task(call)
     elif call.agent[0] in ("systemd", "service"):
         env["PCSX_INIT_DIR"] = host.init_dir
@@ -181,7 +182,7 @@ def _application_task(call: Call) -> UnitTask | None:
 
 def unit_of_resource(agent: tuple[str, str, str], resource: str) -> str:
     """Return the systemd unit that runs *resource*, or "" if its *agent* uses none."""
-    if agent == APP_AGENT:
+    if agent in COMMAND_AGENTS:
         return unit_name(resource)
     return unit_of(agent[2]) if agent[0] in ("systemd", "service", "lsb") else ""
 

@@ -19,9 +19,6 @@ if TYPE_CHECKING:
 MOVES: Final = frozenset(("migrate_to", "migrate_from"))
 """The two tasks of a live migration, on the source and on the target node."""
 
-GUEST_AGENTS: Final = frozenset((("ocf", "pcsx", "vm"), ("ocf", "heartbeat", "VirtualDomain")))
-"""The agents of virtual machines."""
-
 
 IS_RETRY: Final = "pcsx_retry"
 """The meta attribute of a `clear_failcount` that retries a resource which is running nowhere."""

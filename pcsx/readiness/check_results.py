@@ -16,11 +16,11 @@ from typing import Final
 from pcsx.agents import Exit, outcome_of
 from pcsx.agents.outcome import CONFIGURED, INSTALLED, last_words
 from pcsx.readiness.machine import needs
-from pcsx.readiness.machine.agents import StartCommand
 from pcsx.readiness.machine.excuses import PATH_PATTERN, Excuse, ExcuseFinder, parse_addresses
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.readiness.machine.servers import ServerTest
+from pcsx.readiness.machine.service_checks import StartCommand
 from pcsx.readiness.reports import EXCUSED, FAILED, FATAL, FAULTS, INVALID, LATE, RISKS, UNCHECKED
 from pcsx.readiness.start_checks import TIMEOUT_MS, Activity, CheckRemark, StartCheck
 from pcsx.text.released_texts import RISK_FIX

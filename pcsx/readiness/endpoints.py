@@ -12,21 +12,12 @@ from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
-from pcsx.cib.resources.agents import ADDRESS_AGENTS, virtual_ip_in
+from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.cib.resources.health_checks import Check
 from pcsx.pe.read.working_set import working_set
 from pcsx.readiness.start_checks import Endpoint, StartCheck, start_checks
+from pcsx.services.catalog import ADDRESS_AGENTS, DEFAULT_PORTS, WEB_SERVERS
 
-_DEFAULT_PORTS: Final = {
-    "postgresql": 5432,
-    "pgsql": 5432,
-    "mysql": 3306,
-    "mariadb": 3306,
-    "galera": 3306,
-    "redis": 6379,
-    "nfsserver": 2049,
-}
-_WEB_SERVERS: Final = ("nginx", "apache", "apache2", "httpd", "haproxy")
 _WILDCARDS: Final = ("", "*", "0.0.0.0", "::")
 
 Listeners = Sequence[tuple[str, int]]
@@ -65,7 +56,7 @@ def _ports(check: StartCheck, address: str, listeners: Listeners) -> set[int]:
         public = {port for host, port in listeners if host in (*_WILDCARDS, address)}
         # Prefer the ports that its parameters or health checks name too, if there are any.
         return named & public or public
-    default = _DEFAULT_PORTS.get(check.agent[2])
+    default = DEFAULT_PORTS.get(check.agent[2])
     return named or ({default} if default else set())
 
 
@@ -88,7 +79,7 @@ def client_ports(cib: Cib, wall: datetime) -> dict[ClientPort, list[str]]:
     for host in sorted({host for id in addresses for host in hosts[id]}):
         checks = start_checks(cib, wall, host)
         # The servers' files are not available here. A wrong guess is unreachable from the start.
-        web = {c.resource for c in checks if c.agent[2] in _WEB_SERVERS and not c.probable_ports}
+        web = {c.resource for c in checks if c.agent[2] in WEB_SERVERS and not c.probable_ports}
         listeners = {c.resource: [("*", 80), ("*", 443)] * (c.resource in web) for c in checks}
         for id, (ip, numbers, members, _) in find_endpoints(checks, listeners).items():
             if host in hosts[id] and all(hosts[member] for member in members):

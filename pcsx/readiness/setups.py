@@ -11,12 +11,14 @@ from typing import Final
 
 from pcsx.cib.resources.health_checks import parse
 from pcsx.common.checksums import checksum_of
-from pcsx.readiness.machine.agents import device_tag
 from pcsx.readiness.machine.excuses import PATH_PATTERN, ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.readiness.machine.needs import device_tag
 from pcsx.readiness.machine.servers import ServerConfig
 from pcsx.readiness.model import ServiceSetup
 from pcsx.readiness.start_checks import StartCheck
+from pcsx.services.catalog import provided_by
+from pcsx.services.model import Provides
 from pcsx.text.released_texts import SETUP_DEFECTS
 
 _DEFECTS_MAX: Final = 10
@@ -87,7 +89,7 @@ def find_disks(check: StartCheck, node: MachineFacts) -> Iterator[tuple[str, str
 def parameter_files(check: StartCheck) -> Iterator[tuple[str, bool]]:
     """Yield each path in a parameter that the start does not change, and if it is a program."""
     # These agents replace the path with something else while they are running.
-    if check.agent[2] not in ("Filesystem", "symlink"):
+    if provided_by(check.agent[2]) not in (Provides.MOUNT, Provides.LINK):
         for parameter, path in check.params:
             is_path = PATH_PATTERN.fullmatch(path.rstrip("/"))
             if is_path and not _VOLATILE_PARAMETER.search(parameter.lower()):

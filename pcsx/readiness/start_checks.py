@@ -21,19 +21,26 @@ from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from pcsx.cib.document import Cib
-from pcsx.cib.resources.agents import ADDRESS_AGENTS, REDIS_AGENT, virtual_ip_in
+from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.cib.resources.health_checks import ConfiguredCheck, configured
 from pcsx.common.lean import dataclass
 from pcsx.pe.model import Node, Primitive, Role
 from pcsx.pe.read.operations import find_op, op_options
 from pcsx.pe.read.parameters import params_of
 from pcsx.pe.scores import NEVER
-from pcsx.pe.transition import GUEST_AGENTS
 from pcsx.pe.transitions.describe import inherited_meta
 from pcsx.readiness.candidates import Candidates
 from pcsx.readiness.model import CheckSeverity, FileTraits, ServiceSetup, StartReport
 from pcsx.readiness.parts import requires_failover
 from pcsx.readiness.reports import UNCHECKED, ReportedKind
+from pcsx.services.catalog import (
+    ADDRESS_AGENTS,
+    AGENTS_WITH_PEERS,
+    GUEST_AGENTS,
+    PORT_PARAMETERS,
+    provided_by,
+)
+from pcsx.services.model import Provides
 
 TIMEOUT_MS: Final = 20_000
 """The time limit for each program that a check runs."""
@@ -41,52 +48,6 @@ SKIP: Final = "pcsx-skip-checks"
 """The meta attribute that lists the checks to skip."""
 _SKIPPABLE: Final = ("agent", "unit", "config", "ports", "machine", "files")
 
-_STORAGE_AGENTS: Final = (
-    "LVM",
-    "LVM-activate",
-    "lvmlockd",
-    "clvm",
-    "drbd",
-    "iscsi",
-    "rbd",
-    "crypt",
-    "mdraid",
-    "Raid1",
-    "vdo-vol",
-    "sg_persist",
-    "mpathpersist",
-    "gcp-pd-move",
-    "openstack-cinder-volume",
-)
-_NETWORK_AGENTS: Final = ("iface-bridge", "iface-vlan", "iface-macvlan", "ipsec", "Route")
-_INERT_AGENTS: Final = (
-    "Dummy",
-    "dummy",
-    "Stateful",
-    "Delay",
-    "MailTo",
-    "SendArp",
-    "IPsrcaddr",
-    "portblock",
-    "ping",
-    "ethmonitor",
-    "apache",
-    "nginx",
-    "checker",
-    "controld",
-)
-"""Agents that provide no file, device or interface, and so cannot explain a failed check."""
-_SERVER_AGENTS: Final = (
-    "postgresql",
-    "pgsql",
-    "mysql",
-    "mariadb",
-    "galera",
-    "redis",
-    "nfsserver",
-    "exportfs",
-)
-"""Agents that may provide files or a database, but no network."""
 
 Pairs = tuple[tuple[str, str], ...]
 
@@ -291,7 +252,7 @@ def _virtual_ips(candidates: Candidates) -> dict[str, set[str]]:
 
 def provides_storage(rsc: Primitive) -> bool:
     """Return whether *rsc* provides a block device or a file system to what starts after it."""
-    return rsc.agent[2] in ("Filesystem", *_STORAGE_AGENTS)
+    return provided_by(rsc.agent[2]) in (Provides.MOUNT, Provides.STORAGE)
 
 
 def _is_wanted(rsc: Primitive) -> bool:
@@ -317,25 +278,26 @@ def _build_check(
     providers = []
     for dependency in candidates.prerequisites(rsc):
         values = params_of(candidates.work, dependency, node)
-        agent = dependency.agent[2]
-        if agent in ADDRESS_AGENTS:
-            addresses.append(virtual_ip_in(values))
-        elif agent in _NETWORK_AGENTS:
-            networks.append(dependency.base_id)
-        elif agent in _INERT_AGENTS and dependency.agent[0] == "ocf":
-            continue
-        elif agent not in ("Filesystem", "symlink", *_STORAGE_AGENTS, *_SERVER_AGENTS):
-            providers.append(dependency.base_id)
-        elif rsc.agent[2] in ADDRESS_AGENTS:
-            continue  # a virtual IP needs neither files nor a database
-        elif agent == "Filesystem":
-            mounts.append(values.get("directory", ""))
-        elif agent == "symlink":
-            links.append((values.get("link", ""), values.get("target", "")))
-        elif agent in _STORAGE_AGENTS:
-            storage.append(dependency.base_id)
-        else:
-            providers.append(dependency.base_id)
+        match provided_by(dependency.agent[2]):
+            case Provides.ADDRESS:
+                addresses.append(virtual_ip_in(values))
+            case Provides.NETWORK:
+                networks.append(dependency.base_id)
+            case Provides.NOTHING if dependency.agent[0] == "ocf":
+                continue
+            case Provides.NOTHING | Provides.ANYTHING:
+                providers.append(dependency.base_id)
+            case _ if rsc.agent[2] in ADDRESS_AGENTS:
+                continue  # a virtual IP needs neither files nor a database
+            case Provides.MOUNT:
+                mounts.append(values.get("directory", ""))
+            case Provides.LINK:
+                links.append((values.get("link", ""), values.get("target", "")))
+            case Provides.STORAGE:
+                storage.append(dependency.base_id)
+            case Provides.DATA:
+                providers.append(dependency.base_id)
+
     params = params_of(candidates.work, rsc, node)
     skipped = rsc.meta.get(SKIP, "").replace(",", " ").split()
     return StartCheck(
@@ -370,7 +332,7 @@ def _unit_stop_timeout_ms(candidates: Candidates, rsc: Primitive) -> int:
 
 
 def _find_peers(candidates: Candidates, rsc: Primitive, node: Node) -> tuple[str, ...]:
-    if rsc.agent == REDIS_AGENT:
+    if rsc.agent in AGENTS_WITH_PEERS:
         return tuple(peer.name for peer in candidates.allowed_nodes(rsc) if peer is not node)
     if rsc.agent not in GUEST_AGENTS or not rsc.allow_migrate:
         return ()
@@ -381,7 +343,7 @@ def _find_peers(candidates: Candidates, rsc: Primitive, node: Node) -> tuple[str
 def _probable_ports(
     params: Mapping[str, str], health_checks: list[ConfiguredCheck], addresses: list[str]
 ) -> tuple[int, ...]:
-    ports = {int(text) for name in ("port", "pgport") if _is_port(text := params.get(name, ""))}
+    ports = {int(text) for name in PORT_PARAMETERS if _is_port(text := params.get(name, ""))}
     for entry in health_checks:
         url = urlsplit(entry.check.target)
         if url.hostname in ("localhost", "127.0.0.1", "::1", *addresses):

@@ -46,7 +46,7 @@ AGENTS: Final = tuple(_FOLDER_OF)
 def import_from_services(module: str) -> list[ModuleType]:
     """Import the *module*, such as `readiness`, of each service that has one.
 
-    A daemon must call this when it starts (`daemon/io/preload.py`), and keep the result.
+    Call this at the top of a module. A daemon that did so later might get the files of an upgrade.
     """
     return [
         import_module(f"pcsx.services.{folder}.{module}")
@@ -61,8 +61,14 @@ def _select(has_trait: Callable[[ServiceAgent], bool]) -> frozenset[AgentKey]:
 
 # By the agent's type. `ServiceAgent` explains each trait.
 
-PROVIDED_BY_TYPE: Final = {agent.type: agent.provides for agent in AGENTS}
+_PROVIDED_BY_TYPE: Final = {agent.type: agent.provides for agent in AGENTS}
 DEFAULT_PORTS: Final = {agent.type: agent.port for agent in AGENTS if agent.port}
+PORT_PARAMETERS: Final = frozenset(agent.port_parameter for agent in AGENTS)
+STATEFUL_TYPES: Final = "|".join(
+    dict.fromkeys(agent.related_types or agent.type for agent in AGENTS if agent.keeps_data)
+)
+"""A pattern for the types that keep data."""
+LOCK_MANAGERS: Final = {agent.type: agent.name for agent in AGENTS if agent.is_lock_manager}
 WEB_SERVERS: Final = frozenset(agent.type for agent in AGENTS if agent.is_web_server)
 ADDRESS_PARAMETERS: Final = {
     agent.type: agent.address_parameter for agent in AGENTS if agent.address_parameter
@@ -93,6 +99,9 @@ SUCCESSORS: Final = {parse_key(agent.replaces): agent.key for agent in AGENTS if
 """The agent that can take over the running service of each agent."""
 ADAPTERS: Final = {agent.key: folder for agent, folder in _FOLDER_OF.items() if agent.has_adapter}
 """The folder whose `adapter.py` observes the service of each stock agent."""
+BUNDLED_ADDRESS_AGENTS: Final = frozenset(
+    agent.name for agent in AGENTS if agent.provides is Provides.ADDRESS and agent.program
+)
 GUEST_AGENTS: Final = _select(lambda agent: agent.is_guest)
 DATABASE_AGENTS: Final = _select(lambda agent: agent.is_database)
 AGENTS_WITH_PEERS: Final = _select(lambda agent: agent.connects_by_node_name)
@@ -100,9 +109,11 @@ SELF_LIMITING_AGENTS: Final = _select(lambda agent: agent.limits_own_calls)
 COMMAND_AGENTS: Final = _select(lambda agent: agent.runs_command)
 AGENTS_WITH_PROTECTED_RECORDS: Final = _select(lambda agent: agent.has_protected_records)
 
-QUERIES: Final = {name: argv for service in SERVICES.values() for name, argv in service.queries}
+SERVICE_QUERIES: Final = {
+    name: argv for service in SERVICES.values() for name, argv in service.queries
+}
 
 
 def provided_by(type_: str) -> Provides:
     """Return what a resource whose agent has this type gives to those that start after it."""
-    return PROVIDED_BY_TYPE.get(type_, Provides.ANYTHING)
+    return _PROVIDED_BY_TYPE.get(type_, Provides.ANYTHING)

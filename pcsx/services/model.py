@@ -56,10 +56,14 @@ class ServiceAgent(NamedTuple):
     # These also apply by type.
     related_types: str = ""
     """A pattern for all types that keep such data. By default, only its own type matches."""
+    port_parameter: str = "port"
+    """The parameter with which a resource sets another port."""
     address_parameter: str = ""
     """The parameter with the virtual IP that it moves."""
     is_web_server: bool = False
     """Whether its configuration files name its ports, which are usually 80 and 443."""
+    is_lock_manager: bool = False
+    """Whether it is the distributed lock manager (DLM), which waits for each fencing."""
 
     program: str = ""
     """For a bundled agent, its file in the service's folder."""

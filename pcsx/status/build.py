@@ -43,7 +43,6 @@ from pcsx.pe.output.status_reading import read_for_status
 from pcsx.pe.output.unobserved import unknown_on, unobserved_nodes
 from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.verdict import assess_readiness
-from pcsx.services.pgsql.problems import add_replica_health
 from pcsx.status.agent_health import add_health
 from pcsx.status.check_status import check_objects
 from pcsx.status.fencing_limits import limits_object
@@ -68,7 +67,7 @@ from pcsx.status.model import (
 )
 from pcsx.status.pacemaker_problems import find_ignored_resources
 from pcsx.status.problems import problems
-from pcsx.status.promotion_waits import promotion_wait
+from pcsx.status.services import add_service_health, promotion_wait
 from pcsx.status.ticket_status import ticket_objects
 
 if TYPE_CHECKING:
@@ -173,7 +172,7 @@ def status_object(
     }
     if pacemaker:
         _apply_pacemaker(status, work, pacemaker)
-    add_replica_health(leaves(status["resources"]), work)
+    add_service_health(leaves(status["resources"]), work)
     unmonitored = {
         node["name"]
         for node in status["nodes"]

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
 from pcsx.readiness.watchdogs import describe_device_fault
+from pcsx.services.catalog import LOCK_MANAGERS
 from pcsx.status.expected_resources import stopped_resources
 from pcsx.status.model import Status, StatusNode, leaves
 
@@ -133,7 +134,7 @@ def blocked_lock_problems(status: Status) -> Iterator[Problem]:
         if not node["online"] and (node["unclean"] or node["lost"])
     ]
     agents = {rsc["agent"] for rsc in leaves(status["resources"]) if rsc["nodes"]}
-    if not lost or "ocf:pacemaker:controld" not in agents:
+    if not lost or agents.isdisjoint(LOCK_MANAGERS.values()):
         return
     fencing = status["cluster"]["fencing"]
     names = " and ".join(lost)

@@ -8,8 +8,8 @@ from typing import Final
 from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
 from pcsx.pe.transition import MOVES, REPORTED
-from pcsx.services.pgsql.problems import with_safe_advice
 from pcsx.status.model import Status, StatusFailure, StatusPrimitive, leaves
+from pcsx.status.services import rewrite_reason
 from pcsx.text.listing import listed
 
 _NOT_RUNNING: Final = 7
@@ -186,7 +186,7 @@ def _describe_failure(id: str, failed: Sequence[StatusFailure], status: Status) 
     at = f" at {last['at'][11:19]}" if last["at"] else ""
     if last["at"] and not last["at"].startswith(status["at"][:10]):
         at += f" on {last['at'][:10]}"
-    reason = f" ({with_safe_advice(last['reason'])})" if last["reason"] else ""
+    reason = f" ({rewrite_reason(last['reason'])})" if last["reason"] else ""
     reason += f", after a failure on {', '.join(other_nodes)}" if other_nodes else ""
     if _was_found_stopped(last):
         return f"{id} was found stopped on {nodes}{at}{reason}"

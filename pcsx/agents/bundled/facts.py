@@ -39,13 +39,8 @@ _UNIT_PROPERTIES: Final = (
 )
 QUERIES: Final = {
     "addresses": ("ip", "-json", "address", "show"),
-    "drbd-configuration": ("drbdadm", "dump-xml"),
-    "drbd-disk": ("drbdadm", "dstate", "{}"),
-    "drbd-version": ("drbdadm", "--version"),
     "file-system": ("blkid", "--probe", "--output", "export", "{}"),
-    "haproxy": ("haproxy", "-c", "-f", "/etc/haproxy/haproxy.cfg"),
     "host": ("getent", "ahosts", "{}"),
-    "mysql-options": ("my_print_defaults", "--mysqld"),
     "routes": ("ip", "-json", "route", "show", "table", "all"),
     "tag-journal": (*_JOURNAL, "--identifier={}"),
     "unit-journal": (*_JOURNAL, "--unit={}"),
@@ -205,12 +200,23 @@ def _keepalived_lines(name: str, depth: int = 0) -> Iterator[str]:
             yield " ".join(words)
 
 
+def _find_service_query(name: str) -> tuple[str, ...] | None:
+    """Return the command *name* from the services' descriptions, which most calls do not need."""
+    root = os.path.abspath(f"{__file__}/../../../..")
+    if root not in sys.path:
+        sys.path.append(root)
+    from pcsx.services.catalog import SERVICE_QUERIES
+
+    return SERVICE_QUERIES.get(name)
+
+
 def query(request: str) -> dict[str, object]:
-    """Run the command of `QUERIES` that *request* names, as `NAME` or `NAME ARGUMENT`."""
+    """Run the read-only command that *request* names, as `NAME` or `NAME ARGUMENT`."""
     name, _, argument = request.partition(" ")
-    if name not in QUERIES or argument.startswith("-"):
+    command = QUERIES.get(name) or _find_service_query(name)
+    if command is None or argument.startswith("-"):
         sys.exit(f"ocf-exit-reason:invalid query: {request}")
-    argv = [word.replace("{}", argument) for word in QUERIES[name]]
+    argv = [word.replace("{}", argument) for word in command]
     try:
         result = subprocess.run(
             argv,

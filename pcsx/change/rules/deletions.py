@@ -10,10 +10,10 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.cib.nodes.remote import NodeKind, implied_nodes
 from pcsx.cib.properties.cluster_options import cluster_options
-from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.resources.drbd_fences import fences_of, with_fences_of
 from pcsx.cib.resources.left_alone import left_alone
 from pcsx.errors import Finding
+from pcsx.services.catalog import GUEST_AGENTS
 from pcsx.text.listing import listed
 
 if TYPE_CHECKING:
@@ -157,7 +157,7 @@ def _unmanaged_deletions(base: Cib, running: Locations) -> Iterator[Finding]:
         if id not in running:
             continue
         text = f"{id} is unmanaged, but deleting it will stop it on {running[id]}"
-        if read.agent_of(base, id) in (VM_AGENT, VIRTUAL_DOMAIN):
+        if read.agent_of(base, id) in GUEST_AGENTS:
             hint = "To keep it running, first run: pcsx property set stop-orphan-resources=false"
             yield Finding.error("stops-unmanaged", id, text, hint=hint, force="stops-unmanaged")
         else:

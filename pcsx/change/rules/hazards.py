@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.document import Cib
-from pcsx.cib.edit.read import every_parameter, node_names
-from pcsx.cib.resources.agents import ADDRESS_AGENTS
+from pcsx.cib.edit.read import node_names
 from pcsx.cib.resources.resource_structure import promotables
 from pcsx.errors import Finding
-from pcsx.services.app.config import STOP_TIMEOUT
+from pcsx.services.catalog import import_from_services
 from pcsx.values import parse_bool, parse_duration_ms
 
 if TYPE_CHECKING:
@@ -18,7 +17,6 @@ if TYPE_CHECKING:
 
 _TIMEOUT_MIN_MS: Final = 1000
 _NON_FENCING_ACTIONS: Final = ("on", "monitor", "status", "list", "metadata")
-_SYSTEM_DIRECTORIES: Final = ("", "/boot", "/etc", "/run", "/usr", "/var", "/var/lib")
 _NODE_FLAGS: Final = ("standby", "maintenance")
 _BUILT_IN_ATTRIBUTES: Final = (
     "#uname",
@@ -30,6 +28,9 @@ _BUILT_IN_ATTRIBUTES: Final = (
     "#role",
     "#ra-version",
 )
+_SERVICE_HAZARDS: Final[list[Callable[[Cib], Iterator[tuple[str, str]]]]] = [
+    module.find_hazards for module in import_from_services("hazards")
+]
 
 
 def hazards(cib: Cib) -> Iterator[Finding]:
@@ -40,9 +41,7 @@ def hazards(cib: Cib) -> Iterator[Finding]:
         *_node_flags(cib),
         *_rule_typos(cib),
         *_impossible_orders(cib),
-        *_system_mounts(cib),
-        *_late_exports(cib),
-        *_late_kills(cib),
+        *(hazard for find in _SERVICE_HAZARDS for hazard in find(cib)),
     ):
         yield Finding.warning("hazard", subject, text)
 
@@ -70,18 +69,6 @@ def _short_timeouts(cib: Cib) -> Iterator[tuple[str, str]]:
         timeout = pair.get("value")
         if name in ("stonith-timeout", "fencing-timeout") and is_short(timeout):
             yield name, f"no fence device can respond within {name}={timeout}, so fencing will fail"
-
-
-def _late_kills(cib: Cib) -> Iterator[tuple[str, str]]:
-    path = "configuration/resources//primitive[@provider='pcsx'][@type='app']"
-    for app in cib.tree.iterfind(path):
-        from pcsx.cib.resources.stop_time import stop_rules_of
-
-        id = app.get("id", "")
-        kill_after = every_parameter(cib, id).get("stop_timeout") or STOP_TIMEOUT
-        if (parse_duration_ms(kill_after) or 0) >= dict(stop_rules_of(cib).limits)[id]:
-            result = "a slow stop will cause the node to be fenced"
-            yield id, f"the stop of {id} times out before stop_timeout={kill_after}, so {result}"
 
 
 def _fence_settings(cib: Cib) -> Iterator[tuple[str, str]]:
@@ -149,25 +136,3 @@ def _impossible_orders(cib: Cib) -> Iterator[tuple[str, str]]:
         then = order.get("then")
         if first not in promotable and order.get("kind", "Mandatory") == "Mandatory":
             yield id, f"{id}: {first} is not promotable, so {then} will wait for it forever"
-
-
-def _system_mounts(cib: Cib) -> Iterator[tuple[str, str]]:
-    for mount in cib.tree.iterfind("configuration/resources//primitive[@type='Filesystem']"):
-        for pair in mount.iterfind("instance_attributes/nvpair[@name='directory'][@value]"):
-            id = mount.get("id", "")
-            directory = pair.get("value", "")
-            if directory and directory.rstrip("/") in _SYSTEM_DIRECTORIES:
-                result = f"stopping {id} will cause the node to be fenced"
-                yield id, f"{directory} is a system directory, so {result}"
-
-
-def _late_exports(cib: Cib) -> Iterator[tuple[str, str]]:
-    """A client that reaches an NFS server without its export is told that its files are gone."""
-    is_virtual_ip = " or ".join(f"@type='{agent}'" for agent in ADDRESS_AGENTS)
-    ip = f"primitive[{is_virtual_ip}]"
-    is_late = f"preceding-sibling::{ip} and not(following-sibling::{ip})"
-    for export in cib.tree.iterfind("configuration/resources//group/primitive[@type='exportfs']"):
-        if export.xpath(is_late):
-            id = export.get("id", "")
-            result = "clients will get stale file handles in a failover"
-            yield id, f"{id} starts after the virtual IP, so {result}. Put it before that address"

@@ -13,21 +13,28 @@ from typing import Final
 from lxml import etree
 
 from pcsx.cib.elements import RESOURCES
+from pcsx.services.catalog import AGENTS, AGENTS_WITH_PROTECTED_RECORDS, SERVICES
 
 DATABASE_SET: Final = "pcsx-postgresql"
 """The id of the property set in which `ocf:pcsx:postgresql` keeps its records."""
 
 _SCORE_OR_FAILURE: Final = re.compile(r"(?:master|fail-count|last-failure)-([^:#]*)")
 _DATABASE_RECORD: Final = re.compile(r"(.+)-(?:record(?:-[a-z]+)?|read-by)")
-_DATABASE_REQUESTS: Final = ("-force", "-force-rebuild")
 _REPLICATION_RECORD: Final = re.compile(r"(.+)(?:-data-status|_REPL_INFO)")
 """The records of the stock agents pgsql, mysql, mariadb and redis."""
-_GALERA_SUFFIXES: Final = ("-bootstrap", "-last-committed", "-no-grastate", "-safe-to-bootstrap")
-_NAMES_BY_AGENT: Final = (
-    (re.compile(r"rabbitmq-cluster"), re.compile(r"rmq-node-attr-.+")),
-    (re.compile(r"db2"), re.compile(r"db2hadr_.+_fal")),
-    (re.compile(r"SAPHana\w*"), re.compile(r"hana_\w{3}_.+|lpa_\w{3}_lpt")),
-    (re.compile(r"azure-events(-az)?"), re.compile(r"azure-events(-az)?_\w+|#health-azure")),
+_DATABASE_REQUESTS: Final = frozenset(
+    suffix for agent in AGENTS if agent.has_protected_records for suffix in agent.record_suffixes
+)
+_OTHER_SUFFIXES: Final = frozenset(
+    suffix
+    for agent in AGENTS
+    if not agent.has_protected_records
+    for suffix in agent.record_suffixes
+)
+_NAMES_BY_AGENT: Final = tuple(
+    (re.compile(types), re.compile(names))
+    for service in SERVICES.values()
+    for types, names in service.records
 )
 """The records whose names do not begin with a resource id: agent types, and their names."""
 _ATTRIBUTE_USES: Final = ("attribute", "score-attribute", "node-attribute", "target-attribute")
@@ -54,7 +61,7 @@ class RecordOwners:
             if names.fullmatch(name):
                 return next((id for id in self.resources if agents.fullmatch(self._type(id))), "")
         owner = self.owner_of(name)
-        suffixes = _DATABASE_REQUESTS if self.is_database(owner) else _GALERA_SUFFIXES
+        suffixes = _DATABASE_REQUESTS if self.is_database(owner) else _OTHER_SUFFIXES
         return owner if name == f"master-{owner}" or name.removeprefix(owner) in suffixes else ""
 
     def owner_of(self, name: str) -> str:
@@ -73,13 +80,11 @@ class RecordOwners:
         return owner if owner and (self._is_cloned(owner) or self.is_database(owner)) else ""
 
     def is_database(self, id: str) -> bool:
-        """Return whether *id* uses `ocf:pcsx:postgresql`, whose attributes decide which data is
-        kept.
-        """
+        """Return whether the attributes of *id* decide which data is kept, as for PostgreSQL."""
         if id not in self.resources:
             return False
         agent = self.definition_of(self.resources[id])
-        return (agent.get("provider"), agent.get("type")) == ("pcsx", "postgresql")
+        return ("ocf", agent.get("provider"), agent.get("type")) in AGENTS_WITH_PROTECTED_RECORDS
 
     def placed_by(self, name: str) -> set[str]:
         """Return the resources whose constraints test the node attribute *name*.

@@ -3,24 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
 
 from pcsx.cib.document import Cib, by_sections
-
-ADDRESS_AGENTS: Final = {
-    "virtual-ip": "ip",
-    "IPaddr": "ip",
-    "IPaddr2": "ip",
-    "IPv6addr": "ipv6addr",
-}
-"""The types of the agents that add a virtual IP to an interface, with its parameter's name."""
-REDIS_AGENT: Final = ("ocf", "pcsx", "redis")
-VM_AGENT: Final = ("ocf", "pcsx", "vm")
-VIRTUAL_DOMAIN: Final = ("ocf", "heartbeat", "VirtualDomain")
-_SUCCESSORS: Final = {
-    VIRTUAL_DOMAIN: VM_AGENT,
-    ("ocf", "heartbeat", "redis"): REDIS_AGENT,
-}
+from pcsx.services.catalog import ADDRESS_AGENTS, SUCCESSORS
 
 
 def virtual_ip_in(params: Mapping[str, str]) -> str:
@@ -30,7 +15,7 @@ def virtual_ip_in(params: Mapping[str, str]) -> str:
 
 def is_successor(new: tuple[str, str, str], old: tuple[str, str, str]) -> bool:
     """Return whether the agent *new* can take over a running service that *old* has started."""
-    return _SUCCESSORS.get(old) == new
+    return SUCCESSORS.get(old) == new
 
 
 @by_sections("resources")

@@ -18,20 +18,11 @@ from pcsx.cib.resources.exclusive import possible_meta_values
 from pcsx.cib.resources.health_checks import CHECKER
 from pcsx.cib.resources.required_stops import colocated_steps
 from pcsx.cib.resources.stop_order import reachable, stop_orders
+from pcsx.services.catalog import STATEFUL_TYPES
 from pcsx.values import parse_bool
 
 _STATEFUL_AGENT: Final = re.compile(
-    r"""
-    (filesystem|lvm|lvmlockd|clvm|zfs|drbd|raid1|mdraid|crypt|vdo|iscsi\w*|nvmet|aoetarget|sfex
-    |sg_persist|mpathpersist|scsi2reservation|controld|dlm|o2cb|ctdb|nfs\w*|exportfs|minio
-    |gcp-pd-move|openstack-cinder-volume
-    |postgres\w*|pgsql\w*|patroni|mysqld?(?!-proxy)|mariadb|galera|redis|valkey|mongod\w*|etcd
-    |oracle|oraasm|db2|ids|sybasease|sapdatabase|saphana\w*|mssql|rabbitmq|slapd
-    |vm|virtualdomain|xen|vmware|lxc
-    )([-@.].*)?
-    |.*\.(auto)?mount
-    """,
-    re.IGNORECASE | re.VERBOSE,
+    rf"({STATEFUL_TYPES})([-@.].*)?|.*\.(auto)?mount", re.IGNORECASE
 )
 """The agents and systemd units of storage, databases and virtual machines."""
 

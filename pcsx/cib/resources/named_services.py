@@ -3,23 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Set
-from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.cib.state.history_names import bundle_replica_ids
-from pcsx.services.app.config import APP_AGENT
-
-_HEARTBEAT_AGENTS: Final = {
-    "AoEtarget": "pid", "anything": "pidfile", "azure-lb": "", "docker": "name", "gcp-ilb": "",
-    "jboss": "resource_name", "kamailio": "pidfile", "mysql-proxy": "pidfile", "podman": "name",
-    "pound": "name", "Pure-FTPd": "pidfile", "rkt": "name", "varnish": "name",
-}  # fmt: skip
-NAMING_AGENTS: Final[dict[tuple[str, str, str], str]] = {
-    APP_AGENT: "",
-    **{("ocf", "heartbeat", type_): name for type_, name in _HEARTBEAT_AGENTS.items()},
-}
-"""Each such agent, with the parameter that it uses instead of the id; empty if it has none."""
+from pcsx.services.catalog import NAMING_AGENTS
 
 
 def service_ids(cib: Cib) -> set[str]:

@@ -21,6 +21,7 @@ from pcsx.cib.properties.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.resources.removals import Removal
 from pcsx.cib.resources.stop_order import reachable, stop_orders
 from pcsx.common.lean import dataclass
+from pcsx.services.catalog import LOCK_MANAGERS
 from pcsx.values import parse_bool, whole_number_of
 
 DEFAULT_STOP_MS: Final = 20_000
@@ -238,4 +239,4 @@ def _blocks_stops(element: etree._Element) -> bool:
     Such a node may keep writing until it is fenced, so other nodes must not take over its locks
     before then.
     """
-    return element.get("type") == "controld"
+    return element.get("type") in LOCK_MANAGERS

@@ -11,18 +11,10 @@ from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agents_everywhere, every_parameter, node_names
-from pcsx.cib.resources.agents import ADDRESS_AGENTS
 from pcsx.errors import Finding, Refused
+from pcsx.services.catalog import ADDRESS_PARAMETERS
 from pcsx.values import count_of
 
-_PARAMETER_OF: Final = {
-    **ADDRESS_AGENTS,
-    "aliyun-vpc-move-ip": "ip",
-    "aws-vpc-move-ip": "ip",
-    "awsvip": "secondary_private_ip",
-    "gcp-vpc-move-route": "ip",
-}
-"""The parameter with the virtual IP, by the type of the agent."""
 _DEVICE_PARAMETERS: Final = ("ip", "ipaddr", "host", "hostname", "url", "address")
 """The parameters in which fence agents take the address of their device."""
 _REPLICAS_MAX: Final = 200
@@ -57,7 +49,7 @@ def virtual_ips(cib: Cib) -> list[VirtualIp]:
     elements = {element.get("id"): element for element in section.iter("primitive")}
     vips = []
     for id, agent in agents_everywhere(cib):
-        if name := _PARAMETER_OF.get(agent.rpartition(":")[2]):
+        if name := ADDRESS_PARAMETERS.get(agent.rpartition(":")[2]):
             pairs = elements[id].iterfind(f"instance_attributes/nvpair[@name='{name}']")
             values = [every_parameter(cib, id).get(name, ""), *(p.get("value", "") for p in pairs)]
             vips += [VirtualIp(id, address) for text in values for address in readings_of(text)]

@@ -14,7 +14,7 @@ from lxml import etree
 
 from pcsx.cib.changes.agent_records import RecordOwners
 from pcsx.cib.elements import RESOURCES
-from pcsx.services.app.config import APP_AGENT
+from pcsx.services.catalog import COMMAND_AGENTS
 
 OWN_PREFIX: Final = "pcsx-"
 """Prefix of the names and set ids in which pcsx keeps its own state."""
@@ -75,4 +75,4 @@ class Controls(RecordOwners):
             return None
         agents = map(self.definition_of, owner.iter("primitive", "template"))
         names = ((agent.get("class"), agent.get("provider"), agent.get("type")) for agent in agents)
-        return owner if APP_AGENT in names else None
+        return None if COMMAND_AGENTS.isdisjoint(names) else owner

@@ -42,6 +42,7 @@ from pcsx.cib.validation.property_checks import check_settings
 from pcsx.cib.validation.touched import ChangedElement
 from pcsx.cib.validation.unsupported_agents import limitation_of_resource
 from pcsx.errors import Finding, Severity
+from pcsx.services.catalog import LOCK_MANAGERS
 from pcsx.values import RoleName, parse_bool, parse_duration_ms, parse_role, parse_score
 
 VALUE_MAX: Final = 120 << 10
@@ -892,7 +893,7 @@ def _check_fencing(index: _Index) -> Iterator[Finding]:
                 pair.get("name") == "allow_stonith_disabled" and parse_bool(pair.get("value", ""))
                 for pair in resource.iterfind("instance_attributes/nvpair")
             )
-            if resource.get("type") == "controld" and not allowed:
+            if resource.get("type") in LOCK_MANAGERS and not allowed:
                 yield Finding.warning(
                     "locks-need-fencing",
                     name,

@@ -16,7 +16,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from pcsx.cib.resources.agents import VM_AGENT
 from pcsx.daemon.controller.admissions import Admissions
 from pcsx.daemon.controller.awaited_nodes import AwaitedNodes
 from pcsx.daemon.controller.fencing_cases import FencingCases
@@ -63,6 +62,7 @@ from pcsx.pe.output import transition_lines
 from pcsx.pe.probing.unknown import with_safe_orders
 from pcsx.pe.transitions.run import busy_with
 from pcsx.ring.port import Note, Priority
+from pcsx.services.catalog import GUEST_AGENTS, SUCCESSORS
 from pcsx.status.dc_waits import describe_waits, fencing_wait, plain_wait
 from pcsx.status.model import DcWait
 from pcsx.values import Now, Tick
@@ -448,8 +448,9 @@ class Controller:
 def _is_partial(transition: Transition) -> bool:
     """Return whether *transition* omits actions that can be planned only with its results."""
     # A guest whose history is deleted for its new agent counts as stopped until it is probed.
+    successors = GUEST_AGENTS.intersection(SUCCESSORS.values())
     hands_over_guest = any(
-        action.task in ("delete", "lrm_delete") and action.agent == VM_AGENT
+        action.task in ("delete", "lrm_delete") and action.agent in successors
         for action in transition.actions
     )
     return hands_over_guest or has_reprobes(transition) or needs_next_plan(transition)

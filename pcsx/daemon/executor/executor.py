@@ -53,7 +53,7 @@ from pcsx.agents.outcome import (
 )
 from pcsx.agents.types import Invocation
 from pcsx.cib.nodes.fencing import WATCHDOG_AGENT
-from pcsx.cib.resources.agents import ADDRESS_AGENTS, ALL, VM_AGENT, is_successor
+from pcsx.cib.resources.agents import ALL, is_successor
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.events import ChildExited, UnitChanged
@@ -86,6 +86,7 @@ from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord, OrderId
 from pcsx.pe.probing.reprobe_scopes import PARTING, PURPOSE, SEARCH
 from pcsx.pe.transition import MOVES
 from pcsx.ring.port import Note
+from pcsx.services.catalog import ADDRESS_AGENTS, LOCK_MANAGERS, SELF_LIMITING_AGENTS
 from pcsx.values import Now, Tick, count_of, earlier, parse_bool
 
 __all__ = [
@@ -118,8 +119,6 @@ IGNORED_TIMEOUTS_MAX: Final = 3
 """How many consecutive monitor timeouts are ignored while a cluster file system waits for fencing.
 """
 
-_LOCK_MANAGER: Final = "controld"
-"""The agent of the distributed lock manager, which cluster file systems need."""
 
 ANSWERS_MAX: Final = 4096
 """How many results are stored, to repeat them if an order is received twice."""
@@ -927,7 +926,7 @@ class Executor:
         # that the host stalled, for example by swapping, and a healthy guest would be restarted.
         is_ignored = is_fencing or (
             outcome.status == OperationStatus.TIMEOUT
-            and order.agent == VM_AGENT
+            and order.agent in SELF_LIMITING_AGENTS
             and not recurring.ignored_timeouts
         )
         recurring.ignored_timeouts = recurring.ignored_timeouts + 1 if is_ignored else 0
@@ -957,7 +956,7 @@ class Executor:
             or recurring.ignored_timeouts >= IGNORED_TIMEOUTS_MAX
         ):
             return False
-        if all(order.agent[2] != _LOCK_MANAGER for order in self._active.values()):
+        if all(order.agent[2] not in LOCK_MANAGERS for order in self._active.values()):
             return False
         return self._fenced_since(now.wall_s - (now.ms - operation.began_ms) // 1000 - 1)
 

@@ -34,7 +34,6 @@ from pcsx.agents import (
 from pcsx.agents.invoke import hidden_values
 from pcsx.agents.locales import untranslated
 from pcsx.agents.outcome import INSTALLED
-from pcsx.cib.resources.agents import ADDRESS_AGENTS
 from pcsx.common.checksums import fast_checksum_of
 from pcsx.daemon.io.children import with_secrets
 from pcsx.daemon.io.service_setup import check_key_pair, ctime_s, has_expired, is_run_directory_full
@@ -51,11 +50,11 @@ from pcsx.readiness.check_results import (
     output_of,
 )
 from pcsx.readiness.machine import agents, needs
-from pcsx.readiness.machine.agents import StartCommand
 from pcsx.readiness.machine.excuses import ExcuseFinder
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.readiness.machine.servers import ServerConfig, server_of
+from pcsx.readiness.machine.servers import ServerConfig
+from pcsx.readiness.machine.service_checks import StartCommand
 from pcsx.readiness.machine.units import UnitNeeds, input_files
 from pcsx.readiness.model import CheckSeverity, ServiceSetup, UsedPaths
 from pcsx.readiness.reports import EXCUSED, FAILED, FAULTS, LATE, UNCHECKED
@@ -70,8 +69,8 @@ from pcsx.readiness.start_checks import (
     RoundResult,
     StartCheck,
 )
-from pcsx.services.app.config import APP_AGENT, Application
-from pcsx.services.drbd import database_unit
+from pcsx.services.app.config import Application
+from pcsx.services.catalog import ADDRESS_AGENTS, COMMAND_AGENTS
 from pcsx.text.plain_text import one_line
 from pcsx.text.redact import without_values
 from pcsx.tools.local.local_facts import facts_of_host
@@ -169,7 +168,7 @@ class _Checker:
             for name, device in examined.used_disks:
                 paths["disks"][name] = describe_disk(self._check, self._node, device)
             # Not cached with the examination, because mounting a disk changes none of its files.
-            return self._classify_unmet(agents.check_mounted_device(self._check, self._node))
+            return self._classify_unmet(agents.unmet_now(self._check, self._node))
 
         return self._collect(describe)
 
@@ -246,7 +245,7 @@ class _Checker:
         if "files" not in check.skipped:
             for parameter, path, is_content in compared_files(check):
                 yield from self._compare_file(parameter, path, is_content=is_content)
-            if check.agent == APP_AGENT:
+            if check.agent in COMMAND_AGENTS:
                 yield from self._compare_application_files()
             self._describe_setup()
         self._used_disks += find_disks(check, self._node)
@@ -274,8 +273,7 @@ class _Checker:
             return  # the validation would only fail on the same missing interface
         if "agent" in check.skipped:
             return
-        if check.agent == ("ocf", "heartbeat", "nginx"):
-            # This agent rejects its own default status URL, so only "not installed" counts.
+        if agents.has_unreliable_validation(check):
             if (exit := run_here(invocation)).code == INSTALLED:
                 yield classify_failure(exit, "validate-all", None)
         elif check.agent[0] == "ocf":
@@ -306,12 +304,9 @@ class _Checker:
         )
         results = [*self._classify_unmet(unmet_by_unit)]
         yield from results
-        if self._check.storage and "machine" not in self._check.skipped:
-            unit_name = name.removesuffix(".service")
-            mounts = self._check.mounts
-            unmet_needs = database_unit.unmet_on_mirror(self._node, unit_name, mounts)
-            # The unit would start, but with other data. That is worse than a start that fails.
-            yield from self._classify_unmet(unmet_needs)
+        if "machine" not in self._check.skipped:
+            yield from self._classify_unmet(agents.unmet_by_unit(self._check, name, self._node))
+            self._optional_ports = agents.find_optional_ports(self._check, self._node)
         if "files" not in self._check.skipped:
             for path in unit.inputs:
                 yield from self._compare_file("ExecStart", path, is_content=False)
@@ -337,7 +332,7 @@ class _Checker:
         self, invocation: Invocation, command: StartCommand | None
     ) -> Iterator[CheckRemark]:
         """Run the server's own configuration test, and record its files and ports."""
-        server = server_of(command.argv[0]) if command else None
+        server = agents.server_of(command.argv[0]) if command else None
         if command is None or server is None or "config" in self._check.skipped:
             return
         argv = server.test_command(command.argv)

@@ -27,6 +27,7 @@ from pcsx.daemon.state.messages import AttributesChanged, OperationFinished
 from pcsx.daemon.state.node_states import PENDING
 from pcsx.daemon.state.readiness_reports import REPORT_PREFIX
 from pcsx.readiness.start_checks import Endpoint
+from pcsx.services.catalog import DATABASE_AGENTS
 from pcsx.status.agent_health import FIELDS_PREFIX, PREFIX
 from pcsx.text.listing import listed
 from pcsx.values import Now
@@ -38,8 +39,6 @@ INTERVAL_MS: Final = 10_000
 MISSES_MAX: Final = 3
 MISSES_AFTER_START_MAX: Final = 15
 _VERDICT: Final = f"{REPORT_PREFIX}ports-"
-_DATABASE_AGENTS: Final = (("ocf", "pcsx", "postgresql"), ("ocf", "pcsx", "redis"))
-"""The agents whose port is no guess, because they start their servers with it."""
 
 
 class _Verdict(NamedTuple):
@@ -200,7 +199,7 @@ class ReachProbes(MemberPart):
         records = map(
             self._cluster_state.node_table.nodes[holder].history.newest, endpoint.resources
         )
-        return any(record and record.agent in _DATABASE_AGENTS for record in records)
+        return any(record and record.agent in DATABASE_AGENTS for record in records)
 
     def _format_verdict(self, id: str, probe: _Probe) -> str:
         closed_port = min(probe.streams.values(), default="")

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from pcsx.cib.resources.left_alone import nodes_left_alone
-from pcsx.cib.resources.named_services import NAMING_AGENTS, find_replacements, service_ids
+from pcsx.cib.resources.named_services import find_replacements, service_ids
 from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.node_states import failed
 from pcsx.daemon.state.records import OpRecord
 from pcsx.errors import Finding, Refused
 from pcsx.protocol import Cleanup
-from pcsx.services.app.config import APP_AGENT
+from pcsx.services.catalog import COMMAND_AGENTS, NAMING_AGENTS
 from pcsx.values import parse_bool
 
 
@@ -30,7 +30,7 @@ def require_safe_cleanup(state: ClusterState, request: Cleanup, ids: Collection[
             continue
         # A container may be released on purpose. An application's unit exists only for the cluster.
         replacements = find_replacements(cib, record.agent, configured - running)
-        if record.agent == APP_AGENT or any(replacements):
+        if record.agent in COMMAND_AGENTS or any(replacements):
             text = (
                 f"{id} is still running on {node_name}, and its agent finds it only by that name. "
                 "If the cluster forgot it, a new name would start it a second time"

@@ -32,6 +32,7 @@ from pcsx.daemon.state.messages import Declined, Orders
 from pcsx.errors import PcsxError
 from pcsx.pe import GraphAction
 from pcsx.ring.port import Note, Priority
+from pcsx.services.catalog import BUNDLED_ADDRESS_AGENTS
 from pcsx.status.extra_copies import search_probes
 from pcsx.status.model import CopySearchReply
 from pcsx.values import Now
@@ -87,7 +88,7 @@ def _list_units_and_vips(cib: Cib) -> tuple[frozenset[str], frozenset[str]]:
     agents = agents_everywhere(cib)
     return (
         frozenset(id for id, agent in agents if agent.startswith("systemd:")),
-        frozenset(id for id, agent in agents if agent == "ocf:pcsx:virtual-ip"),
+        frozenset(id for id, agent in agents if agent in BUNDLED_ADDRESS_AGENTS),
     )
 
 

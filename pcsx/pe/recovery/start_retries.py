@@ -15,7 +15,6 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from pcsx.cib.objects import NodeState
-from pcsx.cib.resources.agents import ADDRESS_AGENTS
 from pcsx.cib.state.start_failures import (
     CAUSED_FENCING,
     MANUAL_ACTION,
@@ -33,6 +32,7 @@ from pcsx.pe.read.working_set import read
 from pcsx.pe.reasons import Why
 from pcsx.pe.recovery.migration_recovery import PlaceResources
 from pcsx.pe.transition import IS_RETRY
+from pcsx.services.catalog import ADDRESS_AGENTS
 from pcsx.values import count_of
 
 TRIALS_MAX: Final = 8

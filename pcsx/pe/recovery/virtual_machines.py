@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from pcsx.pe.model import SINGLE_KINDS, Primitive, Resource
-from pcsx.pe.transition import GUEST_AGENTS
+from pcsx.services.catalog import GUEST_AGENTS
 from pcsx.values import parse_duration_ms
 
 ON_FAILED_MIGRATION: Final = "pcsx-failed-migration"

@@ -21,7 +21,6 @@ from typing import Final
 from pcsx.common.lean import dataclass
 from pcsx.pe.transition import (
     FENCING,
-    GUEST_AGENTS,
     MOVES,
     SHUTTING_DOWN,
     ActionKind,
@@ -29,6 +28,7 @@ from pcsx.pe.transition import (
     GraphAction,
     Transition,
 )
+from pcsx.services.catalog import GUEST_AGENTS
 from pcsx.values import INFINITY, Now, Tick
 
 GUEST_MIGRATIONS: Final = 2

@@ -1,7 +1,6 @@
 """Check whether a machine meets a service's requirements, for recipes and failover readiness.
 
-`facts` queries the machine, and `needs` has the basic checks. `agents` and `units` choose the
-checks for a resource, and `servers` knows the configuration tests of common servers. `excuses`
-decides whether a dependency would provide what is missing. The remaining modules cover one service
-each.
+`facts` queries the machine, and `needs` has the basic checks. `units` checks any systemd unit, and
+`agents` chooses among the services' own checks, whose types are in `service_checks` and `servers`.
+`excuses` decides whether a dependency would provide what is missing.
 """

@@ -136,7 +136,7 @@ class MachineFacts:
         return str(self._ask("program", name))
 
     def query(self, name: str, argument: str = "") -> QueryOutput:
-        """Run one of the commands in the agent's `QUERIES`, and return its result."""
+        """Run one of the agent's `QUERIES` or of a service's `queries`, and return its result."""
         return QueryOutput(**self._ask("query", f"{name} {argument}"))
 
     def virsh(self, uri: str, verb: str, *options: str, stdin: str = "") -> QueryOutput:

@@ -321,3 +321,11 @@ def not_in_fstab(node: MachineFacts, directory: str) -> Iterator[Unmet]:
         )
         if is_same_mount_point and "noauto" not in ",".join(columns[3:4]).split(","):
             yield Unmet(f"/etc/fstab mounts {directory} at boot; remove that line", is_policy=True)
+
+
+def device_tag(source: str) -> str:
+    """Return `UUID=...` or `LABEL=...` if *source* specifies a device that way, or else ""."""
+    tag = re.fullmatch(r"(?:-([UL])|--(uuid|label)[= ]|(UUID|LABEL)=)\s*(.+)", source)
+    if tag is None:
+        return ""
+    return f"{'UUID' if (tag[1] or tag[2] or tag[3])[0] in 'Uu' else 'LABEL'}={tag[4]}"

@@ -13,9 +13,9 @@ from posixpath import basename
 from typing import Final
 
 from pcsx.readiness.machine import needs, unit_stops
-from pcsx.readiness.machine.agents import StartCommand
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.service_checks import StartCommand
 
 _INPUT_FILE_ARGUMENT: Final = re.compile(
     r"(?:^|=)(/[\w./@+-]+\.(?:conf|cfg|ini|json|toml|ya?ml|jar|py|sh))$"

@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from typing import Final
 
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.service_checks import (
+    ServiceChecks,
+    check_settings,
+)
 from pcsx.services.app.config import Application
 
 
@@ -23,3 +28,6 @@ def unmet_by_resource(params: Mapping[str, str], node: MachineFacts) -> Iterator
             yield Unmet(f"systemd ignores the lines of {path} that begin with export", is_risk=True)
         if node.head(path).startswith(("efbbbf", "fffe", "feff")):
             yield Unmet(f"systemd misreads {path}, which has a byte order mark", is_risk=True)
+
+
+CHECKS: Final = ServiceChecks(needs={"ocf:pcsx:app": check_settings(unmet_by_resource)})

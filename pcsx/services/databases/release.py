@@ -12,9 +12,10 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.cib.objects.base import attributes_of
 from pcsx.cib.properties.attributes import outermost
-from pcsx.cib.resources.agents import ADDRESS_AGENTS, virtual_ip_in
+from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.errors import Failed, unknown
 from pcsx.pe.read.parameters import params_of
+from pcsx.services.catalog import ADDRESS_AGENTS, DATABASE_AGENTS
 from pcsx.services.databases.handover import (
     STEP_S,
     AgentCaller,
@@ -32,7 +33,7 @@ from pcsx.shell.output.running import nodes_of, primitives_of, promoted_on, read
 from pcsx.shell.procedures.session import ProcedureSession
 from pcsx.text.listing import listed
 
-_AGENTS: Final = ("ocf:pcsx:postgresql", "ocf:pcsx:redis")
+_AGENTS: Final = frozenset(map(":".join, DATABASE_AGENTS))
 
 
 def find_databases(cib: Cib) -> dict[str, str]:

@@ -7,12 +7,18 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+from typing import Final, NamedTuple
 from xml.etree import ElementTree
 
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.service_checks import (
+    ServiceChecks,
+    check_settings,
+)
+from pcsx.readiness.start_checks import StartCheck
+from pcsx.services.drbd.database_unit import unmet_on_mirror
 
 
 class DrbdResource(NamedTuple):
@@ -130,3 +136,14 @@ def _gives_up_early(mirror: DrbdResource) -> bool:
     """Return whether writes wait for a fence handler that has only its default timeout."""
     has_timeout = re.search(r"\s(-t|--timeout)[\s=]", mirror.options.get("fence-peer", ""))
     return mirror.options.get("fencing") == "resource-and-stonith" and not has_timeout
+
+
+def _check_unit_data(check: StartCheck, unit: str, node: MachineFacts) -> Iterator[Unmet]:
+    # The unit would start, but with other data. That is worse than a start that fails.
+    if check.storage:
+        yield from unmet_on_mirror(node, unit.removesuffix(".service"), check.mounts)
+
+
+CHECKS: Final = ServiceChecks(
+    needs={"ocf:linbit:drbd": check_settings(unmet_by_resource)}, every_unit=_check_unit_data
+)

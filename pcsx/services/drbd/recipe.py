@@ -10,8 +10,7 @@ from pcsx.errors import Finding, Refused
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.drbd import database_unit
-from pcsx.services.drbd import readiness as drbd
+from pcsx.services.drbd import database_unit, readiness
 from pcsx.services.recipes.recipe import Recipe, Values, service_values
 
 _VALUES: Final = """resource: the name of the DRBD resource
@@ -46,7 +45,7 @@ def _unit(values: Values) -> str:
 
 
 def _defaults(values: Values, node: MachineFacts) -> Values:
-    resource = drbd.read_resource(node, values["resource"])
+    resource = readiness.read_resource(node, values["resource"])
     if resource is None or node.name.lower() not in resource.devices:
         return {}
     defaults = {"nodes": ",".join(sorted(resource.devices))}
@@ -74,8 +73,8 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
 def _drbd_needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
     name = values["resource"]
     device = values["device"]
-    missing = list(drbd.configuration(node, name))
-    resource = drbd.read_resource(node, name)
+    missing = list(readiness.configuration(node, name))
+    resource = readiness.read_resource(node, name)
     if missing or resource is None:
         yield from missing
         return
@@ -89,7 +88,7 @@ def _drbd_needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
         yield Unmet(f"the backing disk of {name} has no DRBD metadata", f"drbdadm create-md {name}")
     elif disk.status:
         yield Unmet(f"DRBD cannot read the backing disk of {name}: {' '.join(disk.err.split())}")
-    yield from drbd.fence_handlers(resource, node)
+    yield from readiness.fence_handlers(resource, node)
 
 
 def _must_match(values: Values, node: MachineFacts) -> Values:

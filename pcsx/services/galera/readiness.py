@@ -12,6 +12,10 @@ from typing import Final
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.service_checks import (
+    ServiceChecks,
+    check_settings,
+)
 
 _PROVIDERS: Final = ("/usr/lib*/galera*/libgalera_smm.so", "/usr/lib*/libgalera_smm.so")
 _CUSTOM_SETUP_PARAMETERS: Final = ("binary", "config", "additional_parameters")
@@ -94,3 +98,6 @@ def transfer_program(node: MachineFacts) -> Iterator[Unmet]:
     if method in ("mariabackup", "rsync"):
         package = method.replace("mariabackup", "mariadb-backup")
         yield from needs.program(node, method, needs.install(node, package))
+
+
+CHECKS: Final = ServiceChecks(needs={"ocf:heartbeat:galera": check_settings(unmet_by_resource)})

@@ -10,7 +10,7 @@ from pcsx.cib.document import Cib
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.galera import readiness as galera
+from pcsx.services.galera import readiness
 from pcsx.services.recipes.recipe import Recipe, Values, nodes_in, service_values
 from pcsx.text.listing import listed
 
@@ -56,7 +56,7 @@ _SYSTEM_DATABASES: Final = ("mysql", "performance_schema", "sys", "test")
 
 
 def _defaults(values: Values, node: MachineFacts) -> Values:
-    options = galera.read_options(node)
+    options = readiness.read_options(node)
     data = options.get("datadir", _DEFAULT_DATA_DIRECTORY).rstrip("/")
     # The agent's default socket overrides the server's, but its own client uses the latter.
     return {
@@ -82,12 +82,12 @@ def _derived(values: Values) -> Values:
 
 
 def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    if missing := list(galera.installation(node)):
+    if missing := list(readiness.installation(node)):
         yield from missing
         return
     yield from needs.left_to_cluster(node, "mariadb")
     yield from needs.names_resolve(node, nodes_in(values))
-    yield from galera.replication_settings(node, values["ip"], values["nodes"])
+    yield from readiness.replication_settings(node, values["ip"], values["nodes"])
     user = values["user"]
     data = values["data"] or _DEFAULT_DATA_DIRECTORY
     if node.distribution == DEBIAN:
@@ -95,14 +95,14 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
         yield from needs.path(node, _DEBIAN_LOGS, "directory", fix)
     fix = f"mysql_install_db --user={user} --datadir={data}"
     yield from needs.path(node, f"{data}/mysql", "directory", fix)
-    yield from galera.transfer_program(node)
+    yield from readiness.transfer_program(node)
     if (monitor := values["monitor_user"]) and not node.output("user", monitor):
         yield Unmet(f"the user {monitor} does not exist", f"useradd --system {monitor}")
 
 
 def _must_match(values: Values, node: MachineFacts) -> Values:
     return {
-        "wsrep_cluster_name": galera.read_options(node).get(
+        "wsrep_cluster_name": readiness.read_options(node).get(
             "wsrep_cluster_name", "my_wsrep_cluster"
         )
     }

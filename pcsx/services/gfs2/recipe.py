@@ -9,7 +9,7 @@ from pcsx.errors import Finding, Refused
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.nfs import readiness as shared_storage
+from pcsx.services.gfs2 import readiness
 from pcsx.services.recipes.recipe import Recipe, Values, service_values
 
 _VALUES: Final = """directory: the mount point
@@ -54,11 +54,11 @@ def _lines(values: Values) -> Iterator[str]:
 
 
 def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    yield from shared_storage.lock_manager(node)
+    yield from readiness.lock_manager(node)
     yield from needs.program(node, "mkfs.gfs2", needs.install(node, "gfs2-utils"))
     yield from needs.left_to_cluster(node, "dlm", "corosync")
     if values["vg"]:  # the volume can only be created while the lock manager is running
-        yield from shared_storage.volume_locks(node)
+        yield from readiness.volume_locks(node)
         yield from needs.left_to_cluster(node, "lvmlockd")
         yield from needs.not_mounted(node, values["directory"])
     else:

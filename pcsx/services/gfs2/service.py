@@ -13,6 +13,7 @@ SERVICE: Final = ServiceDescription(
             provides=Provides.NOTHING,
             is_found_by_id=False,
             related_types="controld|dlm",
+            is_lock_manager=True,
         ),
         ServiceAgent(
             "ocf:heartbeat:lvmlockd",

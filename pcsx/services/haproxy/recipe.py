@@ -9,7 +9,7 @@ from typing import Final
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.readiness.machine.servers import HAPROXY
+from pcsx.services.haproxy.readiness import HAPROXY
 from pcsx.services.recipes.recipe import Recipe, Values, service_values
 
 _CONFIG: Final = "/etc/haproxy/haproxy.cfg"

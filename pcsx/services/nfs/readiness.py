@@ -1,15 +1,19 @@
-"""Check a node for an NFS server, and for the lock managers that GFS2 needs.
-
-Each check yields an `Unmet` for every requirement that the node does not meet.
-"""
+"""Check a node for an NFS server, and for exports outside the cluster's control."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.service_checks import (
+    Params,
+    ServiceChecks,
+    not_started_at_boot,
+)
+from pcsx.readiness.start_checks import StartCheck
 
 
 def nfs_server(node: MachineFacts) -> Iterator[Unmet]:
@@ -40,12 +44,21 @@ def not_exported(node: MachineFacts, *directories: str) -> Iterator[Unmet]:
             yield Unmet(text, is_policy=True)
 
 
-def lock_manager(node: MachineFacts) -> Iterator[Unmet]:
-    """Require the daemon of the distributed lock manager."""
-    fix = needs.install(node, "dlm-controld", red_hat="dlm", suse="libdlm")
-    return needs.program(node, "dlm_controld", fix)
+def _check_nfs_server(check: StartCheck, _params: Params, node: MachineFacts) -> Iterator[Unmet]:
+    yield from nfs_server(node)
+    yield from not_started_at_boot(check, node, "nfs-server")
 
 
-def volume_locks(node: MachineFacts) -> Iterator[Unmet]:
-    """Require the daemon that locks shared volume groups."""
-    return needs.program(node, "lvmlockd", needs.install(node, "lvm2-lockd"))
+def _check_nfs_export(check: StartCheck, params: Params, node: MachineFacts) -> Iterator[Unmet]:
+    directories = (*params.get("directory", "").split(), *check.mounts)
+    yield from needs.as_risks(not_exported(node, *directories))
+
+
+CHECKS: Final = ServiceChecks(
+    needs={
+        "ocf:heartbeat:exportfs": _check_nfs_export,
+        "ocf:heartbeat:nfsnotify": lambda _check, _params, node: nfs_notifier(node),
+        "ocf:heartbeat:nfsserver": _check_nfs_server,
+    },
+    portable=("ocf:heartbeat:nfsnotify", "ocf:heartbeat:nfsserver"),
+)

@@ -12,7 +12,7 @@ from pcsx.errors import Finding, Refused
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.nfs import readiness as shared_storage
+from pcsx.services.nfs import readiness
 from pcsx.services.recipes.recipe import Recipe, Values, service_values
 
 _VALUES: Final = """ip: the virtual IP
@@ -71,13 +71,13 @@ def _derived(values: Values) -> Values:
 
 
 def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    yield from shared_storage.nfs_server(node)
-    yield from shared_storage.nfs_notifier(node)
+    yield from readiness.nfs_server(node)
+    yield from readiness.nfs_notifier(node)
     if not values["apart"]:  # with a second NFS server, the unit may be running for that one
         yield from needs.left_to_cluster(node, "nfs-server")
     yield from needs.file_system(node, values["device"], values["directory"], values["fstype"])
-    yield from shared_storage.not_exported(node, values["directory"])
-    for path in shared_storage.own_exports(node):
+    yield from readiness.not_exported(node, values["directory"])
+    for path in readiness.own_exports(node):
         if not needs.is_within(path, values["directory"]):
             text = (
                 f"/etc/exports lists {path}, which will be exported only while {values['id']} is "

@@ -11,6 +11,7 @@ from typing import Final
 
 from pcsx.pe.model import WorkingSet
 from pcsx.status.model import StatusPrimitive
+from pcsx.status.service_problems import ServiceProblems
 
 _AGENT: Final = "ocf:heartbeat:pgsql"
 _STATES: Final = {
@@ -52,3 +53,6 @@ def with_safe_advice(reason: str) -> str:
     if "PGSQL.lock file to force start" not in reason:
         return reason
     return "a former primary might have diverged, so rebuild it before you remove PGSQL.lock"
+
+
+PROBLEMS: Final = ServiceProblems(add_health=add_replica_health, rewrite_reason=with_safe_advice)

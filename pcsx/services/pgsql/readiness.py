@@ -13,6 +13,10 @@ from typing import Final
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.service_checks import (
+    ServiceChecks,
+    check_settings,
+)
 
 _DEFAULT_PGDATA: Final = "/var/lib/pgsql/data"
 
@@ -93,3 +97,6 @@ def _allows_remote_replication(rule: str) -> bool:
     is_local = address.startswith(("127.", "::1", "localhost", "samehost"))
     is_remote = kind.startswith("host") and "replication" in databases.split(",") and not is_local
     return is_remote or kind.startswith("include")
+
+
+CHECKS: Final = ServiceChecks(needs={"ocf:heartbeat:pgsql": check_settings(unmet_by_resource)})

@@ -10,7 +10,7 @@ from typing import Final
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.pgsql import readiness as pgsql
+from pcsx.services.pgsql import readiness
 from pcsx.services.recipes.recipe import Recipe, Values, service_values
 
 _DATA: Final = "/var/lib/pgsql/data"
@@ -57,7 +57,7 @@ def _defaults(values: Values, node: MachineFacts) -> Values:
             names = [path.split("/")[3] for path in node.paths("/etc/postgresql/*/main")]
             if versions := [int(name) for name in names if name.isdecimal()]:
                 data = defaults["pgdata"] = f"/var/lib/postgresql/{max(versions)}/main"
-        cluster = pgsql.debian_cluster(data)
+        cluster = readiness.debian_cluster(data)
         version = cluster[0] if cluster else "".join(node.lines(f"{data}/PG_VERSION"))
         if version.isdecimal():
             defaults["bindir"] = f"/usr/lib/postgresql/{version}/bin"
@@ -65,9 +65,11 @@ def _defaults(values: Values, node: MachineFacts) -> Values:
             defaults["config"] = "/etc/postgresql/{}/{}/postgresql.conf".format(*cluster)
             defaults["logfile"] = "/var/log/postgresql/postgresql-{}-{}.log".format(*cluster)
     config = _config({"pgdata": data, "config": values["config"] or defaults.get("config", "")})
-    if match := re.match(r"/[\w./-]+", pgsql.read_setting(node, config, "unix_socket_directories")):
+    if match := re.match(
+        r"/[\w./-]+", readiness.read_setting(node, config, "unix_socket_directories")
+    ):
         defaults["socketdir"] = match[0]
-    if (port := pgsql.read_setting(node, config, "port")).isdecimal():
+    if (port := readiness.read_setting(node, config, "port")).isdecimal():
         defaults["port"] = port
     return defaults
 
@@ -84,13 +86,13 @@ def _config(values: Values) -> str:
 def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
     data = values["pgdata"]
     config = _config(values)
-    yield from pgsql.installation(node, f"{values['bindir']}/pg_ctl", data, config)
+    yield from readiness.installation(node, f"{values['bindir']}/pg_ctl", data, config)
     if not node.kind(f"{data}/PG_VERSION"):
         return
-    cluster = pgsql.debian_cluster(data)
+    cluster = readiness.debian_cluster(data)
     own_units = ["postgresql@{}-{}".format(*cluster)] if cluster else []
     yield from needs.left_to_cluster(node, "postgresql", *own_units)
-    yield from pgsql.replication_settings(node, data, config, values["repuser"], has_vip=True)
+    yield from readiness.replication_settings(node, data, config, values["repuser"], has_vip=True)
     if node.kind(_LOCK):
         yield Unmet(
             f"{_LOCK} marks the data as belonging to a former primary; rebuild the data directory "

@@ -13,6 +13,7 @@ SERVICE: Final = ServiceDescription(
             provides=Provides.DATA,
             is_found_by_id=False,
             related_types=r"pgsql\w*",
+            port_parameter="pgport",
         ),
     ),
 )

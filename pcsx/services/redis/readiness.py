@@ -12,6 +12,12 @@ from typing import Final
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.service_checks import (
+    Params,
+    ServiceChecks,
+    check_settings,
+)
+from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.redis.config import parse_settings, renamed_commands
 
 _STOCK_CONFIGS: Final = ("/etc/redis.conf", "/etc/redis/redis.conf", "/etc/valkey/valkey.conf")
@@ -123,3 +129,19 @@ def _check_password(
             script = r"s/^ *requirepass\(.*\)/AUTH\1\nCONFIG SET masterauth\1/p"
             fix += f"\nsed -n '{script}' {config} | tail -n2 | redis-cli -p {port}"
         yield Unmet("masterauth differs from requirepass, so a replica cannot log in", fix)
+
+
+def _check_redis(check: StartCheck, params: Params, node: MachineFacts) -> Iterator[Unmet]:
+    yield from needs.as_risks(unmet_by_resource(params, node))
+    # A replica connects to its primary by name, and nodes are renamed and added after the recipe.
+    unresolved = needs.names_resolve(node, check.peers)
+    yield from needs.as_risks(unmet._replace(is_policy=True) for unmet in unresolved)
+
+
+CHECKS: Final = ServiceChecks(
+    needs={
+        "ocf:pcsx:redis": _check_redis,
+        "ocf:heartbeat:redis": check_settings(unmet_by_stock_resource),
+    },
+    optional_ports={"ocf:pcsx:redis": find_tls_ports},
+)

@@ -17,7 +17,7 @@ from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.recipes.recipe import Recipe, Values, filled, nodes_in, service_values
-from pcsx.services.redis import readiness as redis
+from pcsx.services.redis import readiness
 
 _VALUES: Final = """ip: the virtual IP of the primary
     prefix=: the prefix length of the network, such as 24
@@ -78,7 +78,7 @@ def _defaults(values: Values, node: MachineFacts) -> Values:
         "config": config,
         "program": node.program(f"{name}-server"),
         "user": name,
-        "port": redis.read_settings(node, config).get("port", "6379"),
+        "port": readiness.read_settings(node, config).get("port", "6379"),
     }
     return {name: value for name, value in defaults.items() if value}
 
@@ -134,7 +134,7 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
         install = needs.install(node, "redis-server", red_hat="redis", suse="redis")
         yield Unmet(f"the program {values['program']} is not installed", install)
         return
-    unit = redis.unit_of(node, config)
+    unit = readiness.unit_of(node, config)
     if _is_adopted(values, node):  # stopping it could lose its data
         fix = f"systemctl disable {unit}"
         yield from (unmet._replace(fix=fix) for unmet in needs.not_enabled(node, unit))
@@ -144,10 +144,10 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
     yield from needs.path(node, config, "file")
     if node.kind(config) != "file":
         return
-    yield from redis.replication_settings(
+    yield from readiness.replication_settings(
         node, config, values["port"], values["ip"], is_running=_is_adopted(values, node)
     )
-    yield from _data_needs(values, node, redis.read_settings(node, config))
+    yield from _data_needs(values, node, readiness.read_settings(node, config))
 
 
 def _is_adopted(values: Values, node: MachineFacts) -> bool:
@@ -197,7 +197,7 @@ def _data_file_path(settings: Values, name: str, default: str) -> str:
 def _conflicts(values: Values, nodes: Sequence[MachineFacts]) -> Iterator[str]:
     nodes_by_password: dict[str, list[str]] = {}
     for node in nodes:
-        if password := redis.read_settings(node, values["config"]).get("requirepass"):
+        if password := readiness.read_settings(node, values["config"]).get("requirepass"):
             nodes_by_password.setdefault(password, []).append(node.name)
     if len(nodes_by_password) > 1:
         places = ", another on ".join(" and ".join(names) for names in nodes_by_password.values())

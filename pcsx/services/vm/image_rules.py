@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
-from pcsx.cib.resources.agents import VM_AGENT
 from pcsx.errors import Finding
+from pcsx.services.vm.service import VM_AGENT
 
 
 def changed_definitions(base: Cib, new: Cib) -> Iterator[tuple[str, str, str]]:

@@ -8,20 +8,25 @@ from __future__ import annotations
 import posixpath
 import re
 import shlex
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts, QueryOutput
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.readiness.machine.service_checks import (
+    Params,
+    ServiceChecks,
+)
+from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.vm.domain_xml import GuestDomain, GuestFile
+from pcsx.services.vm.service import SERVICE, VIRTUAL_DOMAIN
 
 LOCAL_URI: Final = "qemu:///system"
 REMOTE_URI: Final = "qemu+ssh://%n/system"
 _DAEMONS: Final = ("libvirtd.socket", "virtqemud.socket", "libvirtd", "virtqemud")
 _CHAIN_MAX: Final = 200
 """libvirt's limit for the length of a backing chain. It also ends a circular one."""
-_Params = Mapping[str, str]
 
 
 def read_domain(node: MachineFacts, config: str) -> GuestDomain:
@@ -29,7 +34,7 @@ def read_domain(node: MachineFacts, config: str) -> GuestDomain:
     return GuestDomain("\n".join(node.lines(config)))
 
 
-def virtual_domain_remote_uri(params: _Params) -> str:
+def virtual_domain_remote_uri(params: Params) -> str:
     """Return the URI that `VirtualDomain` with *params* migrates to. `%n` stands for the node."""
     if params.get("remoteuri"):
         return params["remoteuri"]
@@ -187,3 +192,30 @@ def _last_error(result: QueryOutput) -> str:
     """Return virsh's most specific message, which is its last."""
     lines = [line.removeprefix("error: ").strip() for line in result.err.splitlines()]
     return next(filter(None, reversed(lines)), f"virsh exited with {result.status}")
+
+
+def _check_guest(check: StartCheck, params: Params, node: MachineFacts) -> Iterator[Unmet]:
+    """Check that the guest of `ocf:pcsx:vm` or `VirtualDomain` can start and be migrated."""
+    config = params.get("config", "")
+    remote_uri = params.get("remoteuri") or REMOTE_URI
+    if check.agent == VIRTUAL_DOMAIN:
+        remote_uri = virtual_domain_remote_uri(params)
+        if missing := list(needs.path(node, config, "file")):
+            yield from missing
+            return
+    try:
+        if check.agent == VIRTUAL_DOMAIN:
+            domain = read_domain(node, config)
+        else:
+            domain = GuestDomain(params.get("definition", ""))
+    except ValueError as error:
+        yield Unmet(f"the guest's definition is invalid ({error})")
+        return
+    yield from needs.as_risks(storage_and_network(node, domain))
+    yield from backing_chains(node, domain)
+    uri = params.get("hypervisor") or LOCAL_URI
+    yield from hypervisor(node, domain, uri)
+    yield from migration(node, domain, uri, remote_uri, check.peers)
+
+
+CHECKS: Final = ServiceChecks(needs={agent.name: _check_guest for agent in SERVICE.agents})

@@ -8,12 +8,12 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
-from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.errors import Finding
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.recipes.recipe import Gathered, Recipe, Values, filled, service_values
+from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.shell.crm.lexer import quote
 
 _VALUES: Final = """config: the path to the guest's domain XML file, on any of the nodes
@@ -71,7 +71,7 @@ def _lines(values: Values) -> Iterator[str]:
 
 
 def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    from pcsx.services.vm import readiness as virtual_machines
+    from pcsx.services.vm import readiness
     from pcsx.services.vm.domain_xml import GuestDomain
 
     config = values["config"]
@@ -83,18 +83,18 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
         return
     else:
         try:
-            domain = virtual_machines.read_domain(node, config)
+            domain = readiness.read_domain(node, config)
         except ValueError as error:
             yield Unmet(f"{config} is not a valid guest definition ({error})")
             return
-    yield from virtual_machines.storage_and_network(node, domain)
-    yield from virtual_machines.backing_chains(node, domain)
-    yield from virtual_machines.hypervisor(node, domain, uri)
+    yield from readiness.storage_and_network(node, domain)
+    yield from readiness.backing_chains(node, domain)
+    yield from readiness.hypervisor(node, domain, uri)
     params = {"migration_transport": "ssh", "hypervisor": uri}
-    remote_uri = virtual_machines.virtual_domain_remote_uri(params)
-    remote_uri = virtual_machines.REMOTE_URI if "xml" in values else remote_uri
+    remote_uri = readiness.virtual_domain_remote_uri(params)
+    remote_uri = readiness.REMOTE_URI if "xml" in values else remote_uri
     peers = [name for name in values.get("peers", "").split(",") if name not in ("", node.name)]
-    yield from virtual_machines.migration(node, domain, uri, remote_uri, peers)
+    yield from readiness.migration(node, domain, uri, remote_uri, peers)
 
 
 def _advice(values: Values) -> str:

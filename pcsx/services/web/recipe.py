@@ -6,10 +6,11 @@ import os
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.readiness.machine import agents, needs
+from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, RED_HAT, SUSE, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.recipes.recipe import Recipe, Values, service_values
+from pcsx.services.web import readiness
 
 _CONFIGS: Final = {
     RED_HAT: "/etc/httpd/conf/httpd.conf",
@@ -50,8 +51,8 @@ def _defaults(values: Values, node: MachineFacts) -> Values:
 
 
 def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    yield from agents.apache(node, values["configfile"])
-    yield from needs.left_to_cluster(node, *agents.apache_units(node, values["configfile"]))
+    yield from readiness.apache(node, values["configfile"])
+    yield from needs.left_to_cluster(node, *readiness.apache_units(node, values["configfile"]))
 
 
 def _advice(values: Values) -> str:

@@ -9,7 +9,7 @@ from pcsx.cib.security.secrets import secrets_of
 from pcsx.errors import Failed
 from pcsx.pe.model import Primitive
 from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.services.app.config import APP_AGENT
+from pcsx.services.catalog import COMMAND_AGENTS
 from pcsx.shell.agents.secrets import private_in
 from pcsx.shell.context import CommandContext
 from pcsx.text.plain_text import one_line
@@ -32,7 +32,7 @@ def read_journal(
     agent = primitive.agent[2]
     if unit := unit_of_resource(primitive.agent, primitive.base_id):
         query = "unit-journal"
-        source = unit if primitive.agent == APP_AGENT else agent
+        source = unit if primitive.agent in COMMAND_AGENTS else agent
     else:  # the tag under which OCF agents write to syslog
         query = "tag-journal"
         source = f"{agent}({primitive.base_id})"

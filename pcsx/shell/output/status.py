@@ -71,12 +71,18 @@ def screen(value: Status, *, signs: Mapping[str, str], width: int = 0) -> list[s
 def failed_units(value: Status) -> list[str]:
     """Return the systemd units that are not running because they have failed."""
     failed = {failure["resource"] for failure in value["failures"]}
+    if not failed:
+        return []
+
+    from pcsx.services.catalog import COMMAND_AGENTS  # a healthy status needs no description
+
+    unit_agents = ("systemd:", "service:", *map(":".join, COMMAND_AGENTS))
     return [
         id
         for leaf in _leaves(value["resources"])
         if (id := leaf["id"].partition(":")[0]) in failed and not leaf["disabled"]
         if leaf["failed"] or not leaf["nodes"]
-        if leaf["agent"].startswith(("systemd:", "service:", "ocf:pcsx:app"))
+        if leaf["agent"].startswith(unit_agents)
     ]
 
 

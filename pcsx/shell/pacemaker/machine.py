@@ -10,7 +10,6 @@ from typing import Final
 from pcsx.agents.find import InstalledAgents
 from pcsx.agents.invoke import Host, unit_of
 from pcsx.agents.names import AgentName
-from pcsx.cib.resources.agents import ADDRESS_AGENTS
 from pcsx.errors import PcsxError
 from pcsx.pe.model import WorkingSet
 from pcsx.readiness.check_results import classify_unmet, compared_files
@@ -27,8 +26,6 @@ from pcsx.tools.local.local_facts import facts_of_host
 from pcsx.values import is_secret
 
 _QUERIES: Final = ("addresses", "module", "mount-unit", "routes", "unit", "unit-start", "user")
-_AGENTS: Final = (*ADDRESS_AGENTS, "Filesystem", "apache", "nginx", "nfsserver", "nfsnotify")
-"""The agents whose checks need no other query, and hold under any cluster manager."""
 
 
 def check_this_node(work: WorkingSet, name: str) -> tuple[StartReport, list[str]]:
@@ -81,7 +78,8 @@ def _check_resource(check: StartCheck, node: MachineFacts) -> Iterator[CheckRema
         with_mounts = replace(check, mounts=(*check.mounts, *unit.pending_mounts))
         excuses = ExcuseFinder(with_mounts, node, unit.own_directories)
         yield from (classify_unmet(need, excuses) for need in unit.unmet(is_clone=check.is_clone))
-    elif agent.type in _AGENTS and "machine" not in check.skipped:
+
+    if agents.is_portable(check) and "machine" not in check.skipped:
         yield from (classify_unmet(need, excuses) for need in agents.unmet_by(check, node))
 
 

@@ -13,6 +13,7 @@ from pcsx.cib.nodes.scsi_keys import with_numbered_keys
 from pcsx.cib.properties import attributes
 from pcsx.errors import Finding
 from pcsx.pe.output.report import shown_role
+from pcsx.services.catalog import LOCK_MANAGERS
 from pcsx.shell.output.running import read_now
 from pcsx.shell.preview.change import PlanStep, planned
 
@@ -137,7 +138,8 @@ def _check_lock_managers(work: WorkingSet) -> Iterator[Finding]:
     """Yield an error for each running lock manager (DLM), which needs Corosync."""
     for top in work.resources:
         if any(
-            primitive.agent[2] == "controld" and primitive.active for primitive in top.primitives()
+            primitive.agent[2] in LOCK_MANAGERS and primitive.active
+            for primitive in top.primitives()
         ):
             text = (
                 f"{top.id} runs the distributed lock manager (DLM), so its nodes would be reset "

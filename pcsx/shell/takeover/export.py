@@ -18,6 +18,7 @@ from pcsx.cib.resources import health_checks as checks
 from pcsx.cib.validation.unsupported_agents import sbd_devices
 from pcsx.errors import Finding
 from pcsx.pe.model import Bundle
+from pcsx.services.catalog import LOCK_MANAGERS
 from pcsx.shell.output.running import read_now
 
 CODE: Final = "pacemaker-lacks"
@@ -77,7 +78,7 @@ def _check_own_daemons(cib: Cib) -> Iterator[Finding]:
         active = [primitive for primitive in top.primitives() if primitive.active]
         if active and isinstance(top, Bundle):
             text = f"the containers of the bundle {top.id} were started for pcsx"
-        elif any(primitive.agent[2] == "controld" for primitive in active):
+        elif any(primitive.agent[2] in LOCK_MANAGERS for primitive in active):
             text = f"{top.id} runs the distributed lock manager (DLM), which is connected to pcsx"
         else:
             continue

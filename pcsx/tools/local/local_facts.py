@@ -18,6 +18,7 @@ from pcsx.agents.invoke import base_environment
 from pcsx.errors import Failed, TimedOut
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.start_checks import TIMEOUT_MS
+from pcsx.services.catalog import SERVICE_QUERIES
 from pcsx.tools.local.run_here import run_here
 
 _UNIT_PROPERTIES: Final = (
@@ -26,7 +27,9 @@ _UNIT_PROPERTIES: Final = (
     "RuntimeDirectory,StateDirectory,LogsDirectory,CacheDirectory,"
     "ExecStop,ExecStopPost,KillMode,TimeoutStopUSec"
 )
-_QUERIES: Final = QUERIES | {
+_QUERIES: Final = {
+    **QUERIES,
+    **SERVICE_QUERIES,
     "unit-start": ("systemctl", "show", f"--property={_UNIT_PROPERTIES}", "--", "{}"),
     "mount-unit": ("systemctl", "show", "--property=LoadState,ActiveState,Where", "--", "{}"),
     "tagged-device": ("findfs", "{}"),

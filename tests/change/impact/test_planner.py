@@ -11,8 +11,8 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, resources
 from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.pe.simulation.whatif import inject_events
-from pcsx.readiness.machine.agents import _check_file_system
 from pcsx.readiness.start_checks import StartCheck
+from pcsx.services.filesystem.readiness import check_file_system
 from tests.change.impact.planner_support import (
     DATABASE,
     NODES,
@@ -121,7 +121,7 @@ def test_only_changes_that_reach_a_running_resource_are_planned():
 )
 def test_clone_of_a_single_host_file_system_is_a_fatal_fault(params, is_fatal):
     check = StartCheck("fs", ("ocf", "heartbeat", "Filesystem"), is_clone=True)
-    first = next(_check_file_system(check, params, None))
+    first = next(check_file_system(check, params, None))
     assert first.is_fatal is is_fatal
 
 

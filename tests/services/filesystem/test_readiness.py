@@ -2,8 +2,8 @@
 
 import pytest
 
-from pcsx.readiness.machine.agents import check_mounted_device
 from pcsx.readiness.start_checks import StartCheck
+from pcsx.services.filesystem.readiness import check_mounted_device
 from tests.services.recipes.test_recipes import machine
 
 DISKS = {"/dev/data": "UUID=1", "/dev/second-path": "UUID=1", "/dev/other": "UUID=2"}

@@ -11,7 +11,6 @@ import pytest
 
 from pcsx.agents.bundled.facts import backing_file
 from pcsx.cib.document import Cib
-from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.errors import Failed, Severity
 from pcsx.readiness.machine import agents
 from pcsx.readiness.machine.facts import MachineFacts
@@ -21,6 +20,7 @@ from pcsx.services.recipes.survey import NodeSurvey
 from pcsx.services.vm.commands.conversion import translate_parameters
 from pcsx.services.vm.commands.definitions import refuse_second_resource
 from pcsx.services.vm.domain_xml import compact_xml, indented_xml
+from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.shell.crm import read
 from pcsx.text.redact import redacted
 from tests.rigs.libvirt import domain_xml, uuid_of

@@ -5,6 +5,8 @@ from __future__ import annotations
 from pcsx.cib.edit import read
 from pcsx.cib.properties.attributes import outermost, transient_attributes
 from pcsx.errors import Failed
+from pcsx.services.catalog import DATABASE_AGENTS
+from pcsx.services.model import parse_key
 from pcsx.services.postgresql.agent.replica import SCORE
 from pcsx.services.postgresql.commands.database import AGENT, Database, ServerStatus, read_servers
 from pcsx.shell.core.run import Run
@@ -14,7 +16,7 @@ from pcsx.values import score_of
 def check_switchover(run: Run, id: str, node: str) -> None:
     """Refuse a switchover to *node* that would leave the clone *id* without a primary."""
     for server, agent in read.agents_everywhere(run.cib()):
-        if agent in (AGENT, "ocf:pcsx:redis") and outermost(run.cib(), server) == id:
+        if parse_key(agent) in DATABASE_AGENTS and outermost(run.cib(), server) == id:
             servers = read_servers(run, Database(id, server))
             score = score_of(transient_attributes(run.cib(), node).get(f"master-{server}", "0"))
             if agent != AGENT and score > 0:  # Redis's score is only its replica-priority

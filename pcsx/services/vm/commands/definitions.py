@@ -14,12 +14,12 @@ from uuid import UUID, uuid5
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
-from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.errors import Failed, PcsxError
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.vm.agent.definition import memory_mib
 from pcsx.services.vm.domain_xml import GuestDomain, compact_xml
 from pcsx.services.vm.readiness import read_domain
+from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.text.listing import listed
 
 DEFINITION_MAX: Final = 100 << 10

@@ -8,9 +8,9 @@ from typing import Final
 
 from pcsx.change.intent import Intent
 from pcsx.cib.edit import checks, read
-from pcsx.cib.resources.agents import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.cib.resources.health_checks import PREFIX, Check, ConfiguredCheck, configured, from_words
 from pcsx.errors import Failed, Finding, Refused
+from pcsx.services.catalog import GUEST_AGENTS
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -137,7 +137,7 @@ def _warn_of_guest_reboots(run: Run, added: ConfiguredCheck) -> None:
     if check.is_of_network or check.is_warning_only:
         return
 
-    is_guest = read.agent_of(run.cib(), id) in (VM_AGENT, VIRTUAL_DOMAIN)
+    is_guest = read.agent_of(run.cib(), id) in GUEST_AGENTS
     limit_ms = max(check.misses * check.interval_ms, reboot_time_ms(read.meta(run.cib(), id)))
     if is_guest and limit_ms < _GUEST_REBOOT_MS:
         text = (
