@@ -63,18 +63,17 @@ def test_postgresql_leaves_its_unit_and_returns_to_it(cluster: Cluster):
     cluster.run(recipe)
     assert database.wait_until_whole(2) == "n1" and not is_active(cluster, unit)
     cluster.run("pcsx recipe release db")
-    restart = f"runuser -u postgres -- pg_ctlcluster {version} main stop && systemctl start {unit}"
-    machines.everywhere(restart, ["n1", "n2"])
+    machines.everywhere(f"systemctl is-active {unit}", ["n1", "n2"])
     assert is_active(cluster, unit) and database.sql("n1", write, "postgres") == "3"
     count = "SELECT count(*) FROM t"
     until(lambda: database.sql("n2", count, "postgres") == "3", PATIENCE_S, "n2 follows", 1)
 
 
-def test_unit_does_not_restart_an_adopted_redis(cluster: Cluster):
+def test_redis_leaves_its_unit_and_returns_to_it(cluster: Cluster):
     machines = cluster.machines
     unit = "redis-server"
     client = f"redis-cli -h {NET}.85"
-    settings = shlex.join(["bind * -::*", "protected-mode no"])
+    settings = shlex.join(["bind * -::*", "protected-mode no", 'save ""'])
     machines.everywhere(f"printf '%s\\n' {settings} >>/etc/redis/redis.conf")
     cluster.run(f"systemctl disable --now {unit}", "n2")
     cluster.run(f"systemctl enable {unit} && systemctl restart {unit} && redis-cli incr count")
@@ -82,7 +81,7 @@ def test_unit_does_not_restart_an_adopted_redis(cluster: Cluster):
     recipe = f"pcsx recipe run redis id=cache ip={NET}.85 nodes=n1,n2 --wait"
     disable_unit_as_advised(cluster, recipe)
     cluster.run(recipe)
-    assert process.strip() in cluster.run(f"pidof {unit}").split()
+    assert process.strip() in cluster.run(f"pidof {unit}").split() and not is_active(cluster, unit)
     assert cluster.run(f"{client} incr count").strip() == "2"
 
     def is_healthy() -> bool:
@@ -92,3 +91,9 @@ def test_unit_does_not_restart_an_adopted_redis(cluster: Cluster):
     cluster.run("pcsx node standby n1 --wait")
     assert cluster.run(f"{client} incr count").strip() == "3"
     assert not is_active(cluster, unit) and not cluster.run(f"pidof {unit} || :")
+
+    cluster.run("pcsx node unstandby n1 --wait")
+    until(is_healthy, PATIENCE_S, "the replica is back", 3)
+    assert f"systemctl enable {unit}" in cluster.run("pcsx recipe release cache")
+    machines.everywhere(f"systemctl is-active {unit}", ["n1", "n2"])
+    assert cluster.run(f"{client} incr count").strip() == "4"

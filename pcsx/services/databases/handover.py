@@ -37,10 +37,12 @@ class AgentCaller(NamedTuple):
                 RunAgent(self.agent, action, self.id, params, (), limit_s * 1000, node)
             )
 
-    def require(self, action: str, node: str, hint: str = "") -> None:
+    def require(self, action: str, node: str, hint: str = "") -> AgentReply:
         """Run *action*, and raise `Failed` unless it succeeds."""
-        if reason := failure_of(self.call(action, node)):
+        reply = self.call(action, node)
+        if reason := failure_of(reply):
             raise Failed(f"on {node}, {reason}", hint)
+        return reply
 
     def verify(self, node: str, primary: str) -> str:
         """Return why the server that *node* got back is not seen to work; empty if it is."""

@@ -5,7 +5,7 @@ Each step can be repeated, so running the command again finishes an interrupted 
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Mapping, Set
 from typing import Final
 
 from pcsx.cib.document import Cib
@@ -15,6 +15,7 @@ from pcsx.cib.properties.attributes import outermost
 from pcsx.cib.resources.agents import virtual_ip_in
 from pcsx.errors import Failed, unknown
 from pcsx.pe.read.parameters import params_of
+from pcsx.replies import AgentReply
 from pcsx.services.catalog import ADDRESS_AGENTS, DATABASE_AGENTS
 from pcsx.services.databases.handover import (
     STEP_S,
@@ -26,12 +27,15 @@ from pcsx.services.databases.handover import (
     without_database,
 )
 from pcsx.services.ocf.call import UNKNOWN_ACTION
+from pcsx.services.ocf.handover import ReleasedServer
 from pcsx.services.ocf.tools import is_with_primary
 from pcsx.shell.change.temporary import commit_step, outliving_terminal
 from pcsx.shell.core.run import Run
 from pcsx.shell.output.running import nodes_of, primitives_of, promoted_on, read_now
 from pcsx.shell.procedures.session import ProcedureSession
+from pcsx.text.json_input import json_value
 from pcsx.text.listing import listed
+from pcsx.text.typed_json import decode
 
 _AGENTS: Final = frozenset(map(":".join, DATABASE_AGENTS))
 
@@ -72,6 +76,13 @@ def _caller_for(cib: Cib, id: str, node: str, **more: str) -> AgentCaller:
     return AgentCaller(":".join(primitive.agent), id, {**params, **more})
 
 
+def _read_result(reply: AgentReply) -> ReleasedServer:
+    try:
+        return decode(ReleasedServer, json_value(reply["stdout"]))
+    except ValueError:  # the agent of release 0.6 prints nothing, and starts no unit
+        return ReleasedServer(unit="", fault="that needs pcsx 0.7")
+
+
 class DatabaseRelease:
     """The release of the database *id*. Creating it raises `Failed` if it could not succeed."""
 
@@ -92,6 +103,8 @@ class DatabaseRelease:
         self._kept_addresses = [
             vip for vip in self._addresses if nodes_of(cib, vip) == [self._primary]
         ]
+        self._results: dict[str, ReleasedServer] = {}
+        """How each node's server runs afterwards; until its release, what the check expects."""
         self._check()
 
     def _caller(self, node: str) -> AgentCaller:
@@ -112,6 +125,7 @@ class DatabaseRelease:
             if reason := failure_of(reply):
                 ban = f"To go on without this replica: pcsx resource ban {self._id} {node} --wait"
                 raise Failed(f"on {node}, {reason}", "" if node == self._primary else ban)
+            self._results[node] = _read_result(reply)
 
     def carry_out(self) -> None:
         """Release the servers, delete the resources, and report what is left."""
@@ -121,6 +135,7 @@ class DatabaseRelease:
             run.warn(
                 f"{id} loses its constraints with {self._id}, so it can move", subject=id, hint=hint
             )
+
         faults: dict[str, str] = {}
         if run.acts(f"release {self._id}, with this result"):
             with outliving_terminal():
@@ -129,9 +144,13 @@ class DatabaseRelease:
             for node in (self._primary, *self._replicas):
                 if fault := self._caller(node).verify(node, self._primary):
                     faults[node] = fault
+
         replicas = [node for node in self._replicas if node not in faults]
         ips = [virtual_ip_in(read.every_parameter(self._cib, vip)) for vip in self._kept_addresses]
-        run.give({"primary": self._primary, "replicas": replicas, "ip": ips[0] if ips else None})
+        units = {node: result["unit"] for node, result in self._results.items() if result["unit"]}
+        ip = ips[0] if ips else None
+        run.give({"primary": self._primary, "replicas": replicas, "ip": ip, "units": units})
+
         if self._primary not in faults:
             run.print(f"The server on {self._primary} is an ordinary primary, without failover.")
         if replicas:
@@ -140,9 +159,25 @@ class DatabaseRelease:
             run.print(f"No server was released on {listed(others)}. Any replica there is outdated.")
         for ip in ips:
             run.print(f"The address {ip} stays on {self._primary} until that machine reboots.")
-        run.print("Nothing starts the servers at boot until you enable their systemd units.")
+        self._report_units(units)
+
         if faults:
             raise Failed(f"{self._id} has been released, but {'; '.join(faults.values())}")
+
+    def _report_units(self, units: Mapping[str, str]) -> None:
+        for unit in dict.fromkeys(units.values()):
+            nodes = sorted(node for node in units if units[node] == unit)
+            self._run.print(
+                f"On {listed(nodes)}, {unit} runs the server. To start it at boot: "
+                f"systemctl enable {unit}"
+            )
+
+        hint = "Before you start a unit, stop it with pg_ctl stop, or for Redis with SHUTDOWN SAVE."
+        for node, result in self._results.items():
+            if not result["unit"]:
+                reason = result["fault"] or "no unit for it was found"
+                text = f"the server on {node} runs outside of a systemd unit ({reason})"
+                self._run.warn(text, subject=self._id, hint=hint)
 
     def _freeze(self, cib: Cib) -> Cib:
         # This outlasts the command. Otherwise the cluster would recover a released primary.
@@ -159,7 +194,7 @@ class DatabaseRelease:
             raise Failed(f"the primary of {self._id} has just changed", hint)
         for node in (self._primary, *self._replicas):
             self._session.report(f"Releasing the server on {node} ...")
-            self._caller(node).require("release", node, hint)
+            self._results[node] = _read_result(self._caller(node).require("release", node, hint))
 
     def _delete_resources(self) -> None:
         commit_step(

@@ -6,7 +6,8 @@ primary on only one node. So the agent may leave a writable server behind when i
 
 - `inspect` prints an `ExistingServer`, and changes nothing.
 - `adopt-begin` notes how the server runs. Until `adopt-end`, a stop makes it run like that again.
-- `release` turns the server into an ordinary one. `release-check` fails if it could not.
+- `release` turns the server into an ordinary one, and prints a `ReleasedServer`. `release-check`
+  fails if it could not, and otherwise prints what it expects.
 - `handover-verify` fails unless a server that was handed back accepts writes or replicates.
 """
 
@@ -16,12 +17,11 @@ import contextlib
 import json
 import os
 import re
-import subprocess
 import time
 from collections.abc import Callable, Iterable
 from typing import Final, Literal, TypedDict
 
-from pcsx.services.ocf.call import ActionFailed, as_caller
+from pcsx.services.ocf.call import ActionFailed
 from pcsx.services.ocf.files import read, remove, sync, write
 
 from .tools import call_tool
@@ -57,6 +57,15 @@ class ExistingServer(TypedDict):
     changes: list[str]
     leftovers: list[str]
     errors: list[str]
+
+
+class ReleasedServer(TypedDict):
+    """How a server runs after its release."""
+
+    unit: str
+    """Its systemd unit; empty if it runs outside of any."""
+    fault: str
+    """Why it does not run under the unit that it has."""
 
 
 def no_server() -> ExistingServer:
@@ -136,21 +145,3 @@ class HandoverMarker:
             properties = call_tool("cibadmin", "--query", "--scope=crm_config")
             for name in records_of(self._resource, re.findall(r' name="([^"]+)"', properties)):
                 call_tool("crm_attribute", "--type=crm_config", f"--name={name}", "--delete")
-
-
-def systemctl(*words: str) -> str:
-    """Return the output of systemctl; empty without systemd."""
-    with as_caller(), contextlib.suppress(OSError):
-        argv = ("systemctl", *words)
-        return subprocess.run(argv, capture_output=True, text=True, check=False).stdout.strip()
-    return ""
-
-
-def unit_of_server(pid: int, pattern: str) -> str:
-    """Return the service whose name matches *pattern*, and whose main process is *pid*, if any."""
-    with as_caller(), contextlib.suppress(OSError):
-        if match := re.search(rf"/({pattern})$", read(f"/proc/{pid}/cgroup"), re.M):
-            # A process stays in the group of a stopped unit with KillMode=process, as Patroni's.
-            main = systemctl("show", "--value", "--property=MainPID", match[1])
-            return match[1] if main == str(pid) else ""
-    return ""

@@ -264,8 +264,8 @@ def release(run: Run, words: list[str]) -> None:
     """Take a PostgreSQL or Redis database out of the cluster, and leave it running.
 
     The primary becomes an ordinary writable server with its present settings, and keeps the virtual
-    IP until its machine reboots. The replicas keep following it asynchronously. Each PostgreSQL
-    server is restarted once. If the command is interrupted, run it again.
+    IP until its machine reboots. The replicas keep following it asynchronously. Each server is
+    restarted once, under its systemd unit. If the command is interrupted, run it again.
 
     \b
     Example:

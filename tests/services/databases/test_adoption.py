@@ -13,7 +13,7 @@ from pcsx.errors import Failed, Severity
 from pcsx.services.databases import adoption
 from pcsx.services.databases.adoption import DatabaseAdoption, ExistingServers, describe_undone
 from pcsx.services.databases.handover import AgentCaller, with_handover, without_database
-from pcsx.services.databases.release import DatabaseRelease, find_tied_resources
+from pcsx.services.databases.release import DatabaseRelease, _read_result, find_tied_resources
 from pcsx.services.ocf.handover import no_server
 from pcsx.services.recipes.survey import NodeSurvey
 from pcsx.shell.commands import recipe as recipe_command
@@ -199,3 +199,18 @@ def test_release_takes_renamed_and_added_virtual_ips_along(shell: Shell, monkeyp
     ):
         monkeypatch.setattr(f"{DatabaseRelease.__module__}.{name}", MagicMock(return_value=result))
     assert DatabaseRelease(MagicMock(), "db")._addresses == ["vip", "second"]
+
+
+def test_release_reports_the_unit_of_each_server_or_why_it_has_none():
+    replies = {
+        "n1": '{"unit": "cache.service", "fault": ""}',
+        "n2": '{"unit": "", "fault": "cache.service did not start it"}',
+        "n3": "",  # from release 0.6
+    }
+    results = {node: _read_result({"stdout": text}) for node, text in replies.items()}
+    command = MagicMock(_results=results)
+    DatabaseRelease._report_units(command, {"n1": "cache.service"})
+
+    assert "systemctl enable cache.service" in command._run.print.call_args.args[0]
+    second, third = (call.args[0] for call in command._run.warn.call_args_list)
+    assert "on n2" in second and "did not start it" in second and "needs pcsx 0.7" in third

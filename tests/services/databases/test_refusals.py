@@ -22,6 +22,7 @@ from pcsx.services.postgresql.agent.settings import STANDBY_LIMITS, limit_in
 from pcsx.services.redis.agent import access as redis_access
 from pcsx.services.redis.agent import actions as redis_actions
 from pcsx.services.redis.agent import existing as redis_existing
+from pcsx.services.redis.agent import release as redis_release
 from pcsx.services.redis.agent.client import NoAnswer
 from pcsx.services.redis.agent.process import ServerProcess
 
@@ -240,9 +241,9 @@ def stub_client(bind: str = "*", password: str = "secret", **info: str) -> Mock:
 )
 def test_redis_that_was_handed_back_must_work(monkeypatch, node, facts, serves, reason):
     health = AgentHealth(replica={"serves": serves})
-    monkeypatch.setattr(redis_actions, "describe_server", lambda *_: health)
-    agent = Mock(node=node, client=stub_client(**facts))
-    assert_reason(failure_of(redis_actions._verify_role, agent), reason)
+    monkeypatch.setattr(redis_release, "describe_server", lambda *_: health)
+    release = redis_release.RedisRelease(Mock(), stub_client(**facts), node, 60)
+    assert_reason(failure_of(release.verify), reason)
 
 
 @pytest.mark.parametrize(
@@ -252,6 +253,7 @@ def test_redis_that_locks_clients_out_does_not_serve(role, expected):
     client = stub_client(password="", role=role)
     agent = Mock(client=client, info=client.info(), _observe=client.info)
     agent._check_primary = agent._check_replica = lambda *_: (100, AgentHealth())
+    agent._prevent_other_starts = AgentHealth
     redis_actions.RedisAgent._check(agent)
     score, health = agent.cluster.report.call_args.args
     assert (score, health.severity) == expected and health.replica == {"serves": False}
@@ -262,13 +264,18 @@ def test_redis_primary_with_an_included_role_is_not_released(tmp_path, source, r
     (path := tmp_path / "role.conf").write_text(f"replicaof {source}\n")
     server = Mock(config=path, data=str(tmp_path), settings={"include": ["*.conf"]}, uses_aof=True)
     server.find_included_role = lambda: ServerProcess.find_included_role(server)
-    agent = Mock(node="n1", server=server, client=stub_client(aof_enabled="1"))
-    assert_reason(failure_of(redis_actions._check_release, agent), reason)
+    release = redis_release.RedisRelease(server, stub_client(aof_enabled="1"), "n1", 60)
+    assert_reason(failure_of(release.check), reason)
 
 
 @pytest.mark.parametrize(("password", "identity"), [("secret", "7"), ("", "")])
 def test_empty_redis_is_not_adopted_if_it_locks_clients_out(monkeypatch, password, identity):
-    for name in ("_find_unsupported", "_read_configuration", "_check_sentinel"):
+    for name in (
+        "_find_unsupported",
+        "_read_configuration",
+        "_check_sentinel",
+        "_check_other_starts",
+    ):
         monkeypatch.setattr(redis_existing, name, lambda *_: {})
     server = Mock(config="/redis.conf", user="redis", owner=lambda: "redis")
     info = {"loading": "0", "connected_slaves": "0", "master_replid": "7"}

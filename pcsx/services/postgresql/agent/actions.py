@@ -32,6 +32,7 @@ from pcsx.services.ocf.handover import (
     VERIFY_S,
     HandoverMarker,
     HandoverPhase,
+    ReleasedServer,
     await_success,
 )
 from pcsx.text.released_texts import CONFIGURATION_REJECTED
@@ -446,8 +447,9 @@ def _hand_over(agent: Agent, marker: HandoverMarker, action: str, phase: Handove
             release.end_adoption()
         case "release-check", _:
             release.check()
+            print(json.dumps(ReleasedServer(unit=release.find_unit(), fault="")))
         case "release", _:
-            release.release()
+            print(json.dumps(release.release()))
         case "handover-verify", _:
             await_success(release.verify, min(VERIFY_S, agent.parameters.timeout_s / 2))
         case "demote" | "stop", _:

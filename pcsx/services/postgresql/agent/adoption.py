@@ -9,7 +9,7 @@ import re
 from typing import Final
 
 from pcsx.services.ocf.files import read
-from pcsx.services.ocf.handover import systemctl, unit_of_server
+from pcsx.services.ocf.server_unit import describe_start_at_boot
 
 from .configuration import ALTER_SYSTEM
 from .server import LocalServer
@@ -27,7 +27,6 @@ RECOVERY_LEFTOVERS: Final = frozenset(
 
 The archive that a database was once restored from may have later timelines of another server.
 """
-UNITS: Final = r"(?:postgres|pgsql)[^/\n]*\.service"
 _MANAGERS: Final = {
     "patroni": "Run `patronictl pause --wait`, and then `systemctl disable --now patroni`",
     "repmgrd": "Stop and disable it",
@@ -86,10 +85,8 @@ def _is_in_container(process: str) -> bool:
 
 
 def _unit_error(server: LocalServer) -> str:
-    if not (unit := unit_of_server(server.postmaster(), UNITS)):
+    if not (postmaster := server.postmaster()):
         return ""
-    # Debian's postgresql.service starts the instances.
-    for name in (unit, re.sub("@.*", ".service", unit)):
-        if systemctl("is-enabled", name) == "enabled":
-            return f"{name} starts the server at boot. Run, without --now: systemctl disable {name}"
-    return ""
+    if unit := server.unit.find_start_at_boot(postmaster):
+        return describe_start_at_boot(unit)
+    return server.unit.find_error(postmaster)

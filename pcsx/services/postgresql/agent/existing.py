@@ -49,7 +49,10 @@ def describe_existing(server: LocalServer) -> ExistingServer:
     report["identity"] = read_system(server.data).hex()
     before = dict(files)
     if report["is_running"]:
-        report["errors"] += filter(None, [manager_error(server)])
+        if error := manager_error(server):
+            report["errors"].append(error)
+        elif unit := server.unit.of_process(server.postmaster()):
+            report["changes"].append(f"{unit} is stopped, and the cluster starts the server")
         try:
             before |= _ask_running_server(server, files, report)
         except ActionFailed as error:

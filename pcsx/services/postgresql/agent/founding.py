@@ -14,9 +14,8 @@ from typing import Final
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed, as_caller, get_parameter
 from pcsx.services.ocf.files import read
-from pcsx.services.ocf.handover import systemctl, unit_of_server
 
-from .adoption import RECOVERY_LEFTOVERS, UNITS, adoption_error
+from .adoption import RECOVERY_LEFTOVERS, adoption_error
 from .cluster import Cluster
 from .configuration import FILES
 from .hba import ACCESS, decode_rules, has_replication_rules, rules_in
@@ -98,11 +97,12 @@ def stop_for_adoption(server: LocalServer, cluster: Cluster) -> None:
     # This proves the agent's login. The checks read files, which must be up to date.
     server.sql("CHECKPOINT")
     check_node(server, cluster, record)
-    # Unless systemd stops it, the unit's stop command would hit the server that starts next.
-    if unit := unit_of_server(server.postmaster(), UNITS):
-        systemctl("stop", unit)
-    # An immediate shutdown would empty the unlogged tables, so this never escalates to one.
+
     if pid := server.postmaster():
+        # The unit would restart it, or its stop command would hit the server that starts next.
+        os.makedirs(server.state_dir, mode=0o700, exist_ok=True)
+        server.unit.take_out(pid)
+        # An immediate shutdown would empty the unlogged tables, so this never escalates to one.
         os.kill(pid, signal.SIGINT)
     if not wait(lambda: not server.postmaster(), server.parameters.timeout_s * 0.7):
         raise ActionFailed(f"the server in {server.data} is still shutting down")

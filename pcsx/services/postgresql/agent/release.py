@@ -14,10 +14,14 @@ from typing import Final, NamedTuple
 
 from pcsx.services.ocf.call import ActionFailed, get_parameter
 from pcsx.services.ocf.files import read, read_exactly, remove, sync
-from pcsx.services.ocf.handover import VERIFY_S, HandoverMarker, systemctl, unit_of_server
+from pcsx.services.ocf.handover import (
+    VERIFY_S,
+    HandoverMarker,
+    ReleasedServer,
+)
+from pcsx.services.ocf.server_unit import service_of
 
 from .access import ACCESS_QUERY, judge_access
-from .adoption import UNITS
 from .archive import ARCHIVE_SLOT, has_inherited_wal
 from .config_files import replace_durably
 from .configuration import ALTER_SYSTEM, CLUSTER
@@ -87,7 +91,7 @@ class ServerRelease:
                 argv=[self._parameters.program("postgres"), *arguments],
                 environment=read_exactly(f"/proc/{pid}/environ").split("\0"),
                 log=log if os.path.isfile(log) and os.access(log, os.W_OK) else "",
-                unit=unit_of_server(pid, UNITS),
+                unit=server.unit.of_process(pid),
                 verifier="".join(row[0] for row in server.sql(_VERIFIER)),
             )
         os.makedirs(server.state_dir, mode=0o700, exist_ok=True)
@@ -124,11 +128,10 @@ class ServerRelease:
             replace_durably(path, text)
         remove(f"{server.data}/standby.signal")
         self._forget_state()
-        # The database's account can write the note, and must not have root start any other unit.
-        if re.fullmatch(UNITS, former.unit):
-            systemctl("start", "--no-block", former.unit)
-            wait(server.is_open, self._step_s)
-        elif former.argv:
+
+        if server.unit.can_start(former.unit) and self._start_unit(former.unit):
+            return
+        if former.argv:
             environment = dict(pair.split("=", 1) for pair in former.environment if "=" in pair)
             self._start(former.argv, environment, former.log)
 
@@ -179,20 +182,54 @@ class ServerRelease:
                 "would leave a gap in the archive. For details, run pcsx status"
             )
 
-    def release(self) -> None:
+    def find_unit(self) -> str:
+        """Return the unit that runs the server, or else the one that a release would start."""
+        server = self._server
+        if self._is_ordinary():
+            return server.unit.of_process(server.postmaster())
+
+        # Patroni must find it outside of any unit, whose stop command would hit its next restart.
+        if os.path.exists(f"{server.data}/patroni.dynamic.json"):
+            return server.unit.choose({})
+
+        packaged = {}
+        debian = re.fullmatch(
+            r"/etc/postgresql/(\d+)/([^/]+)/postgresql\.conf", self._parameters.config
+        )
+        directory = self._file_values().get("data_directory", "")
+        if debian and directory and os.path.realpath(directory) == server.data:
+            instance = f"{debian[1]}-{debian[2]}"
+            packaged[f"postgresql@{instance}.service"] = instance
+        if self._parameters.config == f"{server.data}/postgresql.conf":
+            for unit in (f"postgresql-{self._parameters.version}.service", "postgresql.service"):
+                packaged[unit] = f"PGDATA={server.data}"
+        return server.unit.choose(packaged)
+
+    def release(self) -> ReleasedServer:
         """Restart the server in its role, with the cluster's settings in its own files."""
         server = self._server
         self._marker.set("released")
+        unit = self.find_unit()
         if self._is_ordinary():
-            return
+            return ReleasedServer(unit=unit, fault="")
+
         if server.is_open():
             self._drop_slots(self._find_abandoned_slots())
         self._shut_down()
+        unit = unit or self.find_unit()  # an interrupted release may have left its unit active
+
         # Not earlier, or a reload would end synchronous replication behind the cluster's back.
         text = read_exactly(self._auto_file).replace(TIMELINE_FILTER, "").rstrip("\n")
         replace_durably(self._auto_file, f"{text}\n{format_file(self._missing_settings())}")
-        self._start([self._parameters.program("postgres")], server.plain_environment)
+
+        if unit and self._start_unit(unit):
+            result = ReleasedServer(unit=unit, fault="")
+        else:
+            self._start([self._parameters.program("postgres")], server.plain_environment)
+            fault = unit and f"{unit} did not start it; see journalctl -u {unit}"
+            result = ReleasedServer(unit="", fault=fault)
         self._forget_state()
+        return result
 
     def _find_abandoned_slots(self) -> list[str]:
         """Return the slots that nothing would advance. They retain WAL, and hold back vacuum."""
@@ -266,6 +303,16 @@ class ServerRelease:
         shutil.rmtree(f"{server.state_dir}/accepted", ignore_errors=True)
         remove(f"{server.data}/{STATE_FILE}")
         sync(server.data, server.state_dir)
+
+    def _start_unit(self, unit: str) -> bool:
+        """Return whether *unit* runs the server now. Otherwise it is stopped again."""
+        server = self._server
+        server.unit.start(unit, server.is_open, self._step_s)
+        if server.postmaster() and service_of(server.postmaster()) == unit:
+            return True
+
+        server.unit.cancel_start(unit)
+        return False
 
     def _start(self, argv: Sequence[str], environment: Mapping[str, str], log: str = "") -> None:
         server = self._server

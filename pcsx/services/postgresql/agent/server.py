@@ -19,6 +19,7 @@ from typing import Final
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed
 from pcsx.services.ocf.files import read, remove, write
 from pcsx.services.ocf.files import sync as sync
+from pcsx.services.ocf.server_unit import ServerUnit
 
 from .configuration import ServerConfiguration
 from .parameters import ROLE, Parameters
@@ -46,6 +47,7 @@ LOCKED: Final = "catalog-locked"
 """The marker of a server on which the agent's sessions would wait for a lock on a catalog."""
 LOCKED_REASON: Final = "a catalog of the database postgres is locked"
 LOCK_S: Final = 5
+_UNITS: Final = r"(?:postgres|pgsql)[^/\n]*\.service"
 _LOCK_WAITERS: Final = """
 SELECT 1 FROM pg_locks JOIN pg_database ON oid = database
 WHERE datname = 'postgres' AND relation < 16384 AND NOT granted"""
@@ -147,6 +149,7 @@ class LocalServer:
         self.configuration = ServerConfiguration(parameters, self.plain_environment)
         self.previous_values = PreviousValues(parameters, self.configuration)
         self.unlogged = UnloggedTables(parameters)
+        self.unit = ServerUnit(_UNITS, parameters.account.pw_name, f"{self.state_dir}/unit")
         self._timeline_max = 0
 
     # --- programs ---------------------------------------------------------------------------------
@@ -564,6 +567,8 @@ class LocalServer:
 
     def stop(self, seconds: float) -> None:
         """Stop all processes within *seconds*: fast shutdown, then immediate, then SIGKILL."""
+        if postmaster := self.postmaster():  # it may have been started outside of the cluster
+            self.unit.prepare_stop(postmaster)
         if seconds > 4 * HUNG_S:  # a shorter stop escalates soon enough
             self.begin_shutdown()
             seconds -= HUNG_S

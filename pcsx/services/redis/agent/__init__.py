@@ -4,5 +4,6 @@ Every server starts as a replica of nobody. Each node publishes the state of its
 When there is no primary, the replicas detach, so that their offsets are final, and `election`
 compares them. `history` knows the position of the local copy, even after a restart. `actions` has
 the OCF actions, and `process` runs the server. It is queried as in `services/redis/adapter.py`.
-`snapshot` converts the data files, and `existing` inspects a server before its adoption.
+`snapshot` converts the data files, `existing` inspects a server before its adoption, and
+`release` hands it back.
 """

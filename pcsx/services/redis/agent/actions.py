@@ -18,6 +18,7 @@ from pcsx.services.ocf.handover import (
     VERIFY_S,
     HandoverMarker,
     HandoverPhase,
+    ReleasedServer,
     await_success,
 )
 from pcsx.services.redis.adapter import describe_error, describe_server
@@ -38,7 +39,7 @@ from .history import (
 )
 from .ownership import is_independent
 from .process import NOBODY, YES_NO, ServerProcess, wait
-from .snapshot import save_snapshot
+from .snapshot import save_snapshot, saves_at_shutdown
 from .users import compare_users, describe_users
 
 _ACTIONS: Final = ("validate-all", "start", "stop", "monitor", "promote", "demote", "notify")
@@ -46,6 +47,7 @@ _HANG_S: Final = 30
 """A server that neither responds nor uses the CPU for this long has failed."""
 _ACKNOWLEDGE_S: Final = 3
 """A replica reports its offset every second."""
+_UNIT_CHECK_S: Final = 60
 _PRIMARY_SCORE: Final = 1000
 
 
@@ -126,18 +128,46 @@ class RedisAgent:
         with contextlib.suppress(NoAnswer, Rejected):
             if self.is_running and not self._is_hung():
                 self.history.write_note(self.server, self._observe())
-                # With `save ""`, the data of these servers is only in memory. One that no election
-                # has seen may be the only copy.
-                is_unknown = self.history.copy.keys > 0 and not self.history.copy.term
-                if self._lacks_aof() or (is_unknown and self.info["aof_enabled"] == "0"):
-                    save_snapshot(self.client, self.timeout_s * 0.6)
-                    self.history.progress_s = time.monotonic()
+                self._save_unless_persistent()
+
         self.server.stop(0 if self._is_hung() else deadline_s - time.monotonic())
         if self.info:
             self.history.write_note(self.server, self.info, has_exited=True)
         self.is_running = False
         self.cluster.withdraw()
         return ocf.OK
+
+    def _save_unless_persistent(self) -> None:
+        """Save a snapshot before a stop that could otherwise lose the newest copy of the data."""
+        if self.info["aof_enabled"] == "1":
+            return
+
+        # A copy that no election has seen may be the only one.
+        is_unknown = self.history.copy.keys > 0 and not self.history.copy.term
+        is_volatile = not saves_at_shutdown(self.client)
+        # With a successor, the data lives on, and the clients would wait for the snapshot.
+        is_last = is_volatile and not self._has_successor()
+        if not (is_last or is_unknown or self._lacks_aof()):
+            return
+
+        is_saved = save_snapshot(self.client, self.timeout_s * 0.6)
+        self.history.progress_s = time.monotonic()
+        if is_last and is_saved:
+            self._record_saved_copy()
+
+    def _has_successor(self) -> bool:
+        """Return whether another node is the primary, or becomes it in this transition."""
+        successors = set(get_parameter("CRM_meta_notify_promote_uname").split())
+        with contextlib.suppress(ActionFailed):  # when in doubt, save
+            successors.update(self._find_primaries())
+        return bool(successors - {self.node})
+
+    def _record_saved_copy(self) -> None:
+        """Make the next election wait for this last primary, and not settle for an old snapshot."""
+        with contextlib.suppress(ActionFailed):  # a failed stop would get the node fenced
+            record, _ = self.cluster.read_record()
+            if record.term and record.primary == self.node and self.node not in record.durable:
+                self.cluster.store_record(record._replace(durable=record.durable | {self.node}))
 
     def monitor(self) -> int:
         """Return the role, and report score and health. A probe leaves the server as it is."""
@@ -161,9 +191,8 @@ class RedisAgent:
                 health = health.plus(fault).with_replica({"serves": False})
             if score and not is_primary and (lockout or self.history.lacking_users):
                 score = 1  # a failover prefers any other replica that has the same data
-            if not is_probe and not self.server.guard_other_starts():
-                text = f"{self.server.config} lacks `replicaof {' '.join(NOBODY)}`"
-                health = health.plus(warning(text))
+            if not is_probe:
+                health = health.plus(self._prevent_other_starts())
             self.history.write_note(self.server, self.info)
             self.cluster.report(score, health)
         except (NoAnswer, Rejected) as error:
@@ -172,6 +201,30 @@ class RedisAgent:
             if error.code == ocf.FAILED_PROMOTED:  # otherwise only the daemon does not answer
                 raise
         return ocf.PROMOTED if self.history.copy.phase == "primary" else ocf.OK
+
+    def _prevent_other_starts(self) -> AgentHealth:
+        """Keep the server from restarting as a primary, with less data than its replicas have."""
+        server = self.server
+        history = self.history
+
+        # pcsx 0.6 has left adopted servers in their units, and an administrator may start one.
+        if not self.phase and time.monotonic() >= history.unit_due_s:
+            history.unit_due_s = time.monotonic() + _UNIT_CHECK_S
+            history.unit_fault = ""
+            try:
+                server.unit.take_out(server.pid)
+            except (ActionFailed, OSError) as error:
+                history.unit_fault = f"systemd may restart or stop it ({error})"
+            self.cluster.remember(history.text())
+
+        health = warning(history.unit_fault)
+        if server.guard_other_starts():
+            return health
+        text = (
+            f"{server.config} lacks `replicaof {' '.join(NOBODY)}`, so a start outside the "
+            "cluster could overwrite the replicas"
+        )
+        return health.plus(warning(text))
 
     def _lacks_aof(self) -> bool:
         return self.server.uses_aof and self.info["aof_enabled"] == self.info["loading"] == "0"
@@ -436,7 +489,7 @@ class RedisAgent:
 
 
 def _hand_over(agent: RedisAgent, action: str) -> int | None:
-    """Run an action of a handover; return None for one that is as usual. Nothing is restarted."""
+    """Run an action of a handover; return None for one that is as usual."""
     server = agent.server
     marker = agent.marker
     match action, agent.phase:
@@ -450,18 +503,12 @@ def _hand_over(agent: RedisAgent, action: str) -> int | None:
             _forget_history(agent)
             marker.set("adopting")
         case "adopt-end", _:
+            # Not earlier, because a failed adoption leaves the server as it was.
+            if agent.is_running:
+                server.unit.take_out(server.pid)
             marker.clear()
-        case "release-check", _:
-            _check_release(agent)
-        case "release", _:
-            marker.set("released")
-            primary = get_parameter("primary")
-            server.remove_guard(
-                "" if primary == agent.node else f"replicaof {primary} {server.port}\n"
-            )
-            _forget_history(agent)
-        case "handover-verify", _:
-            await_success(lambda: _verify_role(agent), min(VERIFY_S, agent.timeout_s / 2))
+        case "release-check" | "release" | "handover-verify", _:
+            _release(agent, action)
         case "demote" | "stop", _:
             if agent.phase == "adopting":
                 with contextlib.suppress(OSError):  # a failed stop would get the node fenced
@@ -515,37 +562,22 @@ def _forget_history(agent: RedisAgent) -> None:
     agent.cluster.remember("")
 
 
-def _check_release(agent: RedisAgent) -> None:
-    server = agent.server
-    primary = get_parameter("primary")
-    try:
-        info = agent.client.info()
-    except Rejected as error:
-        raise ActionFailed(f"the server {describe_error(error, server.config).text}") from None
-    if info.get("master_host", agent.node) != primary:
-        raise ActionFailed(f"the server does not have {primary} as its primary")
-    # Without the agent, its next start would load the other kind of file, which is outdated.
-    if (info["aof_enabled"] == "1") != server.uses_aof:
-        raise ActionFailed("the server runs with another appendonly than its file has")
-    if not os.access(server.config, os.W_OK):
-        raise ActionFailed(f"{server.user} cannot write the server's role to {server.config}")
-    # An overriding line would not last, because CONFIG REWRITE removes it from a primary's file.
-    if primary == agent.node and (path := server.find_included_role()):
-        raise ActionFailed(f"the primary would restart as a replica. Remove replicaof from {path}")
+def _release(agent: RedisAgent, action: str) -> None:
+    """Run one of the actions of a release."""
+    with ocf.as_caller():  # imported late, because it would slow every monitor
+        from .release import RedisRelease
 
-
-def _verify_role(agent: RedisAgent) -> None:
-    """Raise `ActionFailed` unless the server does the work of its role without the cluster."""
-    info = agent.client.info()
-    if get_parameter("primary") != agent.node:
-        if info.get("master_link_status") != "up":
-            raise ActionFailed("the replica is not connected to its primary")
-    elif info["role"] != "master":
-        raise ActionFailed("the server is a read-only replica")
-    elif lockout := find_lockout(info, agent.client):
-        raise ActionFailed(f"the server {lockout}")
-    elif not ((health := describe_server(info, agent.client)).replica or {}).get("serves"):
-        raise ActionFailed(f"the server refuses writes ({health.text})")
+    release = RedisRelease(agent.server, agent.client, agent.node, agent.timeout_s)
+    if action == "release-check":
+        if agent.marker.read_phase() != "released":  # an interrupted release leaves it read-only
+            release.check()
+        print(json.dumps(ReleasedServer(unit=release.find_unit(), fault="")))
+    elif action == "release":
+        agent.marker.set("released")
+        print(json.dumps(release.release()))
+        _forget_history(agent)
+    else:
+        await_success(release.verify, min(VERIFY_S, agent.timeout_s / 2))
 
 
 def main(action: str) -> int:

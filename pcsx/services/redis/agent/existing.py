@@ -15,6 +15,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from pcsx.services.ocf.handover import ExistingServer, no_server
+from pcsx.services.ocf.server_unit import describe_start_at_boot
 from pcsx.services.redis.config import renamed_commands, value_of
 
 from .access import find_lockout
@@ -140,9 +141,31 @@ def _check_adoption(
             "added after its start takes effect only with a restart"
         )
     _check_sentinel(client, report)
-    report["changes"].append(f"{server.config} gets an include that makes each start read-only")
+    _check_other_starts(server, report)
     if info["role"] != "master":
         report["changes"].append("replicaof: set by the cluster")
+
+
+def _check_other_starts(server: ServerProcess, report: ExistingServer) -> None:
+    """Report how the server is kept from restarting as a primary, with less data than it had."""
+    if server.can_guard():
+        report["changes"].append(f"{server.config} gets an include that makes each start read-only")
+    elif "replicaof" not in server.settings:
+        report["errors"].append(
+            f"{server.user} cannot write to {server.config} or its directory, so a start outside "
+            "the cluster would be writable, and could overwrite the replicas. Change the owner, "
+            f"or add the line `replicaof {' '.join(NOBODY)}`"
+        )
+
+    if error := server.unit.find_error(server.pid):
+        report["errors"].append(error)
+    elif unit := server.unit.of_process(server.pid):
+        report["changes"].append(f"{unit} is stopped, and the server keeps running without it")
+
+    # The recipe checks the package's own unit, also on nodes without a running server.
+    enabled = server.unit.find_start_at_boot(server.pid)
+    if enabled and not re.fullmatch(r"(redis|valkey)(-server)?\.service", enabled):
+        report["errors"].append(describe_start_at_boot(enabled))
 
 
 def _check_sentinel(client: LocalClient, report: ExistingServer) -> None:

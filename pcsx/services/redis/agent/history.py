@@ -53,6 +53,9 @@ class CopyHistory:
     seen_s = progress_s = detached_s = saved_s = owed_s = float("-inf")
     owed = (0, 0)
     """The position that the primary had at *owed_s*, and that the replica must reach next."""
+    unit_due_s = float("-inf")
+    unit_fault = ""
+    """Why the server could not be taken out of its systemd unit."""
     users_due_s = float("-inf")
     lacking_users: Sequence[str] = ()
     extra_users: Sequence[str] = ()
@@ -73,7 +76,7 @@ class CopyHistory:
         replid = info["master_replid"]
         offset = int(info["master_repl_offset"])
         offset = min(offset, int(info.get("slave_repl_offset", offset)))
-        keys = sum(map(int, re.findall(r"(?:^| )keys=(\d+)", " ".join(info.values()))))
+        keys = count_keys(info)
         copy = self.copy
         if info["run_id"] != self.run_id:
             copy = _recall(info, offset, keys, server)
@@ -139,6 +142,11 @@ class CopyHistory:
         if copy.is_live and note != old and info["loading"] == "0":
             with contextlib.suppress(OSError):  # an older note only understates the position
                 _store_note(server, note, old)
+
+
+def count_keys(info: Info) -> int:
+    """Return the number of keys in all databases."""
+    return sum(map(int, re.findall(r"(?:^| )keys=(\d+)", " ".join(info.values()))))
 
 
 def parse_copy(fields: dict[str, object]) -> DataCopy:

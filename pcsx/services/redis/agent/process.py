@@ -15,7 +15,7 @@ from typing import Final
 
 from pcsx.services.ocf.call import NOT_INSTALLED, ActionFailed, as_caller, get_parameter
 from pcsx.services.ocf.files import read, read_exactly, remove
-from pcsx.services.ocf.handover import systemctl, unit_of_server
+from pcsx.services.ocf.server_unit import ServerUnit
 from pcsx.services.redis.config import value_of
 
 from .client import read_settings
@@ -74,6 +74,7 @@ class ServerProcess:
         self.aof = self._data_file("appendfilename", "appendonly.aof")
         """The AOF up to Redis 6. Later releases keep parts with this name in *aof_directory*."""
         self.aof_directory = self._data_file("appenddirname", "appendonlydir")
+        self.unit = ServerUnit(_UNITS, self.user, f"{self.data}/pcsx-unit-{self.port}")
 
     def _data_file(self, setting: str, default: str) -> str:
         return f"{self.data}/{value_of(self.settings, setting, default)}"
@@ -105,13 +106,13 @@ class ServerProcess:
         self.identity = " ".join((pid, *_read_stat(pid)[19:20]))
 
     @property
-    def _pid(self) -> int:
+    def pid(self) -> int:
         return int(self.identity.split()[0])
 
     def owner(self) -> str:
         """Return the account of the running server."""
         with as_caller():
-            uid = int(re.findall(r"^Uid:\s+(\d+)", read(f"/proc/{self._pid}/status"), re.M)[0])
+            uid = int(re.findall(r"^Uid:\s+(\d+)", read(f"/proc/{self.pid}/status"), re.M)[0])
         with contextlib.suppress(KeyError):
             return pwd.getpwuid(uid).pw_name
         return str(uid)
@@ -156,9 +157,17 @@ class ServerProcess:
             if path not in self.settings.get("include", ()):
                 with open(self.config, "a") as file:
                     file.write(f'\ninclude "{path}"\n')
+                self.settings = read_settings(self.config)
         except OSError:
             return "replicaof" in self.settings
         return True
+
+    def can_guard(self) -> bool:
+        """Return whether `guard_other_starts` could write its files. This changes nothing."""
+        path = f"{self.config}.pcsx"
+        target = path if os.path.exists(path) else os.path.dirname(path)
+        is_included = path in self.settings.get("include", ())
+        return os.access(target, os.W_OK) and (is_included or os.access(self.config, os.W_OK))
 
     def find_included_role(self) -> str:
         """Return an included file, other than the guard, that makes the server a replica."""
@@ -223,12 +232,12 @@ class ServerProcess:
     def stop(self, seconds: float) -> None:
         """Let the server feed its replicas and save its data, and kill it after *seconds*."""
         deadline_s = time.monotonic() + seconds
-        # An adopted server may still belong to its unit, which would restart it.
-        if self._stat() and (unit := unit_of_server(self._pid, _UNITS)):
-            systemctl("stop", "--no-block", unit)
+        if self._stat():
+            self.unit.prepare_stop(self.pid)
+
         while self._stat() and time.monotonic() < deadline_s + 10:
             is_late = time.monotonic() >= deadline_s
-            pid = self._pid
+            pid = self.pid
             with as_caller(), contextlib.suppress(ProcessLookupError):
                 # This is repeated, because it refuses to exit while it writes its first AOF.
                 os.kill(pid, signal.SIGKILL if is_late else signal.SIGTERM)

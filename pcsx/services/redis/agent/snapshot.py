@@ -11,6 +11,13 @@ from .client import LocalClient, NoAnswer, Rejected
 from .process import ServerProcess, wait
 
 
+def saves_at_shutdown(client: LocalClient) -> bool:
+    """Return whether the running server would save a snapshot when it is told to exit."""
+    settings = client.settings | client.running_settings("save", "shutdown-on-sigterm")
+    options = " ".join(settings.get("shutdown-on-sigterm", ())).lower().split()
+    return settings.get("save") != [""] and "nosave" not in options
+
+
 def save_snapshot(client: LocalClient, seconds: float) -> bool:
     """Return whether a snapshot of the present data was saved within *seconds*."""
 

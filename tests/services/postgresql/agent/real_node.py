@@ -26,7 +26,7 @@ BINDIR = os.environ.get("PCSX_TEST_PG_BINDIR") or max(glob("/usr/lib/postgresql/
 HOST = "127.0.0.2"
 ACCESS = [f"host {name} pcsx_replication all scram-sha-256" for name in ("replication", "postgres")]
 
-_TOOL = """#!/bin/sh
+TOOL = """#!/bin/sh
 name=score
 for word; do case $word in --name=*) name=${word#*=} ;; esac; done
 file=$(dirname "$0")/../attributes/$name
@@ -52,7 +52,7 @@ class PostgresqlNode:
         for folder in ("tools", "attributes"):
             (place / folder).mkdir()
         for tool in ("crm_attribute", "attrd_updater", "corosync-cmapctl"):
-            (place / "tools" / tool).write_text(_TOOL)
+            (place / "tools" / tool).write_text(TOOL)
             (place / "tools" / tool).chmod(0o755)
         self.port = str(free_port())
         self.package = Path(postgresql.__file__).parent

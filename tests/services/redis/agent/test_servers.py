@@ -16,6 +16,7 @@ from tests.machines.pages import section
 from tests.services.redis.agent.real_nodes import (  # noqa: F401
     NEVER,
     PASSWORD,
+    PROGRAM,
     RedisNode,
     bring_up,
     eventually,
@@ -625,3 +626,48 @@ def test_replica_with_other_acl_users_than_its_primary_is_reported(nodes: Nodes)
     ):
         node.ask("ACL", "SETUSER", "shop", *rules.split())
         assert any(is_reported(serves=serves, severity=severity) for _ in range(5))
+
+
+@slow
+@pytest.mark.parametrize(
+    "settings",
+    [NO_PERSISTENCE, (*SNAPSHOTS, "shutdown-on-sigterm nosave")],
+    ids=["no save points", "nosave"],
+)
+def test_planned_stop_of_all_servers_keeps_the_last_writes(nodes: Nodes, settings):
+    primary, replica = nodes = nodes[:2]
+    if "nosave" in settings[-1] and "v=6." in subprocess.getoutput(f"{PROGRAM} --version"):
+        pytest.skip("needs Redis 7")
+    configure(nodes, *settings)
+    bring_up(nodes)
+    replica.must("stop")
+    primary.add(101, 600)
+    primary.must("demote", "stop")
+
+    replica.must("start")
+    assert not replica.is_promotable()  # it has only the snapshot of its synchronization
+    primary.must("start")
+    assert promotable(nodes) == [primary] and primary.count() == 600
+
+
+@slow
+def test_switchover_does_not_wait_for_a_snapshot(nodes: Nodes):
+    old, new = nodes = nodes[:2]
+    configure(nodes, *NO_PERSISTENCE)
+    bring_up(nodes)
+    (old.data / "dump.rdb").unlink(missing_ok=True)
+    old.must("demote", "stop", notify_promote_uname=new.name)
+    assert not (old.data / "dump.rdb").exists()
+
+
+@slow
+@pytest.mark.parametrize(("saved", "reason"), [("", "not running"), ("5", "fewer keys")])
+def test_release_does_not_make_a_server_with_old_data_writable(nodes: Nodes, saved, reason):
+    primary = nodes[0]
+    primary.configure(*NO_PERSISTENCE)
+    bring_up([primary])
+    primary.crash()
+    if saved:  # an interrupted release has counted these keys
+        (primary.data / f"pcsx-saved-keys-{primary.port}").write_text(saved)
+    assert reason in primary.call("release", primary=primary.name).stderr
+    assert primary.info("role") != "master"
