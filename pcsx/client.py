@@ -72,16 +72,19 @@ class Client:
         self._only_asks = only_asks
         self._user = acting_user()
         self.path = path or socket_path()
+
         self._socket = socket.socket(socket.AF_UNIX)
         self._socket.settimeout(timeout_s)
         self._timeout_s = timeout_s
         self._next_id = 1
+
         self._buffer = bytearray()
         """The incomplete message that has been received so far."""
         self._needed = 0
         """The minimum size of that message."""
         self._inbox: deque[dict[str, Any]] = deque()
         """Complete messages that have not been processed yet. One read may return several."""
+
         try:
             self._socket.connect(self.path)
         except PermissionError as error:
@@ -151,6 +154,7 @@ class Client:
         unsent = iter(requests)
         in_flight: dict[int, Request] = {}
         self._socket.settimeout(self._timeout_s)
+
         while True:
             batch: list[bytes] = []
             while len(in_flight) < window and (request := next(unsent, None)) is not None:
@@ -160,6 +164,7 @@ class Client:
                 self.write(b"".join(batch))
             if not in_flight:
                 return
+
             # Process all received answers first, so that the next requests are sent together.
             while in_flight:
                 message = self._receive("calls")
@@ -259,12 +264,14 @@ class Client:
             raise NoCluster(
                 "the pcsx daemon closed the connection", "Check its log: journalctl -u pcsx"
             )
+
         if self._buffer:
             self._buffer += chunk
             if len(self._buffer) < self._needed:
                 return []
             chunk = bytes(self._buffer)
             self._buffer.clear()
+
         bodies = []
         offset = 0
         size = len(chunk)
@@ -277,6 +284,7 @@ class Client:
                 self._buffer += chunk[offset:]
                 self._needed = end - offset
                 break
+
             bodies.append(chunk[offset + header_size : end])
             offset = end
         return bodies

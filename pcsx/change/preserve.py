@@ -80,6 +80,7 @@ def keep_running_state(change: PendingChange, notes: list[Finding]) -> Cib:
 def _keep_members(change: PendingChange, notes: list[Finding]) -> Cib:
     if members.same_members(change.base, change.new):
         return change.new
+
     ring = {node["name"]: str(node["id"]) for node in change.facts.status()["nodes"]}
     restored = members.with_ring(change.new, change.base, ring)
     outcomes = {"kept": restored.kept, "left out": restored.left_out}
@@ -87,6 +88,7 @@ def _keep_members(change: PendingChange, notes: list[Finding]) -> Cib:
         text = f"An edit cannot change the cluster's membership: {'; '.join(parts)}"
         hint = "To add a node, use pcsx cluster join. To remove one, use pcsx cluster node remove."
         notes.append(Finding.warning("members-changed", "", text, hint=hint))
+
     kinds = {"attributes": "instance_attributes", "utilization values": "utilization"}
     for node in restored.left_out:
         settings = " and ".join(
@@ -100,6 +102,7 @@ def _keep_members(change: PendingChange, notes: list[Finding]) -> Cib:
                 f"apply them, add {node} to the cluster and run this command again."
             )
             notes.append(Finding.warning("members-changed", node, text))
+
     return restored.cib
 
 

@@ -143,16 +143,19 @@ def _http(check: Check) -> _Attempt:
             response = _read_response(sock, deadline, RESPONSE_MAX if text else _CHUNK)
         finally:
             sock.close()
+
         status = _STATUS_LINE.search(response) if response.startswith(b"HTTP/") else None
         if status is None:
             if not response:
                 return "the response is empty"
             return f"the response is not HTTP: {response[:40]!r}"
+
         if status[1] not in accepted:
             excerpt = _body(response)[:_CHUNK].decode(errors="replace")
             excerpt = " ".join(re.sub(r"<[^<>]*>", " ", excerpt).split())
             line = (status[1] + status[2]).decode(errors="replace").strip()
             return f"HTTP {line}: {excerpt}" if excerpt else f"HTTP {line}"
+
         if text and text.encode() not in _body(response):
             return f"the response does not contain '{text}'"
         return ""
@@ -241,6 +244,7 @@ def _command(check: Check) -> _Attempt:
         )
         assert child.stdout is not None
         running_commands.add(child.pid)
+
         try:
             output = _read_output(child, child.stdout.fileno(), deadline)
             status = child.wait(_left_s(deadline))
@@ -252,6 +256,7 @@ def _command(check: Check) -> _Attempt:
                 child.wait(1)
             running_commands.discard(child.pid)
             child.stdout.close()
+
         if not status:
             return ""
         outcome = f"exit status {status}" if status > 0 else f"killed by signal {-status}"
@@ -312,11 +317,13 @@ def _echo(address: Address, deadline: float) -> str:
         sock = socket.socket(address[0], socket.SOCK_DGRAM, protocol)
     except PermissionError:  # net.ipv4.ping_group_range does not include this group
         sock = socket.socket(address[0], socket.SOCK_RAW, protocol)
+
     with sock:
         body = os.urandom(20)  # identifier, sequence number and data
         checksum = sum(struct.unpack("!10H", body)) + (request << 8)
         sock.connect(address[1])
         sock.send(struct.pack("!BBH", request, 0, 0xFFFF - checksum % 0xFFFF) + body)
+
         while True:
             sock.settimeout(_left_s(deadline))
             packet = sock.recv(2048)[-24:]  # a raw socket also receives the IPv4 header

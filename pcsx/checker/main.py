@@ -121,14 +121,17 @@ class Checker:
         """Run the checks until the process exits, and call *alive* at least every `ALIVE_S`."""
         threading.Thread(target=self._watch_cluster, daemon=True).start()
         self._publish_first_results()
+
         while True:
             alive()
             if not self._woken.wait(ALIVE_S):
                 continue
+
             self._woken.clear()
             self._urgent.clear()
             self._publish()
             started = time.monotonic()
+
             # A failure counts only if the service is unchanged in a CIB that is read afterwards.
             failed = [
                 task for task, thread in self._threads.items() if thread.verdict.result == FAILS
@@ -138,6 +141,7 @@ class Checker:
                 self._report_failure(task, cib, work)
             self._publish()
             self._clear_failures()
+
             self._urgent.wait(min(ALIVE_S, PAUSE_FACTOR * (time.monotonic() - started)))
 
     def _publish_first_results(self) -> None:
@@ -174,9 +178,11 @@ class Checker:
         work = working_set(cib, datetime.now(UTC))
         if (node := work.node_of(self._node)) is None:
             return cib, work
+
         self._attributes = {
             name: value for name, value in node.attrs.items() if name.startswith(RESULT_PREFIX)
         }
+
         tasks = set()
         for entry in configured(cib):
             if entry.check.is_of_network:
@@ -186,6 +192,7 @@ class Checker:
                 is_guarded = is_guest(service) and not entry.check.is_warning_only
                 reboot_ms = reboot_time_ms(service.meta) if is_guarded else 0
                 tasks.add(CheckTask(entry.check, entry, call, reboot_ms))
+
         for task in self._threads.keys() - tasks:
             self._threads.pop(task).is_wanted = False
         for task in tasks - self._threads.keys():

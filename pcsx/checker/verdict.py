@@ -40,6 +40,7 @@ class CheckVerdict:
             self.result = UNSURE if self._passes_needed else HOLDS
             self.has_been_healthy = self.has_been_healthy or self.result == HOLDS
             return
+
         if not self._misses:
             self._first_miss_ms = now_ms
         self._misses += 1
@@ -48,6 +49,7 @@ class CheckVerdict:
             if self._has_passed
             else (f"{reason}; the check has not passed since it was started")
         )
+
         is_starting = not self._has_passed and now_ms < self._starts_until_ms
         is_excused = is_starting or now_ms < self._first_miss_ms + self._reboot_ms
         if self._passes_needed or (self._misses >= self._misses_max and not is_excused):

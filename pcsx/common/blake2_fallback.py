@@ -69,6 +69,7 @@ def _mix(variant: _Variant, work: list[int], words: tuple[int, ...]) -> None:
     """Run all rounds on the working state *work*, with the block *words*."""
     bits = variant.word_bits
     mask = (1 << variant.word_bits) - 1
+
     for number in range(variant.rounds):
         order = iter(_SCHEDULE[number % len(_SCHEDULE)])
         for i, j, k, m in _LANES:
@@ -76,6 +77,7 @@ def _mix(variant: _Variant, work: list[int], words: tuple[int, ...]) -> None:
             b = work[j]
             c = work[k]
             d = work[m]
+
             for d_rotation, b_rotation in variant.rotations:
                 a = (a + b + words[next(order)]) & mask
                 d ^= a
@@ -83,6 +85,7 @@ def _mix(variant: _Variant, work: list[int], words: tuple[int, ...]) -> None:
                 c = (c + d) & mask
                 b ^= c
                 b = (b >> b_rotation | b << bits - b_rotation) & mask
+
             work[i] = a
             work[j] = b
             work[k] = c

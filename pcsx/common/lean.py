@@ -46,11 +46,13 @@ def _build_class(
     user_defined = {
         name for name in ("__init__", "__repr__", "__eq__", "__hash__") if name in namespace
     }
+
     if not cls.__doc__:  # otherwise `dataclasses` inspects the class to generate one
         cls.__doc__ = cls.__name__
     new_cls: Any = dataclasses.dataclass(init=False, repr=False, eq=False, slots=slots)(cls)
     fields = dataclasses.fields(new_cls)
     compared = tuple(f.name for f in fields if f.compare)
+
     methods: dict[str, Any] = {
         "__init__": _lazy_init(new_cls, fields, frozen=frozen and _is_guarding)
     }
@@ -64,11 +66,13 @@ def _build_class(
     for name, method in methods.items():
         if name not in user_defined:
             setattr(new_cls, name, method)
+
     if frozen and slots:
         new_cls.__getstate__, new_cls.__setstate__ = _pickle_methods(tuple(f.name for f in fields))
     if frozen and _is_guarding:
         new_cls.__setattr__ = _refuse_to_set
         new_cls.__delattr__ = _refuse_to_delete
+
     result: type = new_cls
     return result
 
@@ -88,12 +92,14 @@ def _compile_init(cls: Any, fields: tuple[Field[Any], ...], *, frozen: bool) -> 
     positional: list[str] = []
     keyword_only: list[str] = []
     body: list[str] = []
+
     for field in fields:
         name = field.name
         value = field.name
         parameter = name
         if not field.init and field.default_factory is field.default is MISSING:
             continue
+
         if field.default_factory is not MISSING:
             namespace[f"_new_{name}"] = field.default_factory
             parameter = f"{name}=_MISSING"
@@ -101,10 +107,12 @@ def _compile_init(cls: Any, fields: tuple[Field[Any], ...], *, frozen: bool) -> 
         elif field.default is not MISSING:
             namespace[f"_default_{name}"] = field.default
             parameter = f"{name}=_default_{name}"
+
         if field.init:
             (keyword_only if field.kw_only else positional).append(parameter)
         else:
             value = f"_new_{name}()" if f"_new_{name}" in namespace else f"_default_{name}"
+
         slot = getattr(cls, name, None)
         if not frozen:
             body.append(f"self.{name}={value}")
@@ -114,8 +122,10 @@ def _compile_init(cls: Any, fields: tuple[Field[Any], ...], *, frozen: bool) -> 
             body.append(f"_fill_{name}(self,{value})")
         else:
             body.append(f"_setattr(self,{name!r},{value})")
+
     if hasattr(cls, "__post_init__"):
         body.append("self.__post_init__()")
+
     parameters = ["self", *positional, *(["*", *keyword_only] if keyword_only else [])]
     source = f"def __init__({','.join(parameters)}):\n " + "\n ".join(body or ["pass"])
     exec(source, namespace)

@@ -139,11 +139,13 @@ class Bridge:
         self._library = libqb.load()
         self._loop = libqb.Loop()
         self._uids, self._gids = _resolve_ids(users)
+
         self._facts: ClusterFacts | None = None
         self._quorum_update: dict[str, Any] = {}
         """The latest update from `QuorumWatch`."""
         self._group_stream: BridgeGroups | None = None
         self._quorum_stream: Stream | None = None
+
         self._view: tuple[int, int, tuple[int, ...]] = (0, 0, ())
         self._node_ids: dict[str, int] = {}
         self._bridges: frozenset[tuple[int, int]] = frozenset()
@@ -152,10 +154,12 @@ class Bridge:
         self._last_fencing_case: dict[int, int] = {}
         """By node, the number of its latest fencing operation at the time when it joined the view.
         """
+
         self._outgoing: list[bytes] = []
         self._servers: dict[str, libqb.Server] = {}
         self._slow_connections: list[set[int]] = []
         """For each server, the connections that have queued events."""
+
         self._retry_at = 0.0
         self._idle_exit_at = time.monotonic() + IDLE_EXIT_S
         self._must_exit = False
@@ -448,10 +452,12 @@ class Bridge:
             return
         if (active.epoch, active.coordinator) != self._view[:2]:
             return
+
         joined = tuple(sorted(self._joined))
         left = tuple(sorted(self._left))
         self._joined.clear()
         self._left.clear()
+
         facts = replace(facts, members=self._view[2])
         self._save_state(facts, joined)
         self._cfg.facts = facts

@@ -209,8 +209,10 @@ class CmapService:
         length = read_number(message, _AFTER_KEY, "Q")
         value_type = read_number(message, _AFTER_KEY + 8, "B")
         value = message[_SET_VALUE_AT : _SET_VALUE_AT + length]
+
         if _is_read_only(key):
             return CsError.ACCESS, []
+
         has_valid_size = (
             length == _VALUE_SIZES[value_type]
             if value_type in _VALUE_SIZES
@@ -225,6 +227,7 @@ class CmapService:
             return CsError.INVALID, []
         if key not in self.values and len(self.values) >= KEYS_MAX:
             return CsError.FAILED, []
+
         if value_type == STRING and not value.endswith(b"\0"):
             value += b"\0"
         return CsError.OK, self._put(key, (value_type, value))
@@ -277,12 +280,20 @@ class CmapService:
             self.values[key] = value
         if old == value:
             return []
-        change = _TRACK_DELETE if value is None else _TRACK_ADD if old is None else _TRACK_MODIFY
+
+        if value is None:
+            change = _TRACK_DELETE
+        elif old is None:
+            change = _TRACK_ADD
+        else:
+            change = _TRACK_MODIFY
+
         new_type, new_data = value or (0, b"")
         old_type, old_data = old or (0, b"")
         header = struct.pack(
             "<i4xB7xB7xQQ", change, new_type, old_type, len(new_data), len(old_data)
         )
+
         effects: list[ServiceEffect] = []
         for tracker in self._trackers.values():
             matches = (
@@ -348,6 +359,7 @@ def keys_as_text(facts: ClusterFacts) -> dict[str, str]:
 def _build_keys(facts: ClusterFacts, join_counts: dict[int, int]) -> dict[str, Value]:
     if not facts.nodes:
         return {}
+
     values = {
         "totem.cluster_name": _string(facts.cluster),
         "totem.transport": _string("knet"),
@@ -359,6 +371,7 @@ def _build_keys(facts: ClusterFacts, join_counts: dict[int, int]) -> dict[str, V
     if "two_node" in facts.flags and not facts.witness:
         values["quorum.two_node"] = U8, b"\1"
         values["quorum.wait_for_all"] = U8, bytes(["wait_for_all" in facts.flags])
+
     for position, node in enumerate(facts.nodes):
         prefix = f"nodelist.node.{position}."
         values[f"{prefix}nodeid"] = _u32(node.id)
@@ -367,6 +380,7 @@ def _build_keys(facts: ClusterFacts, join_counts: dict[int, int]) -> dict[str, V
             values[f"{prefix}ring{link}_addr"] = _string(address)
         if node.id == facts.me:
             values["nodelist.local_node_pos"] = _u32(position)
+
         if node.id in join_counts:
             prefix = f"runtime.members.{node.id}."
             links = "".join(

@@ -247,6 +247,7 @@ class CpgService:
         group = read_name(message, REQUEST_HEADER_SIZE)
         pid = read_number(message, _AFTER_GROUP_NAME)
         flags = read_number(message, _AFTER_GROUP_NAME + 8)
+
         same_process = [
             other
             for other in self._connections.values()
@@ -258,6 +259,7 @@ class CpgService:
             return CsError.EXISTS, []
         if same_process:
             return CsError.TRY_AGAIN, []
+
         client.group = group
         client.pid = pid
         effects: list[ServiceEffect] = [*self.groups.join(group, pid)]
@@ -395,17 +397,18 @@ def _pack_deliveries(group: bytes, sender: Member, payload: bytes) -> list[bytes
             _DELIVER_CALLBACK, length, _OK, len(group), group, size, sender[0], sender[1]
         )
         return [header + payload]
+
     name = pack_name(group)
     events = []
     for offset in range(0, len(payload), _FRAGMENT_SIZE):
         fragment = payload[offset : offset + _FRAGMENT_SIZE]
-        fragment_type = (
-            _FIRST
-            if offset == 0
-            else _LAST
-            if offset + _FRAGMENT_SIZE >= len(payload)
-            else _CONTINUED
-        )
+        if offset == 0:
+            fragment_type = _FIRST
+        elif offset + _FRAGMENT_SIZE >= len(payload):
+            fragment_type = _LAST
+        else:
+            fragment_type = _CONTINUED
+
         header = pack_aligned(len(payload), len(fragment), *sender, fragment_type)
         events.append(
             pack_response(_Response.PARTIAL_DELIVER_CALLBACK, body=name + header + fragment)

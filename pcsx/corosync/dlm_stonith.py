@@ -35,6 +35,7 @@ def main(lines: Iterable[str]) -> int:
     if not arguments.get("node", "").isdigit():
         print("dlm_stonith: no node=ID on standard input", file=sys.stderr)
         return 1
+
     id = int(arguments["node"])
     since = state_file.read().fenced_before(id)
     requested_at = log_after = time.monotonic()
@@ -44,11 +45,13 @@ def main(lines: Iterable[str]) -> int:
                 node = find_node(client.call(GetStatus())["nodes"], id)
                 if node is None:
                     return 0  # only a stopped or powered-off node can be removed
+
                 cases = client.call(FenceHistory(node["name"]))["history"]
                 if since is None:
                     since = max((case["case"] for case in cases), default=0)
                 if is_confirmed_down(node, cases, since):
                     return 0
+
                 grace_s = ONLINE_S if node["online"] else LOST_S
                 is_pending = any(case["verdict"] == "pending" for case in cases)
                 if not is_pending and time.monotonic() - requested_at > grace_s:
@@ -59,6 +62,7 @@ def main(lines: Iterable[str]) -> int:
             if time.monotonic() - log_after > LOST_S:
                 syslog.syslog(f"the lock manager is waiting for node {id} to be fenced: {error}")
                 log_after = time.monotonic() + ONLINE_S
+
         time.sleep(POLL_S)
 
 

@@ -59,6 +59,7 @@ def read_facts(status: StatusReply, quorum: QuorumReply, update: dict[str, Any])
     flags = frozenset(update["flags"])
     if suspended_votes and sum(votes.values()) == 2:
         flags |= {"two_node"}
+
     nodes = tuple(
         NodeFact(
             int(node["id"]),
@@ -69,6 +70,7 @@ def read_facts(status: StatusReply, quorum: QuorumReply, update: dict[str, Any])
         for node in status["nodes"]
         if node.get("id") and node.get("addresses")
     )
+
     ids = {node.name: node.id for node in nodes}
     epoch, coordinator = update["view"] or (0, 0)
     return ClusterFacts(

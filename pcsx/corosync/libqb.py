@@ -84,6 +84,7 @@ def load() -> Any:
             library = ctypes.CDLL(name)
         except OSError:
             continue
+
         signatures = {
             "qb_ipcs_create": (c_void_p, c_char_p, c_int32, c_int, POINTER(_ServiceHandlers)),
             "qb_ipcs_poll_handlers_set": (None, c_void_p, POINTER(_PollHandlers)),
@@ -96,11 +97,13 @@ def load() -> Any:
             "qb_ipcs_destroy": (None, c_void_p),
             "qb_ipcs_request_rate_limit": (None, c_void_p, c_int),
         }
+
         for symbol, (result, *arguments) in signatures.items():
             function = getattr(library, symbol)
             function.restype = result
             function.argtypes = arguments
         return library
+
     raise Unavailable("libqb is not installed")
 
 
@@ -218,6 +221,7 @@ class Server:
         self.slow: set[int] = set()
         """Connections with events that did not fit into the program's buffer."""
         self._is_paused = False
+
         self._service_handlers = _ServiceHandlers(
             _Accept(self._guard(self._accept, -errno.EIO)),
             _Created(self._guard(self._created, None)),
@@ -235,12 +239,14 @@ class Server:
             ),
             _DispatchDel(loop.remove),
         )
+
         service = library.qb_ipcs_create(
             name.encode(), 0, _NATIVE, ctypes.byref(self._service_handlers)
         )
         if not service:
             raise Unavailable(f"libqb cannot create {name}")
         library.qb_ipcs_poll_handlers_set(service, ctypes.byref(self._poll_handlers))
+
         result = library.qb_ipcs_run(service)
         if result == -errno.EADDRINUSE:
             raise Unavailable("another Corosync is running on this machine")

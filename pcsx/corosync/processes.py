@@ -228,13 +228,16 @@ class ProcessGroups:
             (node,) = struct.unpack_from("<I", message, _HEADER.size)
             reason = message[_HEADER.size + 4 :].decode(errors="replace")
             return [KillNode(reason)] if node == self.me else []
+
         _, digest, pid, detail, length = _PROCESS_HEADER.unpack_from(message)
         if digest != self._digest or bridge not in self._continuous_bridges:
             return []  # sent in another configuration, whose members have handled it
+
         end = _PROCESS_HEADER.size + length
         group = message[_PROCESS_HEADER.size : end]
         member = (bridge[0], pid)
         is_member = member in self.groups.get(group, ())
+
         if kind == _JOINED:
             is_new = not is_member
             return (
@@ -244,6 +247,7 @@ class ProcessGroups:
             return []
         if kind == _LEFT:
             return [self._change_members(group, set(), {member}, ProcessChange(detail))]
+
         payload = message[end:]
         if kind == _FRAGMENT:
             fragments = self._fragments.pop((bridge, group, pid), bytearray())
@@ -258,10 +262,12 @@ class ProcessGroups:
         new = self._target
         if new is None or self.settled:
             return []
+
         digest = new.digest
         # Wait for every bridge's SYNC, or the nodes would activate at different positions.
         if any(self._syncs.get(bridge, (b"",))[0] != digest for bridge in new.bridges):
             return []
+
         continuous_nodes = {self.me, *(node for node, _ in self._continuous_bridges)}
         effects: list[ProcessEffect] = []
         for group in sorted(self.groups):
@@ -269,6 +275,7 @@ class ProcessGroups:
                 member for member in self.groups[group] if member[0] not in continuous_nodes
             }:
                 effects.append(self._change_members(group, set(), lost, ProcessChange.NODE_DOWN))
+
         new_members: dict[bytes, set[Member]] = {}
         for bridge in new.bridges - self._continuous_bridges:
             # Keep the processes of this node, even if its bridge reconnected to the daemon.
@@ -277,15 +284,18 @@ class ProcessGroups:
                     new_members.setdefault(group, set()).add((bridge[0], pid))
         for group, joined in sorted(new_members.items()):
             effects.append(self._change_members(group, joined, set(), ProcessChange.NODE_UP))
+
         self._fragments = {
             key: fragment
             for key, fragment in self._fragments.items()
             if key[0] in self._continuous_bridges
         }
+
         self.active = new
         self._digest = digest
         self._continuous_bridges = new.bridges
         effects.append(Activated(new))
+
         queued = self._queued
         self._queued = []
         for kind, body in queued:

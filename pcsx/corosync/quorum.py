@@ -184,6 +184,7 @@ class QuorumService:
         members = self.facts.members
         count = len(members)
         quorate = pack_aligned(facts.quorate)
+
         if not self._api_model_by_connection.get(connection):
             body = quorate + struct.pack("<Q", facts.epoch) + pack_numbers((count, *members))
             return [
@@ -194,6 +195,7 @@ class QuorumService:
                     ),
                 )
             ]
+
         ring = pack_ring(facts.coordinator, facts.epoch)
         node_ids = (*members, *joined, *left)
         counts = struct.pack("<I4xI4xI", count, len(joined), len(left))
@@ -202,6 +204,7 @@ class QuorumService:
             body=ring + counts + pack_numbers(node_ids),
             size=_V1_NODELIST_SIZE + 4 * len(node_ids),
         )
+
         body = quorate + ring + pack_numbers((count, *members))
         quorum_event = pack_response(
             _Response.V1_QUORUM_NOTIFICATION, body=body, size=_V1_QUORUM_SIZE + 4 * count
@@ -293,10 +296,12 @@ class VotequorumService:
         node = self.facts.node(id)
         if node is None:
             return pack_response(_VoteResponse.GETINFO, CsError.UNKNOWN, size=_INFO_SIZE)
+
         flags = sum(bit for name, bit in _INFO_FLAGS.items() if name in facts.flags)
         flags |= _INFO_QUORATE * facts.quorate | _INFO_WITNESS * facts.witness
         quorum_votes = 1 if "two_node" in facts.flags else facts.needed
         state = _NODESTATE_MEMBER if node.id in facts.members else _NODESTATE_DEAD
+
         body = pack_numbers(
             (
                 node.id,
@@ -318,6 +323,7 @@ class VotequorumService:
         ring = pack_ring(facts.coordinator, facts.epoch)
         context = struct.pack("<Q", tracker.context)
         nodelist_event = context + ring + pack_aligned(len(members)) + pack_numbers(members)
+
         node_states = [
             (node.id, _NODESTATE_MEMBER if node.id in members else _NODESTATE_DEAD)
             for node in facts.nodes
@@ -326,6 +332,7 @@ class VotequorumService:
         quorum_event = (
             pack_aligned(facts.quorate) + context + pack_aligned(len(node_states)) + states
         )
+
         return [
             SendEvent(
                 connection, pack_response(_VoteResponse.NODELIST_NOTIFICATION, body=nodelist_event)

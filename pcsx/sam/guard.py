@@ -67,6 +67,7 @@ class ProgramGuard:
         timeout_s = (
             1.0 if deadline_ms is None else min(1.0, max(0.0, (deadline_ms - _now().ms) / 1000))
         )
+
         readers: list[Any] = [self._wakeup_reader]
         if self._pipe >= 0:
             readers.append(self._pipe)
@@ -74,12 +75,14 @@ class ProgramGuard:
             readers.append(self._quorum)
         has_quorum_update = self._quorum is not None and self._quorum.waiting
         ready, _, _ = select.select(readers, [], [], 0 if has_quorum_update else timeout_s)
+
         if self._wakeup_reader in ready:
             os.read(self._wakeup_reader, 512)
         if self._pipe in ready:
             self._read_pipe()
         if self._quorum is not None and (has_quorum_update or self._quorum in ready):
             self._read_quorum()
+
         if self._child is not None and (status := self._child.poll()) is not None:
             self._child = None
             self._drain_pipe()
@@ -88,6 +91,7 @@ class ProgramGuard:
                     machine.InstanceExited(status if status >= 0 else 128 - status), _now()
                 )
             )
+
         if self._is_stop_requested:
             self._is_stop_requested = False
             self._apply(self._sam.step(machine.Stop(), _now()))

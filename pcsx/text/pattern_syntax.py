@@ -93,10 +93,12 @@ class _Parser:
         """Parse up to the closing parenthesis. *scopes* open the enclosing flag groups."""
         if depth > DEPTH_MAX:
             raise OversizedPattern(f"it is nested more than {DEPTH_MAX} levels deep")
+
         choices: list[list[PatternPart]] = [[]]
         while (token := self._token.match(self._text, self._position)) is not None:
             self._position = token.end()
             parts = choices[-1]
+
             if token[0] == ")":
                 break
             if token[0] == "|":
@@ -115,6 +117,7 @@ class _Parser:
                 self._count_ranges(token["set"] or "")
                 kind = PartKind.REFERENCE if token["reference"] else PartKind.ATOM
                 parts.append(PatternPart(kind, _wrap_in_scopes(scopes, token[0])))
+
         return tuple(map(tuple, choices))
 
     def _group(

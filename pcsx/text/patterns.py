@@ -86,6 +86,7 @@ def _estimate_effort(parts: Iterable[PatternPart], size: int) -> tuple[int, int]
         efforts = [_estimate_effort(choice, size) for choice in part.choices]
         own_ways = sum(choice_ways for choice_ways, _ in efforts) or 1
         own_steps = sum(choice_steps for _, choice_steps in efforts) or 1
+
         if part.kind is PartKind.REFERENCE:
             own_steps += size
         elif part.kind in REPEATS:
@@ -99,6 +100,7 @@ def _estimate_effort(parts: Iterable[PatternPart], size: int) -> tuple[int, int]
                 own_steps *= own_ways
         elif part.kind is PartKind.ATOMIC:
             own_ways = 1
+
         steps = min(steps + ways * own_steps, _QUICK_STEPS + 1)
         ways = min(ways * own_ways, _QUICK_STEPS + 1)
     return ways, steps + ways
@@ -176,6 +178,7 @@ class _Program:
         code = self._code
         tried = set[tuple[int, int]]()
         steps = 0
+
         for start in range(len(text) + 1):
             stack: list[tuple[int, int, Any]] = [(0, start, None)]
             while stack:
@@ -184,9 +187,11 @@ class _Program:
                     return self._captured_groups(text, marks)
                 if (steps := steps + 1) > STEPS_MAX:
                     raise BadPattern(_TOO_SLOW)
+
                 if (counter, offset) in tried:
                     continue
                 tried.add((counter, offset))
+
                 instruction = code[counter]
                 if isinstance(instruction, list):
                     stack += [(target, offset, marks) for target in reversed(instruction)]

@@ -41,9 +41,11 @@ def _secret_spans(name: str, value: str, also: Collection[str]) -> list[tuple[in
     """Return the sorted, merged spans of the secrets in the *value* of the parameter *name*."""
     if name and is_secret(name, also):
         return [(0, len(value))] if value else []
+
     candidates = [*_url_passwords(value)] if "://" in value else []
     if name and " " in value:  # an unnamed text may be prose that merely mentions an option
         candidates += spans_in_line(value, also)
+
     end = 0
     if "=" in value:
         for assignment in re.finditer(_NAMED, value):
@@ -52,6 +54,7 @@ def _secret_spans(name: str, value: str, also: Collection[str]) -> list[tuple[in
                 quoted = inner[0][0] in "\"'"
                 end = inner.end()
                 candidates.append((inner.start() + quoted, end - quoted))
+
     spans: list[tuple[int, int]] = []
     for start, end in sorted(candidates):
         if spans and start <= spans[-1][1]:
@@ -182,16 +185,19 @@ def redacted_words(words: Iterable[str], also: Collection[str] = ()) -> Iterator
     words = list(words)
     for index, (start, end) in sorted(spans_in_words(words, also), reverse=True):
         words[index] = words[index][:start] + HIDDEN + words[index][end:]
+
     names_a_secret = any(
         is_secret(match[2] or following, also)
         for word, following in pairwise([*words, ""])
         if (match := re.fullmatch(_NAME_OPTION, word))
     )
+
     previous = ""
     is_next_secret = False
     for word in words:
         option = re.fullmatch(_VALUE_OPTION, word) if names_a_secret else None
         setting = re.fullmatch(_SETTING, word)
+
         if is_next_secret:
             yield HIDDEN
         elif option and option[2]:
@@ -202,6 +208,7 @@ def redacted_words(words: Iterable[str], also: Collection[str] = ()) -> Iterator
             yield redacted(f"{setting[1]}={masked(setting[1], setting[2], also)}", also)
         else:
             yield redacted(word, also)
+
         is_name = "=" not in word and ("." in word or previous == "set") and "/" not in word
         expects_value = (option and not option[2]) or (word == "-p" and "auth" in words)
         is_next_secret = not is_next_secret and bool(

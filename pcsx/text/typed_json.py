@@ -64,20 +64,25 @@ def _decoder_for(kind: Any) -> _Decoder:
 def _build_decoder(kind: Any) -> _Decoder:
     origin = get_origin(kind)
     arguments = get_args(kind)
+
     if is_typeddict(kind):
         return lambda value: _decode_object(kind, value)
     if origin in (Union, UnionType):
         return lambda value: _decode_first_match(arguments, value)
     if origin is Literal:
         return lambda value: _require(value, value in arguments, kind)
+
     if origin is list:
         decode_item = _decoder_for(arguments[0])
         return lambda value: [*map(decode_item, _checked(value, list))]
     if origin is dict:
         decode_entry = _decoder_for(arguments[1])
-        return lambda value: {key: decode_entry(v) for key, v in _checked(value, dict).items()}
+        return lambda value: {
+            key: decode_entry(entry) for key, entry in _checked(value, dict).items()
+        }
     if origin is tuple:
         return lambda value: tuple(_decode_row(arguments, value))
+
     if issubclass(kind, tuple) or is_dataclass(kind):
         columns = tuple(get_type_hints(kind).values())
         return lambda value: kind(*_decode_row(columns, value))
@@ -85,6 +90,7 @@ def _build_decoder(kind: Any) -> _Decoder:
         return lambda value: kind(value)
     if kind in (object, Any):
         return lambda value: value
+
     # An exact match, because Python counts `True` as an integer.
     accepted = (int, float) if kind is float else (kind,)
     return lambda value: _require(value, type(value) in accepted, kind)

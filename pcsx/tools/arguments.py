@@ -78,22 +78,32 @@ def parsed(words: tuple[str, ...], table: str, *, prefixes: bool = False) -> Arg
     """Return the arguments in *words*. With *prefixes*, long options may be abbreviated."""
     if len(words) > WORDS_MAX:
         raise ToolError(f"more than {WORDS_MAX} arguments")
+
     options = options_of(table)
     pairs: list[tuple[str, str]] = []
     others: list[str] = []
     queue = list(reversed(words))
     combined = 0
+
     while queue and (word := queue.pop()) != "--":
         if not word.startswith("-") or word == "-":
             others.append(word)
             continue
+
         is_long = word.startswith("--")
-        name, attached, value = word[2:].partition("=") if is_long else (word[1], *[word[2:]] * 2)
+        if is_long:
+            name, attached, value = word[2:].partition("=")
+        else:
+            name = word[1]
+            attached = value = word[2:]
         names, kind = options.get(name) or _expand_abbreviation(
             word, name, options if prefixes else {}
         )
+
         if not kind and attached and not is_long:
-            if (combined := combined + 1) > _COMBINED_MAX:
+            # The rest of the word is another short option, as in `-Qq`.
+            combined += 1
+            if combined > _COMBINED_MAX:
                 raise ToolError(f"more than {_COMBINED_MAX} short options in one argument")
             queue.append(f"-{value}")
         elif kind in ("=", "+") and not attached:
@@ -102,9 +112,11 @@ def parsed(words: tuple[str, ...], table: str, *, prefixes: bool = False) -> Arg
             value = queue.pop()
         elif kind == "?" and not attached and queue and not queue[-1].startswith("-"):
             value = queue.pop()
+
         if kind == "+" and not value:
             raise ToolError(f"the value of {word} is empty")
         pairs.append((names[0], value if kind else ""))
+
     return Arguments(pairs, (*others, *reversed(queue)))
 
 

@@ -224,25 +224,30 @@ def followed(result: ToolResult, reply: Mapping[str, object] | str) -> ToolResul
 def _run(call: ToolCall, program: Program) -> ToolResult:
     if program.options is None:
         return program.run(call)
+
     _check_text(
         (*call.words, *(call.env.get(n, "") for n in ("OCF_RESOURCE_INSTANCE", "PCSX_NODE")))
     )
     words = tuple("--help" if word.startswith("--help-") else word for word in call.words)
     table = " ".join((program.taken, *program.refused))
     options = parsed(words, table, prefixes=program.prefixes)
+
     if "help" in options:
         return shown(_help(call.name, program))
     if options.get("output-as", "text") not in ("text", *program.formats):
         formats = ", ".join(program.formats)
         raise ToolError(f"--output-as={options['output-as']} is not supported; use {formats}")
+
     call.options = options
     if "version" in options:
         about = {"program": "Pacemaker", "version": VERSION, "author": "pcsx", "build": "pcsx"}
         xml = element("version", about | {"features": ""})
         return shown((f"Pacemaker {VERSION}", "Written by pcsx"), xml)
+
     for table, advice in program.refused.items():
         if name := options.last(options_of(table)):
             raise ToolError(f"{_with_dashes(name)} is not supported: {advice}", UNSUPPORTED)
+
     if (path := options.get("output-to", "-")) != "-" and not program.handles_output_to:
         return call.write_output(path, call.rerun_with({"output-to": None}))
     return program.run(call)

@@ -64,15 +64,18 @@ def cibadmin(call: ToolCall) -> ToolResult:
     command = options.last(_COMMANDS)
     if not command:
         raise ToolError(f"missing option: --query, --{', --'.join(EDITS)}")
+
     if source := options.last(("xml-file", "xml-pipe")):
         return _with_file(call, options[source] or "-")
     if command == "empty":
         return empty_cib(options["empty"] or SCHEMA)
     if command.startswith("md5-sum"):
         return _digest(options, versioned=command == "md5-sum-versioned")
+
     if command in _NEED_FORCE and "force" not in options:
         text = f"--{command} can destroy the whole configuration; use --force to confirm"
         raise ToolError(text, UNSAFE)
+
     # A scope, a patch, a new permission and a user's roles may also contain an XPath.
     is_plain_scope = options.get("scope", "cib").replace("-", "_").isidentifier()
     has_permission = "xpath" in options.get("xml-text", "")
@@ -83,6 +86,7 @@ def cibadmin(call: ToolCall) -> ToolResult:
         or not is_plain_scope
     ):
         call.require_limits()
+
     facts = call.facts
     if command == "query":
         return _query(options, _with_infrastructure(facts.document()))
@@ -91,19 +95,25 @@ def cibadmin(call: ToolCall) -> ToolResult:
         return ToolResult()
     if command == "erase" and facts.file:
         return ToolResult(cib=emptied(facts.cib))
+
     result = edited(
-        command, {k: v for k, v in options.items() if k not in {*EDITS} - {command}}, facts.cib
+        command,
+        {option: value for option, value in options.items() if option not in {*EDITS} - {command}},
+        facts.cib,
     )
     if result.cib is None or facts.file or is_agent(call.env) or is_by_name(command, options):
         return result
+
     # This is how the handler of DRBD 9 bans a peer. If it were ignored, DRBD would trust the ban.
     if command == "patch" and changes_only_fences(diff(facts.cib, result.cib).root):
         return result
+
     # The XML may have been saved at any earlier time.
     if "force" not in options:
         for guest in changed_definitions(facts.cib, result.cib):
             for finding in check_images(*guest):
                 raise ToolError(f"{finding.text}; use --force to confirm", UNSAFE)
+
     replacement = running_state.with_state_of(result.cib, facts.cib, facts.agent_names)
     notes = "".join(f"{finding.text}\n" for finding in kept_records.findings_of(replacement))
     return ToolResult(stderr=notes, cib=replacement.cib)
@@ -164,10 +174,12 @@ def _query(options: Arguments, document: Cib) -> ToolResult:
             document = readable(document, Subject.of_account(user))
         except NotAuthorised:
             return _DENIED
+
     path = options.get("xpath") or (f"//{options['scope']}" if "scope" in options else "/cib")
     is_short = options.keys() & {"no-children", "node-path"}
     if path == "/cib" and not is_short:
         return ToolResult(stdout=document.to_bytes().decode())  # with its comments
+
     try:
         abbreviate = path_of if "node-path" in options else without_children
         if is_short:
@@ -178,6 +190,7 @@ def _query(options: Arguments, document: Cib) -> ToolResult:
         raise ToolError(str(error)) from None
     except ValueError as error:
         raise ToolError(f"'{path}' is not a valid XPath expression: {error}") from None
+
     if not texts:
         return ToolResult(NO_SUCH, stderr=f"Call failed: {NO_SUCH_TEXT}\n")
     if len(texts) == 1 or "node-path" in options:

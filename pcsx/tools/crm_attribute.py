@@ -46,6 +46,7 @@ def crm_attribute(call: ToolCall) -> ToolResult:
     command = options.last(("query", "update", "delete")) or "query"
     attributes = _AttributeSet(call)
     name = _name(call)
+
     if "pattern" in options:
         if name:
             raise ToolError("--name and --pattern are mutually exclusive")
@@ -56,6 +57,7 @@ def crm_attribute(call: ToolCall) -> ToolResult:
         names = list(attributes.values)
     else:
         raise ToolError("missing option --name")
+
     if command == "query":
         return _query(
             options,
@@ -63,6 +65,7 @@ def crm_attribute(call: ToolCall) -> ToolResult:
             [candidate for candidate in names if candidate in attributes.values],
             name,
         )
+
     if command == "update" and not names and "pattern" not in options:
         raise _not_found_error()
     return attributes.changed(names, options["update"] if command == "update" else None)
@@ -143,11 +146,13 @@ class _AttributeSet:
             name: None if text is None else apply_increment(text, self.values.get(name, ""))
             for name in names
         }
+
         if node is not None and self.scope == "status":
             stored = {
                 node.storage_name(name, block=self._block): value for name, value in new.items()
             }
             return ToolResult(transient=tuple(Update(node.id, *item, 0) for item in stored.items()))
+
         for name, value in new.items():
             # A node's maintenance may be that of a restart, which must then outlast it.
             if self.values.get(name) == value and not (value and name == "maintenance"):
@@ -158,6 +163,7 @@ class _AttributeSet:
             if node in self._facts.remotes:
                 cib = with_remote_node(cib, node.name)
             cib = with_attribute(cib, node.name, name, value, self._kind, block=self._block)
+
         return ToolResult(cib=with_new_pair_as(self._facts.cib, cib, self._id))
 
 

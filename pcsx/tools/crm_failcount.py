@@ -22,10 +22,12 @@ def crm_failcount(call: ToolCall) -> ToolResult:
         raise ToolError("missing option --resource")
     if options.get("update", "0") != "0":
         raise ToolError("--update is supported only with 0, which clears the count", UNSUPPORTED)
+
     operation = options.get("operation", "")
     interval_ms = call.duration_ms("interval")
     if interval_ms is not None and not operation:
         raise ToolError("--interval requires --operation")
+
     node = call.node()
     prefix = f"fail-count-{resource}#{operation}{'_' if operation else ''}"
     counts = [
@@ -33,6 +35,7 @@ def crm_failcount(call: ToolCall) -> ToolResult:
         for name in sorted(node.attributes)
         if (name.startswith(prefix) if interval_ms is None else name == f"{prefix}{interval_ms}")
     ]
+
     if options.last(("query", "delete", "update")) in ("delete", "update"):
         to_delete = [*counts, *(name.replace("fail-count-", "last-failure-", 1) for name in counts)]
         interval_ms = -1 if interval_ms is None else interval_ms
@@ -42,6 +45,7 @@ def crm_failcount(call: ToolCall) -> ToolResult:
             transient=tuple(Update(node.id, name, None, 0) for name in to_delete),
             then=cleanup if has_history else None,
         )
+
     scores = (parse_score(node.attributes[name]) or 0 for name in counts)
     total = score_text(reduce(add_scores, scores, 0))
     line = f"scope=status  name=fail-count-{resource} value={total}"

@@ -33,23 +33,29 @@ def crm_mon(call: ToolCall) -> ToolResult:
         return call.rerun_with(
             {"as-html": None, "output-as": "html", "output-to": options["as-html"]}
         )
+
     path = options.get("output-to", "-")
     if "daemonize" in options:
         return _daemonize(call, path)
     if path != "-":
         return call.write_output(path, call.rerun_with({"output-to": None}))
+
     form = options.get("output-as") or ("xml" if "as-xml" in options else "text")
     view = _view(call, is_xml=form == "xml")
     if "nodes" in options:
         return shown(_node_list(view, mask_secrets=call.is_terminal))
     if "simple-status" in options:
         return _nagios_line(view)
+
     if form == "xml":
         xml = status_xml(view, by_node="group-by-node" in options)
         return shown(['<?xml version="1.0"?>', *element("crm_mon", {"version": VERSION}, xml)], xml)
+
     is_page = form == "html" or "web-cgi" in options
     text = status_text(view, options, mask_secrets=is_page or call.is_terminal)
-    return ToolResult(stdout="" if form == "none" else _html_page(call, text) if is_page else text)
+    if form == "none":
+        return ToolResult(stdout="")
+    return ToolResult(stdout=_html_page(call, text) if is_page else text)
 
 
 def _view(call: ToolCall, *, is_xml: bool) -> MonitorView:
@@ -114,21 +120,25 @@ def _node_list(view: MonitorView, *, mask_secrets: bool) -> Iterator[str]:
     offline = {
         node.name for node in work.nodes if work.cib.states and (node.is_lost or not node.online)
     }
+
     nodes = view.cib.tree.iterfind("configuration/nodes/node")
     for node in sorted(nodes, key=lambda node: node.get("uname", "")):
         name = node.get("uname", "")
         id = node.get("id")
         if not view.chosen.has_node(name):
             continue
+
         title = name if id == name else f"{name}({id})"
         yield f"{title}: {node.get('type') or 'member'}{'(offline)' if name in offline else ''}"
+
         pairs = [
-            (e.get("name", ""), e.get("value", ""))
-            for e in node.iterfind("instance_attributes/nvpair")
+            (pair.get("name", ""), pair.get("value", ""))
+            for pair in node.iterfind("instance_attributes/nvpair")
         ]
         if pairs:
             yield "\t" + " ".join(
-                f"{k}={one_line(masked(k, v)) if mask_secrets else v}" for k, v in pairs
+                f"{key}={one_line(masked(key, value)) if mask_secrets else value}"
+                for key, value in pairs
             )
 
 

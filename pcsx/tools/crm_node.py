@@ -18,6 +18,7 @@ def crm_node(call: ToolCall) -> ToolResult:
     command = call.options.last(_COMMANDS)  # agents rely on the last option winning
     if not command:
         raise ToolError("missing option: --name, --list, --partition or --quorum")
+
     facts = call.facts
     value = call.options[command]
     if command == "remove":  # pcsx keeps no cache of removed nodes
@@ -26,6 +27,7 @@ def crm_node(call: ToolCall) -> ToolResult:
                 f"{value} is still a cluster node; run: pcsx cluster node remove {value}"
             )
         return ToolResult()
+
     if command == "quorum":
         xml = element("cluster-info", {"quorum": facts.quorate})
         return shown([str(int(facts.quorate))], xml, OK if facts.quorate else NO_QUORUM)
@@ -39,6 +41,7 @@ def crm_node(call: ToolCall) -> ToolResult:
         name = call.env.get("PCSX_NODE") or facts.me
         id = next((node.id for node in facts.nodes if node.name == name), 0)
         return shown([name], element("node-info", {"nodeid": id, "uname": name}))
+
     target = facts.node(facts.me)
     # otherwise it means this node
     if command == "name-for-id" and value.isdigit() and value != "0":

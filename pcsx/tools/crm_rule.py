@@ -36,16 +36,19 @@ def crm_rule(call: ToolCall) -> ToolResult:
     options = call.options
     options.required("check")
     options.required("rule")
+
     text = options.get("xml-text")
     if text is None:
         cib = call.view.cib
     else:
         cib = Cib.from_bytes(call.host.read("-") if text == "-" else text.encode())
+
     now: datetime | None = call.host.now().astimezone()
     if now is not None and "date" in options:
         now = moment_of(options["date"], now.tzinfo, now)
     if now is None:
         raise ToolError(f"'{options['date']}' is not a valid date", BAD_DATA)
+
     document = Document(cib)
     results = [(id, *_check_rule(document, id, now)) for id in options.all_of("rule")]
     return ToolResult(
@@ -65,30 +68,36 @@ def _check_rule(document: Document, id: str, now: datetime) -> tuple[int, str]:
     rule = document.find(Rule, id)
     if rule is None:
         return NO_SUCH, "Rule not found"
+
     dates = _date_expressions(rule)
     if len(dates) != 1:
         how_many = "has more than one" if dates else "does not have a"
         return UNSUPPORTED, f"Rule {how_many} date expression"
+
     context = RuleContext(now)
     spec = dates[0].date_spec
     is_true = holds(dates[0], context, document)
     if spec is None:
-        status = (
-            OK
-            if is_true
-            else NOT_YET
-            if max(context.turns, default=0) > now.timestamp()
-            else EXPIRED
-        )
+        if is_true:
+            status = OK
+        elif max(context.turns, default=0) > now.timestamp():
+            status = NOT_YET
+        else:
+            status = EXPIRED
         return status, _TEXTS[status]
+
     years = [parse_count(part) for part in (spec.years or "").split("-")]
     if not any(years):
         return UNSUPPORTED, "Rule must either not use date_spec, or use date_spec with years="
     if is_true:
         return OK, "satisfies conditions"
-    is_early = now.year < (years[0] or 0)
-    is_late = now.year > (years[-1] or now.year)
-    status = NOT_YET if is_early else EXPIRED if is_late else UNSATISFIED
+
+    if now.year < (years[0] or 0):
+        status = NOT_YET
+    elif now.year > (years[-1] or now.year):
+        status = EXPIRED
+    else:
+        status = UNSATISFIED
     return status, _TEXTS[status]
 
 

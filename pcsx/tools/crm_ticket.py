@@ -35,22 +35,26 @@ def crm_ticket(call: ToolCall) -> ToolResult:
     options = call.options
     if "xml-file" in options:
         return call.rerun_with({"xml-file": None}, file=options["xml-file"])
+
     command = options.last((*_QUERIES, *_CHANGES)) or "info"
     name = options.get("ticket", "")
     if not name and command in (*_CHANGES, "get-attr"):
         raise ToolError("missing option --ticket")
     if command == "constraints":
         return _constraints(call, name)
+
     states = states_of(call.facts.document())
     if command in _CHANGES:
         return _change_ticket(options, name, states.get(name, {}))
     if command == "get-attr":
         return _get_attribute(options, name, states.get(name, {}))
+
     if command != "query-xml":  # a ticket that appears only in a constraint is revoked
         states = {ticket: {} for ticket in dependents_of(call.facts.cib)} | states
     chosen = {ticket: states[ticket] for ticket in sorted(states) if name in ("", ticket)}
     if name and not chosen:
         raise ToolError(f"No such ticket '{name}'", NO_SUCH)
+
     xml = element("tickets", None, joined(_element(*item) for item in chosen.items()))
     if command == "query-xml":
         lines = joined(element("ticket_state", {"id": id, **state}) for id, state in chosen.items())

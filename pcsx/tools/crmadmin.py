@@ -24,21 +24,25 @@ def crmadmin(call: ToolCall) -> ToolResult:
     options = call.options
     options.refuse_others()
     command = options.last(("status", "pacemakerd", "dc_lookup", "nodes", "health"))
+
     if command == "nodes":
         return _nodes(call)
     if command == "status":
         return _status(call, options["status"])
+
     if command == "dc_lookup":
         dc = next((node.name for node in call.live.nodes if node.dc), None)
         if dc is None:
             raise ToolError(f"{_NO_REPLY}: no node is the DC", TIMED_OUT)
         line = dc if "quiet" in options else f"Designated Controller is: {dc}"
         return shown([line], element("dc", {"node_name": dc}))
+
     if command == "pacemakerd":
         now = f"{call.live.wall:%Y-%m-%d %H:%M:%SZ}"
         line = f"Status of pacemakerd: 'running' (last updated {now})"
         values = {"sys_from": "pacemakerd", "state": "running", "last_updated": now}
         return shown(["running" if "quiet" in options else line], element("pacemakerd", values))
+
     if command == "health":
         return ToolResult()  # the original only logs that it has no such check
     raise ToolError("missing option: --status, --pacemakerd, --dc_lookup or --nodes")

@@ -26,6 +26,7 @@ def iso8601(call: ToolCall) -> ToolResult:
     options = call.options
     if not options.keys() & {"now", "date", "duration", "period"}:
         raise ToolError("missing option: --now, --date, --duration or --period")
+
     lines = []
     result = ""
     start = None
@@ -37,12 +38,14 @@ def iso8601(call: ToolCall) -> ToolResult:
         )
         result = _format_moment(call, start)
         lines.append(f"{'Date' if source == 'date' else 'Current date/time'}: {result}")
+
     if "duration" in options:
         duration = _parse_duration(options["duration"])
         lines.append(f"Duration: {_format_duration(duration)}")
         if start is not None:
             result = _format_moment(call, later_by(start, duration))
             lines.append(f"Duration ends at: {result}")
+
     if "period" in options:
         first, _, last = options["period"].partition("/")
         start = _parse_moment(call, first)
@@ -52,6 +55,7 @@ def iso8601(call: ToolCall) -> ToolResult:
             else _parse_moment(call, last)
         )
         lines.append(f"Period: {_format_moment(call, start)} to {_format_moment(call, end)}")
+
     return shown(lines, status=OK if options.get("expected", result) == result else ERROR)
 
 

@@ -44,6 +44,7 @@ def _describe_resource(element: Element, config: Element) -> dict[str, object]:
     ]
     agent = (owners[-1].get(name) for name in ("class", "provider", "type"))
     container = element.iterchildren("podman", "docker", "network")
+
     return {
         "id": element.get("id"),
         "kind": element.tag,
@@ -57,7 +58,11 @@ def _describe_resource(element: Element, config: Element) -> dict[str, object]:
         "operations": [
             [
                 op.get("name"),
-                " ".join(f"{k!s}={v!s}" for k, v in op.items() if k not in ("id", "name")),
+                " ".join(
+                    f"{key!s}={setting!s}"
+                    for key, setting in op.items()
+                    if key not in ("id", "name")
+                ),
             ]
             for owner in owners
             for op in owner.iterfind("operations/op")

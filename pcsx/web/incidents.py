@@ -196,6 +196,7 @@ def _services(
         # A fence device that moves with the services of a lost node is not one of them.
         if not (incident.node and owners.get(id) in fence_devices):
             outages_by_service.setdefault(owners.get(id, id), []).append(outage)
+
     services: list[ServiceOutage] = []
     for service, outages in outages_by_service.items():
         last = max(outages, key=lambda outage: (not outage.back_ms, outage.back_ms))
@@ -221,11 +222,13 @@ def _incident_json(incident: Incident, services: list[ServiceOutage]) -> Inciden
     steps = [(at_ms, text) for at_ms, _, text in _node_steps(incident)] + [
         *_recovery_steps(services)
     ]
+
     nodes = {first["node"], *(entry["to"] for entry in services)} - {""}
     is_recovered = not any(entry["down"] for entry in services)
     is_back = not incident.node or phases[-1][1] == "online"
     verb = next((verb for reason, verb in _TITLES if reason.matches(first["reason"])), "failed")
     initial_phases = [(began_ms - LEAD_MS, "online")]
+
     return {
         "began": began_ms,
         "ended": max(steps)[0] if is_recovered and is_back else 0,

@@ -148,6 +148,7 @@ def _row(resource: StatusResource, up_nodes: set[str], state: Status) -> Resourc
             states_by_node.setdefault(node, []).append(
                 [primitive["name"], _state_on_node(primitive, node, up_nodes)]
             )
+
     active = [
         candidate
         for candidate in primitives
@@ -156,15 +157,18 @@ def _row(resource: StatusResource, up_nodes: set[str], state: Status) -> Resourc
     level, note = _row_severity(
         resource, primitives, [primitive for primitive in active if not primitive["failed"]]
     )
+
     names = [*dict.fromkeys(primitive["id"].partition(":")[0] for primitive in primitives)]
     if level == "critical" and not active and not state["cluster"]["quorate"]:
         note = "not running on any reachable node"
     elif level in ("good", "warning") and any(id in state["unpromoted"] for id in names):
         level = "critical"
         note = "no instance is promoted"
+
     is_healthy = not any(primitive["failed"] or primitive["blocked"] for primitive in primitives)
     if level == "critical" and is_healthy and _lacks_ticket(names, state):
         level = "idle"  # another site has its ticket
+
     health = [
         [primitive["name"], node, primitive["health"], primitive.get("health_severity", "")]
         for primitive in primitives
@@ -173,6 +177,7 @@ def _row(resource: StatusResource, up_nodes: set[str], state: Status) -> Resourc
     ]
     if level == "good" and any(severity for *_, severity in health):
         level = "warning"
+
     row: ResourceRow = {
         "id": resource["id"],
         "kind": resource["kind"],
@@ -220,10 +225,12 @@ def _row_severity(
         return "critical", "blocked"
     if resource["disabled"]:
         return "idle", "disabled" if not running else "is being stopped"
+
     enabled = [primitive for primitive in primitives if not primitive["disabled"]]
     is_clone = resource["kind"] in ("clone", "promotable")
     if enabled and any(primitive["pending"] == "start" for primitive in enabled) and not is_clone:
         return "critical", "is starting"
+
     failed = [
         *dict.fromkeys(
             primitive["name"] for primitive in enabled if primitive["failed"] and primitive["nodes"]
@@ -231,6 +238,7 @@ def _row_severity(
     ]
     if failed and not (is_clone and running):
         return "critical", f"{format_names(failed, 'resources')} failed"
+
     reasons = (primitive.get("why_brief") or primitive.get("why") for primitive in enabled)
     why = next((f": {reason}" for reason in reasons if reason), "")
     if not running and any("unknown_on" in primitive for primitive in enabled):
@@ -240,6 +248,7 @@ def _row_severity(
     if not is_clone and len(running) < len(enabled):
         missing = [primitive["name"] for primitive in enabled if primitive not in running]
         return "critical", f"{format_names(missing, 'resources')} {_verb(missing)} not running{why}"
+
     if multiply_active := [
         primitive
         for primitive in running
@@ -272,18 +281,21 @@ def _verdict(
     services = [row for row in rows if not row["power"]]
     down = [row["id"] for row in services if row["level"] == "critical"]
     offline = [node["name"] for node in nodes if node["phase"] not in UP_PHASES]
+
     if not state["cluster"]["quorate"]:
         return "critical", "No quorum"
     if down and all(_is_moving(row) for row in services if row["id"] in down) and not offline:
         return "warning", f"{format_names(down)} {'is' if len(down) == 1 else 'are'} starting"
     if down:
         return "critical", f"{format_names(down)} {'is' if len(down) == 1 else 'are'} down"
+
     if state["cluster"]["maintenance"]:
         return "warning", "Maintenance mode is on, so resources are not monitored"
     if not services:
         return "good", "No services yet"
     if offline:
         return "warning", f"All services running (unavailable: {format_names(offline, 'nodes')})"
+
     severities = (
         set() if _is_settling(nodes) else {problem["severity"] for problem in state["problems"]}
     )

@@ -94,14 +94,17 @@ class PageServer:
                 421,
                 "This server does not accept that host name. Use the server's IP address instead.",
             )
+
         is_own_origin = is_same_origin(
             headers.get("Origin"), headers.get("Sec-Fetch-Site"), own_origin
         )
         if not is_own_origin and request.path != "/":  # a link on another page may lead here
             return _error_response(403, "Cross-origin requests are not allowed.")
+
         is_public = request.path in PUBLIC_PATHS
         if not is_public and not self.keys.is_authorized(headers.get("Authorization", "")):
             return _error_response(401, "This tab is not logged in.")
+
         try:
             response = await handler(request)
         except PcsxError as error:
@@ -109,6 +112,7 @@ class PageServer:
             response = _json_response({"ok": False, "error": error.to_json()}, status)
         except web.HTTPException as error:
             return _error_response(error.status, error.reason)
+
         if not response.prepared:
             response.headers.update(HEADERS)
         return response
@@ -211,6 +215,7 @@ class PageServer:
         texts: list[str] = []
         status = 0
         warned = False
+
         for words in commands:
             process = await asyncio.create_subprocess_exec(
                 *python_command(),
@@ -223,11 +228,13 @@ class PageServer:
                 env={**os.environ, "PCSX_SOCKET": self.cluster.path, "NO_COLOR": "1"},
             )
             out, errors = await process.communicate()
+
             texts += [output.decode(errors="replace").strip() for output in (out, errors)]
             status = process.returncode or 0
             warned = warned or bool(errors.strip())
             if status:
                 break
+
         return {"ok": not status, "text": "\n".join(filter(None, texts)), "warned": warned}
 
 

@@ -44,36 +44,35 @@ def commands_of(action: Mapping[str, object], overview: Overview) -> list[list[s
     on_trial = action.get("trial") is True
     if on_trial and name in (*IMMEDIATE_ACTIONS, "restart"):
         raise Failed(f"'{name}' takes effect immediately and cannot be rolled back automatically")
+
     if name == "move":
         return _move_commands(
             _require_resource(action, overview), _require_node(action, overview), on_trial=on_trial
         )
+
     if name in _RESOURCE_COMMANDS:
         words = [*_RESOURCE_COMMANDS[name], _require_resource(action, overview)["id"]]
     elif name in _NODE_COMMANDS:
         words = [*_NODE_COMMANDS[name], _require_node(action, overview)]
     elif name in _MAINTENANCE:
         words = ["maintenance", _MAINTENANCE[name]]
-        words += ["--node", _require_node(action, overview)] if "node" in action else []
-        words += (
-            ["--resource", _require_resource(action, overview)["id"]]
-            if "resource" in action
-            else []
-        )
+        if "node" in action:
+            words += ["--node", _require_node(action, overview)]
+        if "resource" in action:
+            words += ["--resource", _require_resource(action, overview)["id"]]
     elif name == "confirm-off":
         words = ["stonith", "confirm", _require_node(action, overview), "--force"]
     elif name == "undo":
         words = ["undo", _require_change(action)]
     elif name == "confirm":
         # A move on trial leaves a constraint behind, which is no longer needed.
-        cleanup = (
-            [["resource", "clear", _require_resource(action, overview)["id"]]]
-            if action.get("resource")
-            else []
-        )
+        cleanup = []
+        if action.get("resource"):
+            cleanup.append(["resource", "clear", _require_resource(action, overview)["id"]])
         return [["confirm", _require_change(action)], *cleanup]
     else:
         raise Failed(f"unknown web UI action {name!r:.40}")
+
     return [_with_confirmation(words) if on_trial else words]
 
 

@@ -99,21 +99,32 @@ class _Consequence(NamedTuple):
 def _outages(outages: Sequence[Outage], rules: FindingRules) -> Iterator[Finding]:
     # If a clone stops altogether, the loss of its primary goes without saying.
     stopped = {outage.part.primitive for outage in outages if not outage.part.is_promoted}
-    outages = [o for o in outages if not (o.part.is_promoted and o.part.primitive in stopped)]
+    outages = [
+        candidate
+        for candidate in outages
+        if not (candidate.part.is_promoted and candidate.part.primitive in stopped)
+    ]
+
     # All resources of a group that stops have the group's name, which is reported only once.
     first_by_name: dict[tuple[str, bool], Outage] = {}
     for outage in outages:
         first_by_name.setdefault((outage.name, _is_refused(outage, rules)), outage)
+
     alike: dict[_Consequence, list[Outage]] = {}
     for (_, is_refused), outage in first_by_name.items():
         key = _Consequence(is_refused, outage.is_certain, outage.part.is_promoted, outage.cause)
         alike.setdefault(key, []).append(outage)
+
     for (is_refused, is_certain, loses_only_primary, cause), group in alike.items():
         subject = group[0].service
         names = [*map(_label, group)]
-        verb = "would" if is_refused else "will" if is_certain else "might"
+        if is_refused:
+            verb = "would"
+        else:
+            verb = "will" if is_certain else "might"
         effect = "be left without a primary" if loses_only_primary else "stop"
         text = f"{listed(names)} {verb} {effect}" + (f", because {cause}" if cause else "")
+
         if is_refused:
             hint = "Nothing was changed. Fix the cause first, or use --force to accept the outage."
             if group[0].is_intended:

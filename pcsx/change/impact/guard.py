@@ -47,6 +47,7 @@ def check_operation(
     faults = NodeFaults()
     findings = list[Finding]()
     unknown: Collection[Place] = ()
+
     try:
         planner = ImpactPlanner(change.base, operation, change.facts.wall)
         impact = planner.plan(faults)
@@ -57,16 +58,19 @@ def check_operation(
     except Exception as error:  # this change may repair a CIB that the scheduler cannot process
         text = f"the effect on the services is unknown ({type(error).__name__}: {error})"
         return GuardResult([Finding.warning("not-checked", "", text)])
+
     if operation.stopping or operation.fenced:
         rules = rules._replace(moves=Severity.INFO)
     elif Intent.MOVES in change.intent:
         rules = rules._replace(moves=None)
     findings += impact_findings(impact, faults, rules)
+
     if is_partial := bool(change.base.tree.xpath(_IS_PARTIAL)):
         text = "the effect on the services is uncertain, because their state is not fully visible"
         findings.append(Finding.warning("not-checked", "", text))
         if impact.depends_on_nodes:
             unknown = impact.starts
+
     # A plan from a partial CIB may be wrong, and fencing is for emergencies.
     if is_partial or operation.fenced:
         findings = [as_warning(finding) for finding in findings]

@@ -276,14 +276,19 @@ class ImpactPlanner:
         self, parts: list[ServicePart], serving: Mapping[ServicePart, set[str]]
     ) -> Iterator[Outage]:
         """Yield an outage for each primary in *parts* that would be left with too few copies."""
-        for part in (part for part in parts if part.is_promoted):
+        for part in parts:
+            if not part.is_promoted:
+                continue
+
             id = part.primitive
             instance = self._instances[part]
             before = self._running[ServicePart(id)]
             states = {node: self._replica(id, node) or {} for node in before}
+
             usable = {node for node, state in states.items() if can_take_over(state) is not False}
             remaining = serving[self._new_name(ServicePart(id))] - (before - usable)
             remaining -= find_uncounted(states, serving.get(self._new_name(part), ()))
+
             if len(remaining) < (needed := count_needed(states.values())) <= len(usable):
                 cause = f"{id} needs {needed} up-to-date {'copies' if needed > 1 else 'copy'}"
                 service = self._service(part)
@@ -386,10 +391,12 @@ class ImpactPlanner:
         is_sound = self._events(is_healthy=True) == self._events(is_healthy=False)
         healthy = after if is_sound and not faults.starts else self._rehearse({}, is_healthy=True)
         if_healthy = serving_nodes(healthy.work)
+
         # An outage is certain if it happens even without the faults that may be outdated.
         certain = {place: fault for place, fault in faults.starts.items() if fault.is_certain}
         at_best = after if len(certain) == len(faults.starts) else self._rehearse(certain)
         if_lucky = self._usable_nodes(at_best, faults)
+
         # By `is_intended`: such an outage is explained without the faults of the nodes.
         causes = {True: _CauseFinder(healthy, NodeFaults()), False: _CauseFinder(after, faults)}
         for part, name in self._names(lost).items():

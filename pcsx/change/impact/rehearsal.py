@@ -74,10 +74,12 @@ class Rehearsal:
         running = {rsc.id: rsc for rsc in primitives if rsc.pending_task in (*MOVES, "stop")}
         if not running:
             return
+
         transition = decide(working_set(self._cib, self._wall))
         planned = [action for action in transition.actions if _id_of(action) in running]
         migrations = [action for action in planned if action.task in MOVES]
         steps = [action for action in migrations if running[_id_of(action)].pending_task != "stop"]
+
         stops = {(_id_of(action), action.meta_value("migrate_source")) for action in steps}
         stops |= {
             (id, rsc.pending_node.name)
@@ -89,6 +91,7 @@ class Rehearsal:
             for action in planned
             if action.task == "stop" and (_id_of(action), action.node) in stops
         ]
+
         rest = replace(transition, actions=tuple(steps))
         self._cib = carry_out(self._cib, rest, wall=self._wall).cib
         self._actions |= {(action.task, _place_of(action)) for action in steps}
@@ -112,16 +115,19 @@ class Rehearsal:
             self.work = working_set(self._cib, self._wall)
             self.work.retries_starts = False  # here a retry would succeed, and hide the outage
             transition = decide(self.work)
+
             changes = [action for action in transition.actions if action.task in _STATE_CHANGES]
             actions = {(action.task, _place_of(action)) for action in changes}
             if not actions or actions == previous:  # a repeated transition makes no progress
                 return
+
             failures = [
                 f"{action.resource}_start_0@{action.node}="
                 f"{_NOT_CONFIGURED if fault.is_fatal else _NOT_INSTALLED}"
                 for action in changes
                 if action.task == "start" and (fault := self._faults.get(_place_of(action)))
             ]
+
             # Clear the old failures first, or those of this transition would go with them.
             cleaned = ("@".join(place) for task, place in actions if task == "clear_failcount")
             self.inject(InjectedEvents(cleaned=tuple(sorted(cleaned))))
@@ -129,6 +135,7 @@ class Rehearsal:
                 self._cib, transition, wall=self._wall, failures=failures, aborts=False
             ).cib
             self._cib = with_connectivity(self._cib, self.work, changes)
+
             self._actions |= actions
             previous = actions
 

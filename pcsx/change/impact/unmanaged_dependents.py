@@ -38,6 +38,7 @@ def broken_orders(
             unmanaged.setdefault(part, []).append(node)
     if not unmanaged:
         return
+
     interrupted: dict[ServicePart, set[str]] = {}
     spared: set[ServicePart] = set()
     for part, instance, node in _active(before):
@@ -45,7 +46,11 @@ def broken_orders(
             interrupted.setdefault(part, set()).add(_machine_of(node))
         else:
             spared.add(part)
-    for order in (order for order in orders if order.is_mandatory):
+
+    for order in orders:
+        if not order.is_mandatory:
+            continue
+
         needed = ServicePart(order.dependency, order.needs_primary)
         for node in unmanaged.get(ServicePart(order.dependent, order.task == "demote"), ()):
             machine = _machine_of(node)

@@ -47,6 +47,7 @@ def check_agents(cib: Cib, agents: AgentCatalog) -> Iterator[Finding]:
             continue
         if name.standard not in ("ocf", "stonith"):
             continue
+
         params = every_parameter(cib, id)
         kind = "stonith" if name.standard == "stonith" else "resource"
         for finding in check_new_parameters(name, metadata, params, kind=kind):
@@ -54,10 +55,13 @@ def check_agents(cib: Cib, agents: AgentCatalog) -> Iterator[Finding]:
                 yield Finding.warning(finding.code, id, f"{id}: {finding.text}", hint=finding.hint)
         for finding in check_operation_names(list(dict(operations_of(cib, id))), metadata):
             yield Finding.warning(finding.code, id, f"{id}: {finding.text}")
+
         for parameter in metadata.parameters:
             if parameter.unique and (value := params.get(parameter.name)):
                 ids_by_unique_value.setdefault((agent, parameter.name, value), []).append(id)
+
     yield from check_timeouts(cib, agents)
+
     for (agent, parameter_name, value), ids in ids_by_unique_value.items():
         if len(ids) > 1:
             yield Finding.warning(
@@ -66,6 +70,7 @@ def check_agents(cib: Cib, agents: AgentCatalog) -> Iterator[Finding]:
                 f"{', '.join(ids)} all have {parameter_name}={value}, but {agent} requires this "
                 "value to be unique",
             )
+
     yield from map(as_warning, check_shared_switches(cib))
 
 

@@ -20,9 +20,11 @@ def check_constraints(cib: Cib, *, is_live: bool) -> Iterator[Finding]:
     levels = cib.tree.findall("configuration/fencing-topology/fencing-level")
     if not (constraints or levels):
         return
+
     nodes = {*node_names(cib), *implied_nodes(cib)}
     clones = _containers(cib, "clone", "master", "bundle")
     groups = _containers(cib, "group")
+
     seen: set[tuple[object, ...]] = set()
     for constraint in constraints:
         id = constraint.get("id", "")
@@ -34,6 +36,7 @@ def check_constraints(cib: Cib, *, is_live: bool) -> Iterator[Finding]:
             yield _error("constraint-duplicate", id, text)
         elif identity:
             seen.add(identity)
+
     devices = {id for id, agent in agents_everywhere(cib) if agent.startswith("stonith:")}
     for level in levels:
         subject = f"fencing level {level.get('index')}"

@@ -23,14 +23,17 @@ def check_end_of_maintenance(change: PendingChange) -> Iterator[Finding]:
     is_whole = cluster_options(base).maintenance_mode and not cluster_options(new).maintenance_mode
     if not (names := ["the cluster"] if is_whole else _managed_again(base, new)):
         return
+
     if change.origin is Origin.XML or Intent.REPLACES in change.intent:
         text = f"this ends the maintenance of {listed(names)}, so stopped services will be started"
         yield Finding.warning("ends-maintenance", "", text)
+
     status = change.facts.status()
     # The daemons manage nothing beside Pacemaker anyway. But the command would report a success,
     # and pcsx would take over unannounced as soon as Pacemaker is restarted.
     if is_whole and (nodes := status["cluster"].get("beside_pacemaker")):
         yield Finding.error("other-manager", nodes[0], describe_conflict(nodes), hint=ADVICE)
+
     recovery = status["cluster"].get("recovery", {})
     for name in (node["name"] for node in status["nodes"] if not node["online"]):
         if running := ", ".join(recovery.get(name, {}).get("left_running", ())):
@@ -43,6 +46,7 @@ def check_end_of_maintenance(change: PendingChange) -> Iterator[Finding]:
                 "If you started a service there manually, stop it, or the cluster might start a "
                 "second copy."
             )
+
         text = f"Node {name} is offline and cannot be probed. {consequence}"
         hint = f"To let the cluster probe it, run: pcsx cluster start {name}"
         yield Finding.warning("not-checked", name, text, hint=hint)

@@ -48,8 +48,11 @@ def check_outdated_health_checks(change: PendingChange) -> Iterator[Finding]:
     new = change.new
     if not change.alters_resources or not (checks := configured(new)):
         return
+
     known = set(configured(base))
-    addresses = {vip.address for vip in virtual_ips(base)} - {v.address for v in virtual_ips(new)}
+    addresses = {vip.address for vip in virtual_ips(base)} - {
+        kept.address for kept in virtual_ips(new)
+    }
     for entry in (entry for entry in checks if entry in known and not entry.check.is_of_network):
         id = entry.resource
         check = entry.check
@@ -57,11 +60,13 @@ def check_outdated_health_checks(change: PendingChange) -> Iterator[Finding]:
         after = every_parameter(new, id)
         if before == after and not addresses:
             continue
+
         used = _endpoints(check.command or [check.target.split("/")[2].rpartition("@")[2]])
         ports = {word for word in used if word.isdecimal()} or _DEFAULT_PORTS.get(check.kind, set())
         given_up = addresses | _endpoints(before.values())
         if after.get("port") and not before.get("port"):  # the service used the agent's default
             given_up |= ports
+
         if outdated := sorted(((used | ports) & given_up) - _endpoints(after.values())):
             result = f", and {id} will be restarted whenever it fails" if check.can_restart else ""
             text = (

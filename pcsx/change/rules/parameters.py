@@ -162,15 +162,18 @@ def check_unique_parameters(
     for parameter in metadata.parameters:
         if parameter.unique_group:
             groups.setdefault(parameter.unique_group, []).append(parameter.name)
+
     for names in groups.values():
         values = {key: params.get(key, "") for key in sorted(names)}
         if not any(values.values()):
             continue
+
         duplicates = sorted(
             id for id, other in known if {key: other.get(key, "") for key in values} == values
         )
         if not duplicates:
             continue
+
         if len(values) == 1:
             key, value = next(iter(values.items()))
             subject = f"Value '{value}' of option '{key}' is"
@@ -195,9 +198,8 @@ def address_findings(agent_type: str, params: Mapping[str, str]) -> Iterator[Fin
     for name in (name for name in _ADDRESS_PARAMETERS if name in params):
         value = params[name]
         address, slash, prefix = value.partition("/")
-        if (_DOTTED.fullmatch(address) or (is_virtual_ip and ":" in address)) and not _is_ip(
-            address
-        ):
+        is_literal = _DOTTED.fullmatch(address) or (is_virtual_ip and ":" in address)
+        if is_literal and not _is_ip(address):
             text = f"{name}={value} is not a valid IP address"
             hint = ""
         elif slash and is_virtual_ip:
@@ -208,11 +210,14 @@ def address_findings(agent_type: str, params: Mapping[str, str]) -> Iterator[Fin
             hint = ""
         else:
             continue
+
         yield Finding.error("parameter-value", name, text, hint=hint, force="parameter-value")
+
     ip = params.get("ip", "")
     if is_virtual_ip and _DOTTED.fullmatch(ip) and re.search(r"\b0\d", ip):
         text = f"ip={ip} has a leading zero, which some programs read as octal"
         yield Finding.warning("parameter-value", "ip", text)
+
     if is_virtual_ip and not _is_netmask(params):
         text = (
             f"cidr_netmask={params['cidr_netmask']} is not a valid prefix length (for example, 24)"

@@ -62,11 +62,13 @@ def _dropped_constraints(base: Cib, new: Cib) -> Iterator[Finding]:
     constraints = base.tree.iterfind("configuration/constraints/*")
     if not (dropped := [element for element in constraints if element.get("id") not in kept]):
         return
+
     before = _resources(base)
     after = _resources(new)
     for constraint in dropped:
         names = [constraint.get(name, "") for name in CONSTRAINTS.get(str(constraint.tag), ())]
         names += [reference.get("id", "") for reference in constraint.iter("resource_ref")]
+
         for name in (name for name in names if name in before and name not in after):
             members = (member.get("id", "") for member in before[name].iter("primitive"))
             if remaining := ", ".join(member for member in members if member in after):

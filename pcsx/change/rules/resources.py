@@ -64,8 +64,10 @@ def _primitives(cib: Cib) -> dict[str, _Primitive]:
     section = cib.tree.find("configuration/resources")
     if section is None:
         return {}
+
     elements = {element.get("id"): element for element in section.iter("primitive", "template")}
     promotable = set(promotables(section))
+
     primitives = {}
     for id, agent in agents_everywhere(cib):
         if (element := elements.get(id)) is None:
@@ -78,6 +80,7 @@ def _primitives(cib: Cib) -> dict[str, _Primitive]:
             (pair.get("name", ""), pair.get("value", ""))
             for pair in element.iterfind("instance_attributes/nvpair[@name][@value]")
         }
+
         primitives[id] = _Primitive(
             agent,
             parameters,
@@ -112,9 +115,11 @@ def _check_primitive(
             hint = agents.unknown(name).hint if name is not None else ""
             yield Finding.error("agent-unknown", id, text, hint=hint, force="agent-unknown")
         return
+
     if has_new_parameters:
         yield from dict.fromkeys(_check_parameters(name, metadata, previous, primitive))
         yield from _check_unique(name, metadata, id, previous, primitives)
+
     unchanged = previous or _Primitive(
         agent="",
         parameters={},
@@ -124,11 +129,13 @@ def _check_primitive(
         is_promoted=False,
     )
     yield from check_operation_names(sorted(primitive.operations - unchanged.operations), metadata)
+
     valid = {*_OPERATION_OPTIONS, *allowed_parameters(name, metadata)}
     for option in sorted(primitive.operation_parameters - unchanged.operation_parameters - valid):
         text = f"{option} is neither an operation option nor a parameter of {name}"
         hint = did_you_mean([option], valid, 1)
         yield Finding.error("operation-option", id, text, hint=hint, force="operation-option")
+
     if primitive.is_promoted and not unchanged.is_promoted and not metadata.has_action("promote"):
         text = f"the agent {name} does not support promotion"
         if metadata.declares_promotability:
@@ -174,6 +181,7 @@ def _check_unique(
     """Yield an error if a changed parameter must be unique, and another resource has its value."""
     primitive = primitives[id]
     before = previous.parameters if previous is not None else {}
+
     groups = {
         parameter.unique_group
         for parameter in metadata.parameters
@@ -186,6 +194,7 @@ def _check_unique(
         and parameter.unique_group in groups
         and parameter.name in primitive.parameters
     }
+
     if values:
         sample = next(iter(values))
         others = (

@@ -98,6 +98,7 @@ def _check_added(
     witness = _without_ports(facts.witness_addresses())
     owners = _link_owners(nodes) | owners_by_address([("the witness", witness)])
     yield from (address_conflict(vip, owners[vip.address]) for vip in vips if vip.address in owners)
+
     # A node is expected to have the address of an imported resource, or of a deleted one that is
     # still stopping.
     orphans = {element.get("id") for element in old.tree.iter("lrm_resource")}
@@ -105,13 +106,16 @@ def _check_added(
     vips = [vip for vip in vips if vip.address not in owners and vip.resource not in orphans]
     if not vips:
         return
+
     online = [node["name"] for node in nodes if node["online"]]
     if change.is_import:
         yield from _check_keepalived(facts, vips, online, ())
         return
+
     addresses, unanswered = _ask_interfaces(change.facts, nodes, vips[0])
     yield from _check_keepalived(facts, vips, online, addresses)
     yield from unanswered
+
     for vip, (node, assigned) in product(vips, addresses):
         if vip.address == str(assigned.ip) and assigned.is_floating:
             text = (
@@ -121,6 +125,7 @@ def _check_added(
             yield Finding.warning("address-in-use", vip.resource, text)
         elif vip.address == str(assigned.ip):
             yield address_conflict(vip, f"node {node} ({assigned.interface})")
+
     yield from _check_network(facts, vips, addresses)
 
 
@@ -188,6 +193,7 @@ def _check_stopped(
     yield from (
         _address_removed_error(vip, owners[vip.address]) for vip in vips if vip.address in owners
     )
+
     # Without `nic`, the agent adds an address only to an interface that is already in the same
     # network. So an address that is alone in its network must be the node's own.
     accounted_for = {*owners, *(vip.address for vip in virtual_ips(new))}
@@ -200,8 +206,10 @@ def _check_stopped(
     ]
     if not vips:
         return
+
     addresses, unanswered = _ask_interfaces(change.facts, nodes, vips[0])
     yield from (finding for finding in unanswered if finding.severity is Severity.ERROR)
+
     for vip, (node, assigned) in product(vips, addresses):
         if vip.address == str(assigned.ip) and not assigned.is_floating:
             # Secondary addresses are other virtual IPs, which may vanish with this one.

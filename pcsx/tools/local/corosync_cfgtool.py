@@ -42,6 +42,7 @@ def links_text(facts: ClusterFacts, links: Links, *, is_brief: bool = False) -> 
             for id, peer_links in links.items()
         }
         lines += [f"LINK ID {number} udp", f"\taddr\t= {address}"]
+
         if is_brief:
             signs = (
                 "n" if node.id == facts.me else "3" if is_up.get(str(node.id)) else "1"
@@ -49,11 +50,13 @@ def links_text(facts: ClusterFacts, links: Links, *, is_brief: bool = False) -> 
             )
             lines.append(f"\tstatus\t= {''.join(signs)}")
             continue
+
         lines.append("\tstatus:")
         for node in facts.nodes:
             state = "connected" if is_up.get(str(node.id)) else "disconnected"
             state = "localhost" if node.id == facts.me else state
             lines.append(f"\t\tnodeid: {node.id:>10}:\t{state}")
+
     return "\n".join(lines)
 
 

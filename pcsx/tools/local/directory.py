@@ -81,6 +81,7 @@ def _install_and_test(directory: str, node: str) -> str:
             return "the file system is mounted noexec"
         if os.path.islink(directory):
             os.unlink(directory)
+
         install(directory)
         result = subprocess.run(
             (os.path.join(directory, "crm_node"), "-n"),
@@ -94,6 +95,7 @@ def _install_and_test(directory: str, node: str) -> str:
         return f"crm_node timed out after {TRIAL_S} s"
     except OSError as error:
         return error.strerror or str(error)
+
     if result.returncode == 0 and result.stdout.decode(errors="replace").strip() == node:
         return ""
     stderr = result.stderr.decode(errors="replace").strip()
@@ -120,6 +122,7 @@ def install(directory: str, *, python: str = "") -> None:
     """
     python = python or os.path.realpath(sys.executable)
     compiled = os.path.join(os.path.abspath(directory), _COMPILED)
+
     names = TOOLS.keys() - set(_NOT_FOR_AGENTS)
     files = {name: _script(name, python, compiled).encode() for name in sorted(names)}
     for name in _DLM_PROGRAMS:
@@ -128,8 +131,11 @@ def install(directory: str, *, python: str = "") -> None:
     checker = shlex.join([*python_command(), "-m", "pcsx.checker"])
     files["pcsx-checker"] = f'#!/bin/sh\nexec {checker} "$@"\n'.encode()
     files[_COMPILED] = _compile_launcher(_LAUNCHER)
+
     if _is_up_to_date(Path(directory), files):
         return
+
+    # Build it beside the old directory, so that agents never find a partly written tool.
     staging = Path(f"{directory}.new")
     shutil.rmtree(staging, ignore_errors=True)
     staging.mkdir(parents=True, mode=0o755)
@@ -139,6 +145,7 @@ def install(directory: str, *, python: str = "") -> None:
         path.chmod(0o644 if name == _COMPILED else 0o755)
     for name in SYSTEM_PROGRAMS:
         (staging / name).symlink_to(f"/usr/sbin/{name}")
+
     shutil.rmtree(directory, ignore_errors=True)
     os.rename(staging, directory)
 

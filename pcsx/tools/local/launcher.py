@@ -87,8 +87,11 @@ def exchange(path: str, request: bytes, timeout_s: float | None = TIMEOUT_S) -> 
             daemon.connect(path)
         except OSError as error:
             raise Unreached(f"cannot connect to the daemon at {path}: {error}") from None
+
         daemon.settimeout(timeout_s)
         daemon.sendall(request)
+
+        # The first four bytes are the length of the rest.
         answer = b""
         wanted = 4
         while len(answer) < wanted:
@@ -184,11 +187,13 @@ def main(tool: str, words: list[str]) -> int | None:
         return None
     if any(map(environ.get, (b"CIB_file", b"CIB_user", b"CIB_port"))):
         return None
+
     try:
         words[:] = inline_xml_input(words) if tool == "cibadmin" else words
     except OSError as error:
         sys.stderr.write(f"{tool}: {error}\n")
         return NO_INPUT
+
     try:
         status, stdout, stderr, is_local = call_daemon(tool, words)
     except Unreached:  # --help and some commands need no daemon
@@ -198,6 +203,7 @@ def main(tool: str, words: list[str]) -> int | None:
         return DISCONNECTED
     if is_local:
         return None
+
     sys.stdout.write(stdout)
     sys.stderr.write(stderr)
     return status

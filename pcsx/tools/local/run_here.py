@@ -31,6 +31,7 @@ def run_here(child: Invocation) -> Exit:
             )
         except OSError as error:
             return Exit(errno=error.errno)
+
         try:
             process.communicate(child.stdin, timeout=child.timeout_ms / 1000)
         except subprocess.TimeoutExpired:
@@ -39,7 +40,9 @@ def run_here(child: Invocation) -> Exit:
             if process.returncode is None:
                 os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
+
         out, err = (os.pread(file.fileno(), _OUTPUT_MAX, 0) for file in (stdout, stderr))
+
     code = process.returncode
     return Exit(
         code=None if code < 0 else code,

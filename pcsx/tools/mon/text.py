@@ -41,9 +41,11 @@ def status_text(view: MonitorView, options: Arguments, *, mask_secrets: bool) ->
     resources = ResourceLines(work, chosen, options)
     show_inactive = "inactive" in options
     by_node = "group-by-node" in options
+
     if "nodes" in shown:
         lines = [*(resources.by_node() if by_node else _nodes(view, "show-detail" in options))]
         sections.append(["Node List:", *lines] if lines else [])
+
     if "resources" in shown and by_node:
         stopped = [*resources.inactive()] if show_inactive else []
         sections.append(["Inactive Resources:", *stopped] if stopped else [])
@@ -53,6 +55,7 @@ def status_text(view: MonitorView, options: Arguments, *, mask_secrets: bool) ->
         ]
         title = "Full List of Resources:" if show_inactive else "Active Resources:"
         sections.append([title, *lines])
+
     if "attributes" in shown:
         sections.append(_attributes(work, chosen, mask_secrets=mask_secrets))
     if "operations" in shown:
@@ -62,12 +65,14 @@ def status_text(view: MonitorView, options: Arguments, *, mask_secrets: bool) ->
         sections.append(["Migration Summary:", *_fail_counts(work, chosen)])
     if "failures" in shown and (failures := chosen.failures(work)):
         sections.append(["Failed Resource Actions:", *map(_failure, failures)])
+
     full_history = options.get("fence-history") == "3"
     sections += _fencings(chosen.fencings(view.fencings or ()), shown, whole=full_history)
     if "tickets" in shown and (tickets := view.tickets):
         sections.append(["Tickets:", *(_ticket(*item) for item in tickets.items())])
     if "bans" in shown and (lines := [_ban(item) for item in bans(work, chosen)]):
         sections.append(["Negative Location Constraints:", *lines])
+
     text = "\n\n".join("\n".join(lines) for lines in sections if lines)
     return f"{text}\n" if text else ""
 
@@ -101,11 +106,17 @@ def _summary(view: MonitorView) -> list[str]:
     change = view.last_change
     quorum = "with quorum" if work.quorate else "WITHOUT quorum"
     dc = f"{view.dc.name} (version {VERSION}) - partition {quorum}" if view.dc else "NONE"
+
     author_fields = zip(("by", "via", "on"), ("user", "client", "origin"), strict=True)
     author = " ".join(f"{word} {change[name]}" for word, name in author_fields if change[name])
+
     total, disabled, blocked = instance_counts(work)
-    inactive_counts = [f"{disabled} DISABLED"] if disabled else []
-    inactive_counts += [f"{blocked} BLOCKED from further action due to failure"] if blocked else []
+    inactive_counts = []
+    if disabled:
+        inactive_counts.append(f"{disabled} DISABLED")
+    if blocked:
+        inactive_counts.append(f"{blocked} BLOCKED from further action due to failure")
+
     parts = (
         ("stack", "Stack: corosync"),
         ("dc", f"Current DC: {dc}"),
@@ -119,6 +130,7 @@ def _summary(view: MonitorView) -> list[str]:
         ),
         *(("options", text) for text in _cluster_options(work)),
     )
+
     lines = [f"  * {text}" for section, text in parts if section in shown]
     lines = ["Cluster Summary:", *lines] if lines else []
     if work.options.maintenance_mode and "maint-mode" in shown:

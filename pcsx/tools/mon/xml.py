@@ -62,19 +62,23 @@ def _summary(view: MonitorView) -> Iterator[list[str]]:
     shown = view.chosen.sections
     if "stack" in shown:
         yield element("stack", {"type": "corosync"})
+
     if "dc" in shown:
         dc: dict[str, object] = {"present": view.dc is not None}
         if view.dc is not None:
             dc |= {"version": VERSION, "name": view.dc.name, "id": view.dc.id}
             dc |= {"with_quorum": work.quorate, "mixed_version": False}
         yield element("current_dc", dc)
+
     if "times" in shown:
         yield element("last_update", {"time": time_text(work.now_s)})
         yield element("last_change", view.last_change)
+
     if "counts" in shown:
         yield element("nodes_configured", {"number": len(work.nodes)})
         counts = zip(("number", "disabled", "blocked"), instance_counts(work), strict=True)
         yield element("resources_configured", dict(counts))
+
     if "options" in shown:
         values = {
             "stonith-enabled": options.fencing_enabled,
@@ -107,6 +111,7 @@ def _node(view: MonitorView, node: Node, *, by_node: bool) -> list[str]:
         "type": "remote" if node.is_pcmk_remote else "member",
         "id_as_resource": launcher and launcher.id,
     }
+
     running = (_primitive(rsc) for rsc in node.running if by_node and view.chosen.has(rsc))
     return element("node", values, joined(running))
 
@@ -118,17 +123,20 @@ def resource_xml(rsc: Resource, chosen: Selection = ALL) -> list[str]:
         return []
     if isinstance(rsc, Primitive):
         return _primitive(rsc)
+
     is_failed = any(primitive.failed for primitive in rsc.primitives())
     if isinstance(rsc, Bundle):
         identity = {"id": rsc.id, "type": rsc.launcher_type, "image": rsc.image}
         state = {"unique": rsc.globally_unique, **_management(rsc), "failed": is_failed}
         return element("bundle", identity | state, joined(_replicas(rsc)))
+
     inner = joined(resource_xml(child, chosen) for child in rsc.children)
     state = {**_management(rsc), "disabled": is_disabled(rsc)}
     if not isinstance(rsc, Clone):
         return element(
             "group", {"id": rsc.id, "number_resources": len(rsc.children), **state}, inner
         )
+
     values = {
         "id": rsc.id,
         "multi_state": rsc.promotable,
@@ -202,6 +210,8 @@ def _recorded(record: RecordedResource, *, with_operations: bool) -> list[str]:
             "fail-count": record.fail_count,
             "last-failure": time_text(record.last_failure_s),
         }
+
+    entries = record.operations if with_operations else ()
     operations = (
         {
             "call": entry.call_id,
@@ -212,8 +222,9 @@ def _recorded(record: RecordedResource, *, with_operations: bool) -> list[str]:
             "last-rc-change": time_text(entry.changed_s) if entry.changed_s > 0 else None,
             **{name: f"{ms}ms" for name in ("exec-time", "queue-time") if (ms := entry.get(name))},
         }
-        for entry in (record.operations if with_operations else ())
+        for entry in entries
     )
+
     inner = joined(element("operation_history", operation) for operation in operations)
     return element("resource_history", values, inner)
 

@@ -73,6 +73,7 @@ def run_agent(call: ToolCall) -> ToolResult:
     reply = host.run_agent(request)
     rc = int(reply["rc"])
     status = int(reply["status"])
+
     result = RESULTS.get(rc, "unknown")
     reason = f": {reply['reason']}" if reply["reason"] else ""
     subject = f" for {request.resource}" if "resource" in call.options else ""
@@ -81,6 +82,7 @@ def run_agent(call: ToolCall) -> ToolResult:
         line += f"could not be executed ({STATES.get(status, 'unknown')}{reason})"
     else:
         line += f"returned {rc} ({result}{reason})"
+
     standard, *provider, type_ = request.agent.split(":")
     about = {
         "action": command,
@@ -96,10 +98,13 @@ def run_agent(call: ToolCall) -> ToolResult:
         "execution_message": STATES.get(status, "unknown"),
         "reason": reply["reason"] or None,
     }
+
     streams = {name: reply[name] for name in ("stdout", "stderr") if reply[name]}
     outputs = joined(element("output", {"source": name}, text=streams[name]) for name in streams)
     inner = element("agent-status", outcome)
-    inner += element("command", {"code": rc}, outputs) if outputs else []
+    if outputs:
+        inner += element("command", {"code": rc}, outputs)
+
     return ToolResult(
         rc or (ERROR if status else 0),
         text_of([line, *(text.rstrip() for text in streams.values())]),
@@ -113,6 +118,7 @@ def _request(call: ToolCall, command: str) -> RunAgent:
     params = overrides_of(call)
     meta = {}
     timeout_ms = call.duration_ms("timeout")
+
     if command == "validate" and "resource" not in options:
         parts = (options.required("class"), options.get("provider"), options.required("agent"))
         agent = ":".join(filter(None, parts))
@@ -128,6 +134,7 @@ def _request(call: ToolCall, command: str) -> RunAgent:
         params = params_of(call.work, rsc, call.work.node_of(call.view.me)) | params
         timeouts = (duration_ms_of(op.timeout) for op in rsc.ops if op.name == task and op.timeout)
         timeout_ms = timeout_ms or next(timeouts, 0)
+
     if level := options[command]:
         params["OCF_CHECK_LEVEL"] = level
     return RunAgent(

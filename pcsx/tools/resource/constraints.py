@@ -69,13 +69,16 @@ def _colocations(
         and (colocation.primary if dependents else colocation.dependent) is rsc
     ]
     related.sort(key=lambda pair: (-pair[0].priority, -pair[0].kind, pair[1].id))
+
     if related:
         title = f"Resources colocated with {rsc.id}:"
         yield _line(depth, title if dependents else f"Resources {rsc.id} is colocated with:")
+
     for other, constraint in related:
         if other in seen:
             yield _line(depth + 1, f"{other.id} (id={constraint.id} - loop)")
             continue
+
         text = f"{other.id} ({_details(constraint, dependents=dependents)})"
         yield _line(depth + 1, text, _element(constraint))
         yield from _locations(work, other, depth + 2)

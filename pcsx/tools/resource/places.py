@@ -33,6 +33,7 @@ def locate(call: ToolCall) -> ToolResult:
         for instance in sorted(instances, key=lambda instance: instance.promoted)
     }
     states = sorted(nodes.items())
+
     rows = (
         element("node", {"state": "promoted" if is_promoted else None}, text=node)
         for node, is_promoted in states
@@ -45,6 +46,7 @@ def locate(call: ToolCall) -> ToolResult:
         sorted(nodes) if "quiet" in call.options else lines,
         element("nodes", {"resource": name}, joined(rows)),
     )
+
     if nodes or call.is_xml:
         return result
     return replace(result, stderr=f"resource {name} is NOT running\n")
@@ -103,14 +105,18 @@ def clear(call: ToolCall) -> ToolResult:
     options = call.options
     cib = call.facts.cib
     expired_at = call.facts.wall if "expired" in options else None
+
     if expired_at is not None and "resource" not in options:
         call.require_limits()  # limit the time, as each resource costs a copy of the configuration
         constraints = (
-            e for e in cib.tree.iter("rsc_location") if e.get("id", "").startswith("cli-")
+            location
+            for location in cib.tree.iter("rsc_location")
+            if location.get("id", "").startswith("cli-")
         )
         ids = [constraint.get("rsc", "") for constraint in constraints]
     else:
         ids = [_outermost_id(call), id_of(call)]
+
     node = options.get("node", "")  # it may have left the cluster
     role = "Promoted" if "promoted" in options else ""
     removed = []
@@ -120,6 +126,7 @@ def clear(call: ToolCall) -> ToolResult:
         if node and "force" in options and expired_at is None:
             cib, removed_ids = moves.clear(cib, id, role=role, kind="prefer")
             removed += removed_ids
+
     return ToolResult(
         stdout=_format_output(call, "", *(f"Removing constraint: {id}" for id in removed)), cib=cib
     )

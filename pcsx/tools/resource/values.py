@@ -75,6 +75,7 @@ def _changed(call: ToolCall, name: str, value: str | None) -> ToolResult:
     kind = _kind(call)
     pair_id = options.get("nvpair", "")
     block = options.get("set-name") or (pair_with_id(cib, pair_id)[1] if pair_id else "")
+
     owners = [id]
     is_setting = value is not None
     if "force" not in options:
@@ -84,10 +85,12 @@ def _changed(call: ToolCall, name: str, value: str | None) -> ToolResult:
             owners = _owners(cib, id, name, kind, block)
     if is_setting and (block or pair_id):
         owners = owners[-1:]
+
     new = cib
     for owner in owners:
         if permanent_attributes(new, owner, kind, of="resource", block=block).get(name) != value:
             new = with_attribute(new, owner, name, value, kind, of="resource", block=block)
+
     verb = "update" if is_setting else "delete"
     note = ""
     if owners[-1] == clone_around(cib, id):
@@ -154,16 +157,19 @@ def digests(call: ToolCall) -> ToolResult:
     call.options.required("node")
     rsc = resource_of(call)
     node = node_of(call)
+
     overrides = overrides_of(call)
     interval_ms = parse_count(overrides.get("CRM_meta_interval", "0")) or 0
     timeout_ms = parse_count(overrides.get("CRM_meta_timeout", ""))
     if interval_ms and timeout_ms is None:
         raise ToolError("CRM_meta_interval is supported only with CRM_meta_timeout", UNSUPPORTED)
+
     params = compared_parameters(
         params_of(call.work, rsc, node) | overrides, interval_ms=interval_ms, timeout_ms=timeout_ms
     )
     left_out = (*_PRIVATE, "CRM_meta_timeout")
     public = {name: value for name, value in params.items() if name not in left_out}
+
     lines = []
     xml = []
     for kind, text, values in (("all", "all", params), ("nonprivate", "non-private", public)):
@@ -174,6 +180,7 @@ def digests(call: ToolCall) -> ToolResult:
         xml += element(
             "digest", {"type": kind, "hash": digest_of(values)}, element("parameters", named)
         )
+
     about = {"resource": rsc.id, "node": call.options["node"]}
     about |= {"task": "start", "interval": f"{interval_ms}ms"}
     return shown(lines, element("digests", about, xml))
