@@ -29,7 +29,7 @@ _pcsx_words() {
         'cib element') printf '%s\n' 'description' ;;
         'cib use') printf '%s\n' 'live' ;;
         'client') printf '%s\n' 'local-auth' ;;
-        'cluster') printf '%s\n' 'accept' 'authkey' 'check' 'cib' 'cib-push' 'cib-upgrade' 'cipher' 'config' 'destroy' 'disable' 'discover' 'edit' 'enable' 'force-new' 'import' 'info' 'join' 'link' 'node' 'nodekey' 'rejoin' 'rename' 'restart' 'setup' 'start' 'status' 'stop' 'takeover' 'token' 'verify' ;;
+        'cluster') printf '%s\n' 'accept' 'authkey' 'check' 'cib' 'cib-push' 'cib-upgrade' 'cipher' 'config' 'destroy' 'disable' 'discover' 'edit' 'enable' 'force-new' 'import' 'info' 'join' 'link' 'node' 'nodekey' 'rejoin' 'remove' 'rename' 'restart' 'setup' 'start' 'status' 'stop' 'takeover' 'token' 'verify' ;;
         'cluster authkey') printf '%s\n' 'rotate' 'status' ;;
         'cluster cib') printf '%s\n' 'scope=' ;;
         'cluster cib-push') printf '%s\n' 'scope=' 'diff-against=' ;;
@@ -111,7 +111,7 @@ _pcsx_words() {
         'ra') printf '%s\n' 'classes' 'info' 'list' 'providers' 'validate' ;;
         'ra validate') printf '%s\n' 'node=' ;;
         'recipe') printf '%s\n' 'app' 'list' 'release' 'run' 'show' ;;
-        'resource') printf '%s\n' 'agent' 'agents' 'ban' 'bundle' 'check' 'cleanup' 'clear' 'clone' 'config' 'create' 'debug-demote' 'debug-monitor' 'debug-promote' 'debug-start' 'debug-stop' 'defaults' 'delete' 'demote' 'describe' 'description' 'disable' 'enable' 'failcount' 'group' 'list' 'manage' 'meta' 'move' 'move-with-constraint' 'op' 'promotable' 'promote' 'providers' 'refresh' 'relations' 'relocate' 'restart' 'safe-disable' 'standards' 'status' 'timing' 'trace' 'unclone' 'ungroup' 'unmanage' 'untrace' 'update' 'utilization' 'validate' ;;
+        'resource') printf '%s\n' 'agent' 'agents' 'ban' 'bundle' 'check' 'cleanup' 'clear' 'clone' 'config' 'confirm-stopped' 'create' 'debug-demote' 'debug-monitor' 'debug-promote' 'debug-start' 'debug-stop' 'defaults' 'delete' 'demote' 'describe' 'description' 'disable' 'enable' 'failcount' 'group' 'list' 'manage' 'meta' 'move' 'move-with-constraint' 'op' 'promotable' 'promote' 'providers' 'refresh' 'relations' 'relocate' 'restart' 'safe-disable' 'standards' 'status' 'timing' 'trace' 'unclone' 'ungroup' 'unmanage' 'untrace' 'update' 'utilization' 'validate' ;;
         'resource agent') printf '%s\n' 'validate' ;;
         'resource agent validate') printf '%s\n' 'node=' ;;
         'resource ban') printf '%s\n' 'lifetime=' ;;
@@ -407,6 +407,7 @@ _pcsx_kinds() {
         'cluster node remove') printf '%s\n' 'node' ;;
         'cluster node rename') printf '%s\n' 'node' ;;
         'cluster nodekey rotate') printf '%s\n' 'node' ;;
+        'cluster remove') printf '%s\n' 'node' ;;
         'cluster restart') printf '%s\n' 'node' ;;
         'cluster setup') printf '%s\n' 'node' ;;
         'cluster start') printf '%s\n' 'node' ;;
@@ -504,6 +505,7 @@ _pcsx_kinds() {
         'resource clear') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'node' 'primitive' ;;
         'resource clone') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource config') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
+        'resource confirm-stopped') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'node' 'primitive' ;;
         'resource create') printf '%s\n' 'reply' ;;
         'resource debug-demote') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource debug-monitor') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
@@ -719,6 +721,7 @@ _pcsx_is() {
         'cluster nodekey') printf '%s\n' closed ;;
         'cluster nodekey rotate') printf '%s\n' open ;;
         'cluster rejoin') printf '%s\n' open ;;
+        'cluster remove') printf '%s\n' open ;;
         'cluster rename') printf '%s\n' open ;;
         'cluster restart') printf '%s\n' open ;;
         'cluster setup') printf '%s\n' open ;;
@@ -929,6 +932,7 @@ _pcsx_is() {
         'resource clear') printf '%s\n' open ;;
         'resource clone') printf '%s\n' open ;;
         'resource config') printf '%s\n' open ;;
+        'resource confirm-stopped') printf '%s\n' open ;;
         'resource create') printf '%s\n' open ;;
         'resource debug-demote') printf '%s\n' open ;;
         'resource debug-monitor') printf '%s\n' open ;;

@@ -242,6 +242,13 @@ class ConfirmFence(Request[dict[str, object]], do="confirm"):
     node: str
 
 
+class ConfirmStopped(Request[dict[str, object]], do="confirm-stopped"):
+    """A user confirms that *resource* is not running on *node*; recorded with the user's name."""
+
+    resource: str
+    node: str
+
+
 class ForgetFences(Request[dict[str, int]], do="forget-fences"):
     """Delete the fencing history of *node* or of all; fencing in progress is kept."""
 
@@ -615,11 +622,13 @@ class NodeAdmit(Request[dict[str, object]], do="node-admit"):
 class NodeRemove(Request[dict[str, object]], do="node-remove"):
     """Remove *node* and its keys from the cluster permanently.
 
-    The node must be stopped or known to be off; with *force*, that is not checked.
+    The node must be stopped or known to be off. With *force*, a lost node is confirmed to be off,
+    unless it has left services running, or *was_online* when the user asked for its removal.
     """
 
     node: str
     force: bool = False
+    was_online: bool = False
 
 
 class NodeRename(Request[dict[str, object]], do="node-rename"):

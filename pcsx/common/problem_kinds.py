@@ -107,6 +107,8 @@ NODE_LOST = _kind("node-lost", "node-lost", "critical", "pcsx stonith confirm {n
     "An unreachable node might be running services. Power it off before you confirm it.")
 FAILOVER_PENDING = _kind("failover-pending", "node-lost", "warning", "pcsx status --watch",
     "Fencing is off, so the services of an unreachable node fail over after a wait.")
+START_PENDING = _kind("start-pending", "node-lost", "critical", "pcsx status --watch",
+    "Fencing is off, so services stay down during the wait for a node that has not come online.")
 REMOTE_UNSEEN = _kind("remote-unseen", "node-lost", "warning",
     "pcsx why {node}\npcsx stonith confirm {node}",
     "A remote node might be running services. Reconnect it, or power it off and confirm it.")
@@ -212,8 +214,10 @@ MULTIPLE_ACTIVE = _kind("multiple-active", "multiple-active", "critical", "pcsx 
     "A resource is active on more than one node.")
 HELD = _kind("held", "held", "critical", "{commands}",
     "A service might be running on an unreachable node. Power it off before you confirm it.")
-HELD_BY_PROBE = _kind("held-by-probe", "held", "critical", "pcsx resource refresh {resource}",
-    "A service is not started again, because a probe cannot show that it has stopped.")
+HELD_BY_PROBE = _kind("held-by-probe", "held", "critical", "{commands}",
+    "No probe has shown that a service has stopped. Stop it before you confirm that.")
+HELD_BY_REMOVED = _kind("held-by-removed", "held", "critical", "{commands}",
+    "A service might be running on a removed node. Stop it before you confirm that.")
 NO_CARRIER = _kind("no-carrier", "readiness", "critical",
     "pcsx resource check add {resource} link:{interface}",
     "A virtual IP is on an interface that has no carrier.")

@@ -6,3 +6,6 @@ from typing import Final
 
 OLDEST_LEVEL: Final = 6
 """The feature level of the oldest such release. Release 0.N has the level N."""
+
+CLAIMS_OF_REMOVED_NODES: Final = 7
+"""From this level on, every DC keeps the claims of a node that was removed while running them."""

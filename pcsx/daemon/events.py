@@ -173,6 +173,9 @@ class DiskHasRoom:
 class CarrierChanged:
     """A network interface of this machine has lost or regained its carrier."""
 
+    connected: tuple[str, ...]
+    """The addresses of the interfaces that have a carrier now, such as `192.0.2.1/24`."""
+
 
 @dataclass(frozen=True, slots=True)
 class PacemakerChecked:

@@ -64,6 +64,7 @@ class Why(StrEnum):
     REMOVED = "removed"
     AWAITS_REMOVAL = "awaits-removal"
     MULTIPLE_ACTIVE = "multiple-active"
+    SURPLUS_COPY = "surplus-copy"
     PROMOTED = "promoted"
     NOT_PROMOTED = "not-promoted"
     FENCED = "fenced"
@@ -165,6 +166,7 @@ _SENTENCES: Final[dict[Why, str]] = {
     Why.BLOCKED: "{rsc} is blocked: {0}.",
     Why.REMOVED: "{rsc} is no longer configured, and will be stopped{on_node}.",
     Why.AWAITS_REMOVAL: "{rsc} cannot run until {0}, which is no longer configured, has stopped.",
+    Why.SURPLUS_COPY: "{rsc} is stopped on {node}, and its copy on {0} keeps running.",
     Why.MULTIPLE_ACTIVE: "{rsc} was found active on {0} nodes; multiple-active is {1}.",
     Why.PROMOTED: (
         "{rsc} is promoted on {node} because its promotion score {0} is among the highest."

@@ -24,8 +24,9 @@ from pcsx.pe.probing import reprobes
 from pcsx.pe.probing.unknown import unprobed_first
 from pcsx.pe.read.working_set import read_constraints, working_set
 from pcsx.pe.recovery import migration_recovery, unfinished_migrations
-from pcsx.pe.recovery.standby_stops import with_standby_stops
+from pcsx.pe.recovery.standby_stops import with_standby_stops, with_stops
 from pcsx.pe.recovery.start_retries import retry_failed_starts
+from pcsx.pe.recovery.surplus_copies import due_stops, find_surplus_copies
 from pcsx.pe.recursion import deep_recursion
 from pcsx.pe.transition import Transition
 from pcsx.pe.transitions import graph
@@ -74,6 +75,7 @@ def _place(work: WorkingSet) -> None:
 def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     awaiting_removal = _prepare(work)
     reprobe_targets = reprobes.due_reprobes(work)
+    surplus = find_surplus_copies(work)
     unfinished = list(unfinished_migrations.find(work))
 
     # Choose the nodes.
@@ -99,6 +101,7 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
         *busy,
         *reprobes.as_busy(work, reprobe_targets),
         *migration_recovery.waiting_resources(work),
+        *((rsc.id, node.name) for rsc, node in surplus),
     )
     delayed = {name for name, _ in waiting}
     unfinished = [migration for migration in unfinished if migration.rsc.id not in delayed]
@@ -116,6 +119,7 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
         target for target in reprobe_targets if reprobes.history_name(target.rsc) not in running
     ]
     transition = with_standby_stops(work, transition, busy)
+    transition = with_stops(work, transition, due_stops(surplus, busy))
     transition = reprobes.with_reprobes(work, unprobed_first(work, transition), ready)
     if unfinished:
         transition = unfinished_migrations.with_remaining_steps(work, transition, unfinished)

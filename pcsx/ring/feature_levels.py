@@ -24,6 +24,9 @@ Range = tuple[int, int]
 FEATURES: Final[Range] = (OLDEST_LEVEL, 7)
 """The levels that this release speaks."""
 
+KEPT_COPIES: Final = 7
+"""From this level on, one copy of a duplicable service keeps running after a split."""
+
 WATCHDOG_TIMING: Final = 7
 """From this level on, the cluster can set the watchdogs' timeout, and the wait for a watchdog
 counts from the last contact with its node.

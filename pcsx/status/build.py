@@ -67,6 +67,7 @@ from pcsx.status.model import (
 )
 from pcsx.status.pacemaker_problems import find_ignored_resources
 from pcsx.status.problems import problems
+from pcsx.status.recovery import outcome_of_failure
 from pcsx.status.services import add_service_health, promotion_wait
 from pcsx.status.ticket_status import ticket_objects
 
@@ -150,7 +151,7 @@ def status_object(
             "instances_blocked": blocked,
         },
         "fence_limits": limits_object(work, cib),
-        "failures": [_failure_object(failure) for failure in work.failures],
+        "failures": [_failure_object(work, failure) for failure in work.failures],
         "migrations": migration_objects(work),
         "unpromoted": list(unpromoted),
         "promotion_waits": {
@@ -369,7 +370,7 @@ def _turn_object(turn: Turn) -> StatusTurn:
     }
 
 
-def _failure_object(failure: FailedOperation) -> StatusFailure:
+def _failure_object(work: WorkingSet, failure: FailedOperation) -> StatusFailure:
     operation = failure.operation
     changed = operation.changed_s
     return {
@@ -381,4 +382,5 @@ def _failure_object(failure: FailedOperation) -> StatusFailure:
         "op_status": failure.status,
         "reason": operation.get("exit-reason") or "",
         "at": datetime.fromtimestamp(changed, UTC).isoformat() if changed > 0 else "",
+        "outcome": outcome_of_failure(work, failure),
     }

@@ -18,6 +18,8 @@ def describe_hold(holds: Sequence[HeldResource]) -> str:
     action, state = ("promoted", "promoted") if is_promotion else ("started", "running")
     pronoun = "it" if len(holds) == 1 else "they"
     reach = "" if holds[0]["reachable"] else ", which the cluster cannot reach"
+    if holds[0].get("removed"):
+        reach = ", which was removed from the cluster"
     return (
         f"{names} will not be {action} elsewhere, because {pronoun} might still be {state} on "
         f"{node}{reach}"
@@ -26,21 +28,30 @@ def describe_hold(holds: Sequence[HeldResource]) -> str:
 
 def hold_problems(status: Status) -> Iterator[Problem]:
     """Report what is held back, once for each node and role."""
-    groups: dict[tuple[str, str], list[HeldResource]] = {}
+    groups: dict[tuple[str, str, bool], list[HeldResource]] = {}
     for hold in status["cluster"].get("held", ()):
-        groups.setdefault((hold["node"], hold["role"]), []).append(hold)
-    for (node, _), holds in groups.items():
-        text = describe_hold(holds)
+        key = (hold["node"], hold["role"], hold.get("removed", False))
+        groups.setdefault(key, []).append(hold)
+
+    for (node, _, is_removed), holds in groups.items():
         names = [hold["resource"] for hold in holds]
-        if holds[0]["reachable"]:
-            text += ". Stop the service on that node, or have the cluster detect it again."
-            yield new_problem(kinds.HELD_BY_PROBE, text, nodes=[node], resources=names)
-            continue
-        text += ". Reconnect that node, or power it off and then confirm that it is off."
-        commands = [*_reconnect_commands(holds[0], status), f"pcsx stonith confirm {node}"]
-        yield new_problem(
-            kinds.HELD, text, nodes=[node], resources=names, commands="\n".join(commands)
-        )
+        commands = [f"pcsx resource confirm-stopped {name} {node}" for name in names]
+        if is_removed:
+            kind = kinds.HELD_BY_REMOVED
+            advice = "Stop the service on that machine, and then confirm that it is stopped."
+        elif holds[0]["reachable"]:
+            kind = kinds.HELD_BY_PROBE
+            advice = (
+                "Stop the service on that node. If the next probe cannot show that it is stopped, "
+                "confirm it."
+            )
+        else:
+            kind = kinds.HELD
+            advice = "Reconnect that node, or power it off and then confirm that it is off."
+            commands = [*_reconnect_commands(holds[0], status), f"pcsx stonith confirm {node}"]
+
+        text = f"{describe_hold(holds)}. {advice}"
+        yield new_problem(kind, text, nodes=[node], resources=names, commands="\n".join(commands))
 
 
 def _reconnect_commands(hold: HeldResource, status: Status) -> Iterator[str]:

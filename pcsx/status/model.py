@@ -123,6 +123,8 @@ class HeldResource(TypedDict):
     """The resource that defines the remote or guest node; empty if there is none."""
     reachable: bool
     """Whether the cluster can probe the node."""
+    removed: NotRequired[bool]
+    """Whether the node was removed from the cluster."""
 
 
 class CopySearchReply(TypedDict):
@@ -407,6 +409,9 @@ class FenceLimits(TypedDict):
     disk_faults: list[DiskFault]
 
 
+FailureOutcome = Literal["restarted", "healed", "ignored", "unknown"]
+
+
 class StatusFailure(TypedDict):
     """A failed operation that has not been cleaned up."""
 
@@ -418,6 +423,8 @@ class StatusFailure(TypedDict):
     op_status: int
     reason: str
     at: str
+    outcome: NotRequired[FailureOutcome]
+    """What followed on that node. `healed`: the same monitor has succeeded since."""
 
 
 class StatusMigration(TypedDict):

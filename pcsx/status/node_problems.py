@@ -9,6 +9,7 @@ from pcsx.common import problem_kinds as kinds
 from pcsx.common.problems import Problem, new_problem
 from pcsx.status.fencing_status import left_running_problem, unclean_problem
 from pcsx.status.model import Status, StatusNode
+from pcsx.status.resource_problems import has_stopped_services
 
 
 def node_problems(node: StatusNode, status: Status) -> Iterator[Problem]:
@@ -114,7 +115,8 @@ def _unconfirmed_problems(node: StatusNode, status: Status) -> Iterator[Problem]
     text = f"Node {name} {state}, and might still be running services."
     if wait_s is not None:
         text += f" Services will start after a wait of {wait_s} s."
-        yield new_problem(kinds.FAILOVER_PENDING, text, nodes=[name])
+        kind = kinds.START_PENDING if has_stopped_services(status) else kinds.FAILOVER_PENDING
+        yield new_problem(kind, text, nodes=[name])
         return
     text += f" They will not start until it is back, or until you confirm that it is off ({why})."
     yield new_problem(kinds.NODE_LOST, text, nodes=[name])

@@ -112,6 +112,15 @@ def unpromoted_problems(status: Status) -> Iterator[Problem]:
         yield new_problem(kind, text, resources=[id], standbys=" ".join(drained))
 
 
+def has_stopped_services(status: Status) -> bool:
+    """Return whether a service that should run is not active on any node."""
+    resources = list(leaves(status["resources"]))
+    active = {resource["name"] for resource in resources if resource["active"]}
+    return any(
+        resource["name"] not in active and _should_serve(resource, status) for resource in resources
+    )
+
+
 def _should_serve(resource: StatusPrimitive, status: Status) -> bool:
     """Return whether *resource* is a service that should run, so that its outage is critical."""
     is_wanted = resource["managed"] and not (resource["disabled"] or resource["orphan"])
@@ -199,11 +208,17 @@ def _describe_failure(id: str, failed: Sequence[StatusFailure], status: Status) 
 
 
 def _describe_recovery(failed: Sequence[StatusFailure], where: Sequence[str]) -> str:
+    """Return what has become of a resource that the cluster counts as healthy on *where*."""
+    last = _newest(failed)
+    outcome = last.get("outcome") if last["node"] in where else None
+    if outcome == "ignored":
+        return "was not restarted, because on-fail is ignore."
+    if outcome == "healed":
+        return "has recovered there without a restart."
+
     if {failure["node"] for failure in failed} <= {*where}:
-        return (
-            "was restarted there."
-            if failed[-1]["task"] in _CHECK_TASKS
-            else "is now running there."
-        )
+        was_restarted = outcome == "restarted" and last["task"] in _CHECK_TASKS
+        return "was restarted there." if was_restarted else "is now running there."
+
     nodes = ", ".join(where) if len(where) <= _NODES_MAX else f"{len(where)} other nodes"
     return f"is now running on {nodes}."

@@ -83,6 +83,8 @@ class Terminal:
             # One command runs at a time here, and a lock needs a real connection.
             patch.setattr(DisruptionLock, "acquire", lambda _lock, _wait_s: None)
             patch.setattr("pcsx.shell.sources.live._is_disconnected", lambda _client: False)
+            # The simulated addresses may belong to real machines.
+            patch.setattr("pcsx.shell.commands.cluster.members._check_ports", lambda _nodes: ())
             patch.setattr(time, "monotonic", lambda: cluster.now_ms / 1000)
             patch.setattr(time, "sleep", sleep)
             yield

@@ -246,6 +246,11 @@ class Judge:
                 leader_boots = self._leader_boots.get((lineage, running.order.term), Boots())
                 self._is_recovered_in_time(machine, resource, leader_boots)
 
+    def stop_by_hand(self, machine: Machine, resource: str) -> None:
+        """Stop *resource* as an administrator who then confirms that, so that it may move."""
+        del machine.services[resource]
+        self._held.pop(resource, None)
+
     def _is_of_its_term(self, machine: Machine, term: int, what: str) -> None:
         """Judge that no order is older than what its node has seen, and that a lease was seen."""
         member = _member(machine)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from pcsx.change.facts import PendingChange
+from pcsx.cib.document import Cib
+from pcsx.cib.properties.cluster_options import cluster_options
 from pcsx.errors import Finding
 from pcsx.text.listing import listed
 
@@ -27,3 +29,16 @@ def check_declarations(change: PendingChange) -> Iterator[Finding]:
             "resource or its group, and on everything that it depends on"
         )
         yield Finding.warning("duplicate-ineffective", ids[0], text)
+
+
+def check_fenced_duplicates(cib: Cib) -> Iterator[Finding]:
+    """Yield a warning for each service that can run twice, although *cib* has fencing on."""
+    from pcsx.cib.resources.duplicable import read_declarations  # slow to load and rarely needed
+
+    if not cluster_options(cib).fencing_enabled:
+        return
+
+    for id in sorted(read_declarations(cib).requested):
+        text = f"{id} has requires=nothing, so it can run twice although fencing is on"
+        hint = "If a second copy would do harm, remove that meta attribute."
+        yield Finding.warning("duplicate-despite-fencing", id, text, hint=hint)

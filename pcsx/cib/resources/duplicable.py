@@ -38,6 +38,11 @@ class Declarations(NamedTuple):
     covers_all_services: bool = False
     """Whether there are services, and all of them are duplicable."""
 
+    @property
+    def requested(self) -> frozenset[str]:
+        """Return all services that may have the value. None of them waits for fencing."""
+        return (self.duplicable - {CHECKER}) | self.stateful | self.ineffective
+
 
 def duplicable_resources(cib: Cib) -> frozenset[str]:
     """Return the ids of the primitives that may run twice for a moment."""

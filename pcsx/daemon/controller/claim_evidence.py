@@ -6,7 +6,7 @@ state, before anything is filtered for the scheduler.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from pcsx.cib.nodes.remote import NodeKind, containers_of
@@ -24,6 +24,7 @@ from pcsx.daemon.state.ownership import (
     shows_active,
 )
 from pcsx.daemon.state.records import STARTS, OpRecord, OrderId
+from pcsx.daemon.state.remote_registry import REMOTES_FROM
 from pcsx.ring.transport.frames import ReachReason
 
 
@@ -36,6 +37,8 @@ class ClaimEvidence:
         self.record = OwnershipRecord(cluster_state.ledger.claims)
         self.is_changed = False
         """Whether `record` has changed since the log last got its changes."""
+        self.is_urgent = False
+        """Whether one of those changes rests on evidence that no later DC could obtain."""
         self.transition = 0
         """The number of this DC's newest transition."""
         self._starts: dict[tuple[str, int], OrderId] = {}
@@ -79,6 +82,12 @@ class ClaimEvidence:
             if claim.promoted and last is not None and ends_unpromoted(last):
                 self.record.release(claim)
             self.review(claim.role)
+
+    def record_reconnection(self, node: int) -> None:
+        """Record that *node* has just sent its whole history, which therefore does not lag."""
+        if self.holder(node).is_reachable:
+            for claim in [claim for claim in self.record if claim.node == node]:
+                self.record_probe(claim)
 
     # --- new claims -------------------------------------------------------------------------------
 
@@ -128,13 +137,45 @@ class ClaimEvidence:
             if self.is_migrating(claim):
                 self._renew(claim)
         ended = [claim for claim in self.record.claims_to(role) if self._has_ended(claim)]
-        for claim in ended:
+        self.release(ended)
+
+    def release(self, claims: Sequence[Claim]) -> None:
+        """Release *claims*, and those inside the machines among them."""
+        for claim in claims:
             self.record.release(claim)
             self.is_changed = True
-        if ended:
-            # Once a machine starts again, nothing shows any more that its services have ended.
-            for inner in self._claims_inside(role[0]):
+            self.is_urgent |= self._is_deleted_remote(claim.node)
+
+        # Once a machine starts again, nothing shows any more that its services have ended.
+        for machine in dict.fromkeys(claim.role[0] for claim in claims):
+            for inner in self._claims_inside(machine):
                 self.review(inner.role)
+
+    def is_contradicted(self, claim: Claim) -> bool:
+        """Return whether the holder of *claim* reports that the resource is running or starting."""
+        if not self.holder(claim.node).is_reachable:
+            return False
+        if self._is_starting(claim):
+            return True
+        last = self._last_record(claim.resource, claim.node)
+        return last is not None and shows_active(last, promoted=claim.promoted)
+
+    def claims_of_removed_nodes(self) -> list[Claim]:
+        """Return the claims to configured resources that only an administrator can release."""
+        knows = self._cluster_state.knows
+        removed = {id for id in {claim.node for claim in self.record} if not knows(id)}
+        return [
+            claim
+            for claim in self.record
+            if claim.node in removed
+            and self.exclusive.is_configured(claim.resource)
+            and not self._has_ended(claim)
+        ]
+
+    def machine_claims(self, guest: int) -> list[Claim]:
+        """Return the claims to the machine of the node *guest*; none if it is not a guest node."""
+        roles = (role_of(machine, promoted=False) for machine in self._machines_of(guest))
+        return [claim for role in roles for claim in self.record.claims_to(role)]
 
     def _claims_inside(self, machine: str) -> list[Claim]:
         """Return the claims of the guest or bundle node that the resource *machine* runs."""
@@ -157,6 +198,8 @@ class ClaimEvidence:
             # It was deleted and then cleaned up, which releases a service on purpose. A machine
             # keeps its claim, or the services that are still running in it would lose theirs.
             return not self._claims_inside(claim.resource)
+        if self._has_rejoined(claim):
+            return True
         if self._is_starting(claim):
             last = None
         has_moved = any(
@@ -164,6 +207,14 @@ class ClaimEvidence:
             for other in self.record.conflicts([claim])
         )
         return is_released(claim, holder, last, has_moved=has_moved)
+
+    def _has_rejoined(self, claim: Claim) -> bool:
+        """Return whether the removed holder of *claim* has a new id, under which it was found."""
+        state = self._cluster_state
+        if state.knows(claim.node):
+            return False
+        new_id = state.id_of(state.former_name(claim.node))
+        return self.record.find(replace(claim, node=new_id)) is not None
 
     def is_migrating(self, claim: Claim) -> bool:
         """Return whether another holder may still be sending the resource to that of *claim*."""
@@ -221,28 +272,40 @@ class ClaimEvidence:
 
     def _is_down(self, id: int, guests: tuple[int, ...]) -> bool:
         state = self._cluster_state
-        # A node is removed only once it is empty, or on an administrator's word that it is off.
-        if not state.knows(id) or state.ledger.boots.is_over(id, state.newest_boot(id)):
+        boots = state.ledger.boots
+
+        # A removal is no evidence. But a remote node is removed only without claims, or on an
+        # administrator's word that it is off. A boot that was never admitted has started nothing.
+        if not state.knows(id):
+            return id >= REMOTES_FROM or boots.is_over(id, boots.newest(id))
+        if boots.is_over(id, state.newest_boot(id)):
             return True
+
         if machines := self._machines_of(id):
             is_own_host = id in guests  # a probe in the guest has reported its machine as running
             return is_own_host or not any(self._may_run(name, (*guests, id)) for name in machines)
         node = state.node_table.nodes.get(id)
-        is_deleted = id in state.ledger.remotes.by_id and state.name_of(id) not in state.implied
-        if is_deleted and node is not None and not state.fencing:
+        if self._is_deleted_remote(id) and node is not None and not state.fencing:
             # Its connection reports the silence only after the takeover wait.
             return node.why is ReachReason.SILENCE
         is_unseen = node is None or not node.boot.counter
         return is_unseen and id not in state.members and not state.options.startup_fencing
+
+    def _is_deleted_remote(self, id: int) -> bool:
+        """Return whether *id* is a remote or guest node that the cluster will not reconnect."""
+        state = self._cluster_state
+        return id in state.ledger.remotes.by_id and state.name_of(id) not in state.implied
 
     def _may_run(self, machine: str, guests: tuple[int, ...]) -> bool:
         """Return whether the virtual machine or container *machine* may be running anywhere."""
         claims = self.record.claims_to(role_of(machine, promoted=False))
         if not all(self._has_ended(claim, guests) for claim in claims):
             return True
+
+        state = self._cluster_state
         return any(  # it has no claim yet
-            node.history.may_run(machine) and not self._is_down(id, guests)
-            for id, node in self._cluster_state.node_table.nodes.items()
+            node.history.may_run(machine) and state.knows(id) and not self._is_down(id, guests)
+            for id, node in state.node_table.nodes.items()
         )
 
     def _guests_in(self, machine: str) -> list[int]:

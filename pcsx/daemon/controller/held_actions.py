@@ -15,14 +15,15 @@ from pcsx.agents.outcome import NOT_RUNNING
 from pcsx.cib.state.transient import PRIVATE
 from pcsx.common.lean import dataclass
 from pcsx.daemon.controller.claim_evidence import ClaimEvidence
+from pcsx.daemon.controller.hold_probes import HoldProbe, probes_for
 from pcsx.daemon.controller.orders import order_of
 from pcsx.daemon.ports.controller import ControllerEffect, MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged, Orders
-from pcsx.daemon.state.ownership import Claim, ClaimKey
+from pcsx.daemon.state.ownership import Claim
 from pcsx.daemon.state.records import OrderId
 from pcsx.pe import GraphAction
-from pcsx.pe.probing.reprobe_scopes import PURPOSE, REPROBE
+from pcsx.pe.probing.reprobe_scopes import PURPOSE, RECONNECTS, REPROBE
 from pcsx.ring.port import Note, Priority
 from pcsx.status.holds import describe_hold
 from pcsx.status.model import HeldResource
@@ -35,8 +36,6 @@ CHECK_MS: Final = 1000
 PROBE_INTERVAL_MS: Final = 10_000
 FIRST_ACTION: Final = 1 << 29
 """The probes are numbered from here, so that no action of a transition has the same number."""
-_RESOURCE_META: Final = ("clone", "globally_unique", "master_", "promoted_", "container")
-"""The prefixes of the meta attributes that describe a resource, and not one of its operations."""
 _ATTRIBUTE: Final = f"{PRIVATE}#held-resources"
 
 
@@ -53,9 +52,9 @@ def held_resources_of(cluster_state: ClusterState) -> list[HeldResource]:
 
 @dataclass(slots=True)
 class _Probe:
-    """The last probe for *claim*. Its *order* is None once it has been answered."""
+    """The last run of *wanted*. Its *order* is None once it has been answered."""
 
-    claim: Claim
+    wanted: HoldProbe
     order: OrderId | None
     sent_ms: int
     timeout_ms: int
@@ -73,7 +72,7 @@ class HeldActions:
         self._cluster_state = cluster_state
         self._evidence = evidence
         self._actions: list[tuple[GraphAction, tuple[Claim, ...]]] = []
-        self._probes: dict[ClaimKey, _Probe] = {}
+        self._probes: dict[tuple[str | None, bool, int], _Probe] = {}
         self._numbers = count(FIRST_ACTION)
         self._published: list[HeldResource] = []
         self.deadline_ms: int | None = 0
@@ -102,19 +101,25 @@ class HeldActions:
             if probe.order == order:
                 probe.order = None
                 self.deadline_ms = 0
-                if not is_declined:
-                    self._evidence.record_probe(probe.claim)
+                if is_declined:
+                    continue
+                if probe.wanted.reconnects:
+                    self._evidence.record_reconnection(probe.wanted.claim.node)
+                else:
+                    self._evidence.record_probe(probe.wanted.claim)
 
     def advance(self, now: Now) -> list[ControllerEffect]:
         """End the holds that evidence has ended. Probe the other holders, and report them."""
         if self.deadline_ms is None or now.ms < self.deadline_ms:
             return []
+
         evidence = self._evidence
-        effects = list[ControllerEffect]()
-        holds = list[HeldResource]()
+        effects: list[ControllerEffect] = []
+        reported: list[Claim] = []
         actions = self._actions
         self._actions = []
         self.is_probing = False
+
         for action, claims in actions:
             evidence.review(claims[0].role)
             conflicts = evidence.record.conflicts(claims)
@@ -122,51 +127,62 @@ class HeldActions:
                 self._actions.append((action, claims))
             else:
                 self.is_plan_needed = True
+
             for claim in conflicts:
-                effects += self._probe_if_due(action, claim, now)
-                probe = self._probes.get(claim.key)
-                if probe is not None and probe.is_first and probe.order is not None:
+                probes = probes_for(claim, action, self._cluster_state, evidence)
+                for wanted in probes:
+                    effects += self._probe_if_due(wanted, now)
+                if any(map(self._awaits_first_answer, probes)):
                     self.is_probing = True
                 else:
-                    holds.append(self._describe(claim))
+                    reported.append(claim)
+
         self._probes = {
-            key: probe for key, probe in self._probes.items() if evidence.record.find(probe.claim)
+            key: probe
+            for key, probe in self._probes.items()
+            if evidence.record.find(probe.wanted.claim)
         }
         self.deadline_ms = now.ms + CHECK_MS if self._actions else None
-        return effects + self._publish(holds)
 
-    def _probe_if_due(self, action: GraphAction, claim: Claim, now: Now) -> list[MulticastOrder]:
+        # These are reported even while nothing is held, or they would only show in a failover.
+        reported += [claim for claim in evidence.claims_of_removed_nodes() if claim not in reported]
+        return effects + self._publish([self._describe(claim) for claim in reported])
+
+    def _awaits_first_answer(self, wanted: HoldProbe) -> bool:
+        probe = self._probes.get(wanted.key)
+        return probe is not None and probe.is_first and probe.order is not None
+
+    def _probe_if_due(self, wanted: HoldProbe, now: Now) -> list[MulticastOrder]:
         state = self._cluster_state
-        evidence = self._evidence
-        last = self._probes.get(claim.key)
+        last = self._probes.get(wanted.key)
         if state.view is None or (last is not None and not last.is_due(now)):
             return []
-        if not evidence.holder(claim.node).is_reachable or evidence.is_migrating(claim):
-            return []
-        name = state.name_of(claim.node)
-        # The holder also probes with the parameters that it has started the resource with.
-        meta = {key: value for key, value in action.meta if key.startswith(_RESOURCE_META)}
-        if notify := action.meta_value("notify"):
-            meta["notify"] = notify
-        meta |= {"on_node": name, "timeout": str(action.timeout_ms), PURPOSE: REPROBE}
+
+        action = wanted.action
+        meta = dict(action.meta)
+        meta["on_node"] = state.name_of(wanted.node)
+        meta["timeout"] = str(action.timeout_ms)
+        meta[PURPOSE] = REPROBE
+        if wanted.reconnects:
+            meta[RECONNECTS] = "true"
         probe = replace(
             action,
             id=next(self._numbers),
             task="monitor",
-            key=f"{claim.resource}_monitor_0",
-            resource=claim.resource,
+            key=f"{action.resource}_monitor_0",
             instance=None,
             meta=tuple(sorted(meta.items())),
             target_rc=NOT_RUNNING,
             shutdown_lock_s=None,
         )
-        order = order_of(probe, state.order_term, evidence.transition)
-        self._probes[claim.key] = _Probe(claim, order.id, now.ms, order.timeout_ms, last is None)
-        member = state.attended.get(claim.node, claim.node)
+
+        order = order_of(probe, state.order_term, self._evidence.transition)
+        self._probes[wanted.key] = _Probe(wanted, order.id, now.ms, order.timeout_ms, last is None)
+        member = state.attended.get(wanted.node, wanted.node)
         return [MulticastOrder(Orders(order.term, state.view.id, member, (order,)))]
 
     def _describe(self, claim: Claim) -> HeldResource:
-        name = self._cluster_state.name_of(claim.node)
+        name = self._cluster_state.last_name_of(claim.node)
         definition = self._cluster_state.implied.get(name)
         return {
             "resource": claim.role[0],
@@ -174,6 +190,7 @@ class HeldActions:
             "node": name,
             "connection": "" if definition is None else definition.resource,
             "reachable": self._evidence.holder(claim.node).is_reachable,
+            "removed": not self._cluster_state.knows(claim.node),
         }
 
     def _publish(self, holds: list[HeldResource]) -> list[MulticastOrder | Note]:

@@ -8,7 +8,7 @@ stops and fencing. Releases are committed later, because no action waits for the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from enum import Enum, auto
 from typing import Final
@@ -80,8 +80,21 @@ class Interlock:
 
     def resources_on(self, node: int) -> list[str]:
         """Return the resources that may be running on *node*, sorted."""
+        return sorted({claim.resource for claim in self.claims() if claim.node == node})
+
+    def claims(self) -> list[Claim]:
+        """Return the claims that no evidence has ended."""
         self._evidence.review_all()
-        return sorted({claim.resource for claim in self._evidence.record if claim.node == node})
+        return list(self._evidence.record)
+
+    def is_contradicted(self, claim: Claim) -> bool:
+        """Return whether the holder of *claim* reports that the resource is running or starting."""
+        return self._evidence.is_contradicted(claim)
+
+    def release(self, claims: Sequence[Claim]) -> None:
+        """Release *claims* on an administrator's word."""
+        self._evidence.release(claims)
+        self._is_commit_needed = True
 
     def has_machine_stopped(self, node: int) -> bool:
         """Return whether *node* is a guest or bundle node whose machine has provably stopped."""
@@ -200,7 +213,8 @@ class Interlock:
             self._is_commit_needed = True
         if self._retry_ms is not None:
             return effects
-        if self._is_commit_needed or (evidence.is_changed and (is_idle or is_review_due)):
+        is_due = is_idle or is_review_due or evidence.is_urgent
+        if self._is_commit_needed or (evidence.is_changed and is_due):
             effects += self._propose(now)
         elif evidence.is_changed:
             self._schedule_review(now)
@@ -217,6 +231,7 @@ class Interlock:
 
     def _propose(self, now: Now) -> list[CommitFact]:
         self._is_commit_needed = self._evidence.is_changed = False
+        self._evidence.is_urgent = False
         wanted = OwnershipRecord(self._evidence.record)
         for actions in self._reserved.values():
             for claims in actions.values():

@@ -270,6 +270,8 @@ class Executor:
         """The resources that may be running without a history, after a restart or a cleanup."""
         self._roles = KnownRoles()
         self._rejected = RejectedStarts()
+        self._failed_stops: set[str] = set()
+        """The resources whose last stop has failed, and is not to be completed by a probe."""
         self._devices: dict[str, ActionOrder] = {}
         """The fence devices that are started here."""
         self._stopping: _Stopping | None = None
@@ -667,8 +669,9 @@ class Executor:
             steps = [old]  # the resource was deleted, so the DC has no parameters
         elif order.params != started.params:
             steps.append(old)
-        # An earlier start or stop was interrupted, so finish with a stop.
-        if started.in_progress:
+        # An earlier start or stop was interrupted, so finish with a stop. One that has failed
+        # would fail again, and hide that the probe has found nothing.
+        if started.in_progress and order.resource not in self._failed_stops:
             steps.append(replace(old, task="stop"))
         return steps
 
@@ -965,6 +968,7 @@ class Executor:
         self._active.pop(order.resource, None)
         self._devices.pop(order.resource, None)
         self._roles.forget(order.resource)
+        self._failed_stops.discard(order.resource)
         untracked = self.untrack(order.resource)
         started = self._started.get(order.resource)
         is_handed_over = started is not None and is_successor(order.agent, started.agent)
@@ -984,6 +988,16 @@ class Executor:
         if order.task != "notify" and not order.interval_ms:
             self.unprobed.pop(name, None)
             self.incoming.discard(name)
+
+        # A stop that was killed may have left the service on its way down, unseen by a monitor.
+        has_ended = outcome.status == OperationStatus.DONE
+        if order.task == "stop" and not has_succeeded and (has_ended or _is_ignored(order)):
+            self._failed_stops.add(name)
+        elif order.task not in READ_ONLY_TASKS or (
+            outcome.rc == NOT_RUNNING and not order.interval_ms
+        ):
+            self._failed_stops.discard(name)
+
         if order.task in _PARAMETER_SETTING_TASKS and started is not None:
             if has_succeeded:
                 self._started[name] = replace(started, in_progress=False)
@@ -1204,6 +1218,11 @@ def _purpose_of(order: ActionOrder) -> str:
     """Return why *order* probes a resource again; empty for all other orders."""
     is_probe = order.task == "monitor" and not order.interval_ms
     return dict(order.meta).get(PURPOSE, "") if is_probe else ""
+
+
+def _is_ignored(order: ActionOrder) -> bool:
+    """Return whether the configuration says to go on if *order* fails."""
+    return dict(order.meta).get("on_fail") == "ignore"
 
 
 def _lasting_params(params: Pairs) -> Pairs:

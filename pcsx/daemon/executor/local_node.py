@@ -22,6 +22,7 @@ from typing import Final
 
 from pcsx.agents import OperationStatus, Outcome
 from pcsx.cib import Cib
+from pcsx.cib.nodes.remote import CONNECTION
 from pcsx.cib.state.start_failures import START_FAILURES
 from pcsx.cib.state.status import NEVER_STARTED
 from pcsx.common.lean import dataclass
@@ -460,12 +461,18 @@ class LocalNode:
             effects.append(MulticastStatus(AttributesChanged(self._me, leftover)))
         return effects
 
+    def forget_failed_start(self, id: str) -> list[LocalEffect]:
+        """Delete the failures of the stopped resource *id*, and its pause before a retry."""
+        return [*self._change_attributes(self._start_failures_deletion(id)), *self.forget(id)]
+
     def _clean_history(self, id: str, *, keeps_deleted: bool) -> list[LocalEffect]:
         """Delete the history of *id*, and report it as unprobed if `clean` requires that."""
         newest = self.history.newest(id)
         # A cleanup after a failed stop ends all attempts to stop the resource.
         is_given_up = newest is None or (newest.task == "stop" and failed(newest))
-        started = None if keeps_deleted or is_given_up else self.executor.mark_unprobed(id)
+        # A connection cannot be left to itself. Nothing would close it, or drain its node.
+        is_left_alone = keeps_deleted and (newest is None or newest.agent != CONNECTION)
+        started = None if is_left_alone or is_given_up else self.executor.mark_unprobed(id)
         if started is None or newest is None:
             return self.forget(id)
         return [

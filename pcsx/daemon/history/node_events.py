@@ -172,7 +172,7 @@ class NodeEvents:
             gone = {}
         for id, boot in sorted(gone.items()):
             if (event := self._loss_of(id, boot)) is None:
-                name = state.name_of(id) if state.knows(id) else state.former_name(id) or str(id)
+                name = state.last_name_of(id)
                 event = HistoryEvent(
                     "",
                     at_ms,

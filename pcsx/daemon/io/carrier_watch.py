@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Final
 
 from pcsx.daemon.events import CarrierChanged
-from pcsx.daemon.io.own_addresses import disconnected_interfaces
+from pcsx.daemon.io.own_addresses import disconnected_interfaces, own_addresses
 from pcsx.daemon.io.threads import in_a_thread
 
 SETTLE_S: Final = 1.0
@@ -34,7 +34,7 @@ async def watch_carriers(feed: Callable[[CarrierChanged], None]) -> None:
             before = known
             known = await _read_state()
             if known is None or known != before:
-                feed(CarrierChanged())
+                feed(CarrierChanged(await _read_addresses()))
 
 
 async def _read_state() -> frozenset[str] | None:
@@ -42,3 +42,10 @@ async def _read_state() -> frozenset[str] | None:
         return await in_a_thread(disconnected_interfaces)
     except (OSError, RuntimeError):  # an interface was removed just now, or no thread is left
         return None
+
+
+async def _read_addresses() -> tuple[str, ...]:
+    try:
+        return await in_a_thread(own_addresses)
+    except RuntimeError:  # no thread is left
+        return ()

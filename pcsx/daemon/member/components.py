@@ -51,6 +51,8 @@ from pcsx.daemon.member.broken_paths import BrokenPaths
 from pcsx.daemon.member.crash_reports import CrashReports
 from pcsx.daemon.member.decided_facts import DecidedFacts
 from pcsx.daemon.member.idle_waiters import IdleWaiters
+from pcsx.daemon.member.isolation import Isolation
+from pcsx.daemon.member.kept_copies import KeptCopies
 from pcsx.daemon.member.leader_wait import LeaderWait
 from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.daemon.member.missed_changes import MissedChanges
@@ -239,6 +241,8 @@ class MemberComponents:
         self._add_history_parts(job_ids)
         add(NodeReports(writer, takeover, self.alert_events, member_port, self._in_transition))
         add(self.ticket_keeper)  # it reads the attributes that `NodeReports` has stored
+        add(KeptCopies(state, local, job_ids))
+        self.isolation = add(Isolation(state, local, member_port))
         self.pacemaker_guard = add(PacemakerGuard(writer, own_report, member_port))
         add(Forecasts(state, own_report, job_ids, lambda: controller.at_rest))
         probes = add(ReachProbes(state, own_report, job_ids))

@@ -38,6 +38,8 @@ _COMMANDS: Final[dict[type, Callable[[Any], list[str]]]] = {
         r.resource,
         r.node and f"node={r.node}",
     ],
+    ask.ConfirmStopped: lambda r: ["resource confirm-stopped", r.resource, r.node],
+    ask.NodeRemove: lambda r: ["cluster node remove", r.node, "--force"] if r.force else [],
     ask.ForgetFences: lambda r: ["stonith history cleanup", r.node],
 }
 """The command line to record for each kind of request that does not change the CIB."""

@@ -24,6 +24,8 @@ from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.join_tokens import revoke_known_to
 from pcsx.daemon.requests.readdressing import update_without_quorum
 from pcsx.daemon.requests.reading import addresses_of, bytes_of
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import BootEnded
 from pcsx.daemon.state.tokens import TokenUsed
 from pcsx.daemon.status.quorum_messages import require_quorum
 from pcsx.errors import Failed, FailureCause, Finding, NoQuorum, PcsxError, Refused
@@ -165,12 +167,35 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
             effects += revoke_known_to(node.id, member, context.user, later)
             return [*effects, *context.ok({"removed": request.node})]
 
+        def on_confirmed(proposed: Proposed, later: Now) -> list[Effect]:
+            if not proposed.is_committed:
+                return on_proposed(proposed, later)
+            return member.proposals.edit(edit, later, on_proposed)
+
         # The tokens are revoked first, so that no crash of this node leaves them valid.
         edit(config)  # a dry run, so that errors are reported at once
         revoked = revoke_known_to(node.id, member, context.user, now)
-        return [*revoked, *member.proposals.edit(edit, now, on_proposed)]
+        if not _confirms_power_off(request, cluster_state, node.id):
+            return [*revoked, *member.proposals.edit(edit, now, on_proposed)]
+
+        # A record of a fencing would close an open case, whose device may yet cut the power.
+        boot = cluster_state.newest_boot(node.id)
+        ended = BootEnded(node.id, boot, f"{context.user} removed it with --force")
+        return [*revoked, *member.proposals.propose(ended, now, on_confirmed)]
 
     return context.on_leader(serve, now)
+
+
+def _confirms_power_off(request: NodeRemove, state: ClusterState, id: int) -> bool:
+    """Return whether *request* is the user's word that the lost node *id* is off.
+
+    Otherwise its claims stay, because the removal itself shows nothing about its services.
+    """
+    if not request.force or request.was_online or state.is_clean_down(id):
+        return False
+
+    node = state.node_table.nodes.get(id)
+    return node is None or not node.left_running
 
 
 def rename(context: RequestContext, request: NodeRename, now: Now) -> list[Effect]:

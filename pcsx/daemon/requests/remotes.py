@@ -81,6 +81,9 @@ def record(context: RequestContext, request: RemoteRecord, now: Now) -> list[Eff
     def serve(member: Member) -> list[Effect]:
         require_settled_suite(member.ring.log.voters.newest, "add a remote node")
         key = bytes_of(request.key, "its key", 32)
+        replaced = member.ledger.remotes.named(request.name)
+        if replaced is not None and key not in replaced.keys:
+            _require_replaceable(member, replaced)
         fact = RemoteAdded(request.name, key, context.user)
 
         def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
@@ -115,6 +118,7 @@ def remove(context: RequestContext, request: RemoteRemove, now: Now) -> list[Eff
         _require_drained(member, remote)
         if not request.force:
             _require_no_claims(member, remote)
+        released = _claimed_on(member, remote)
         split = split_address(
             request.address, member.cluster_state.config.nodes[0].addresses[0].port
         )
@@ -127,7 +131,7 @@ def remove(context: RequestContext, request: RemoteRemove, now: Now) -> list[Eff
         def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
             if not proposed.is_committed:
                 return list(context.fail(NoQuorum(f"the node was not removed: {proposed.refusal}")))
-            return list(context.ok({"removed": request.name}))
+            return list(context.ok({"removed": request.name, "released": released}))
 
         fact = RemoteRemoved(remote.id, context.user)
         return [*effects, *member.proposals.propose(fact, now, on_proposed)]
@@ -135,13 +139,25 @@ def remove(context: RequestContext, request: RemoteRemove, now: Now) -> list[Eff
     return context.on_leader(serve, now)
 
 
+def _claimed_on(member: Member, remote: RemoteEntry) -> list[str]:
+    """Return the resources that may be running on *remote*, sorted."""
+    if (interlock := member.controller.runs.interlock) is not None:
+        return interlock.resources_on(remote.id)
+    return sorted({claim.resource for claim in member.ledger.claims if claim.node == remote.id})
+
+
+def _require_replaceable(member: Member, remote: RemoteEntry) -> None:
+    """Refuse to give the name of *remote* to another machine, if that would release claims."""
+    if resources := _claimed_on(member, remote):
+        raise Failed(
+            f"another machine named {remote.name} might still be running {', '.join(resources)}",
+            f"Make sure that it is off, and then run: pcsx stonith confirm {remote.name}",
+        )
+
+
 def _require_no_claims(member: Member, remote: RemoteEntry) -> None:
     """Refuse to forget a node that may be running resources, because that releases its claims."""
-    if (interlock := member.controller.runs.interlock) is not None:
-        resources = interlock.resources_on(remote.id)
-    else:
-        resources = sorted({c.resource for c in member.ledger.claims if c.node == remote.id})
-    if resources:
+    if resources := _claimed_on(member, remote):
         kind = "guest" if remote.name in member.ledger.remotes.machines else "remote"
         raise Failed(
             f"{remote.name} is no longer configured, but was not removed because it might still be "

@@ -53,6 +53,7 @@ from pcsx.cib.state.status import (
 from pcsx.cib.state.tickets import State
 from pcsx.cib.state.uncommitted_tickets import UncommittedChange, apply_changes, changes_in
 from pcsx.common.lean import dataclass
+from pcsx.daemon.state.duplicates import copy_attributes
 from pcsx.daemon.state.fence_limits import (
     causes_of,
     keeps_quorum_without,
@@ -73,6 +74,7 @@ from pcsx.daemon.state.ring_nodes import with_ring_nodes
 from pcsx.daemon.state.solo_status import SoloStatus
 from pcsx.readiness.known_faults import KnownFaults, with_known_faults
 from pcsx.ring.config import Address, RingConfig
+from pcsx.ring.feature_levels import KEPT_COPIES
 from pcsx.ring.port import PeerReach, Quorum, View
 from pcsx.ring.transport.frames import Boot, Reach, ReachReason
 from pcsx.values import NodeName
@@ -191,6 +193,10 @@ class ClusterState:
     def former_name(self, id: int) -> str:
         """Return the name of a removed node, or "" if it is unknown."""
         return self.former.get(id) or self.ledger.history.deleted_nodes().get(str(id), "")
+
+    def last_name_of(self, id: int) -> str:
+        """Return the name by which commands refer to the node *id*, even after its removal."""
+        return self.name_of(id) if self.knows(id) else self.former_name(id) or str(id)
 
     @property
     def members(self) -> tuple[int, ...]:
@@ -482,6 +488,7 @@ class ClusterState:
         if has_all_remotes and not self.quorum.quorate:
             cut_off = set()
         replicas = self.replica_attributes()
+        copies = self._copy_attributes()
         for node in self.config.nodes:
             state = self.node_table.state(
                 node.id,
@@ -501,7 +508,7 @@ class ClusterState:
                 state = without_connections(state, bundles, connections)
                 state = self._without_duplicable(state, node.id)
                 state = with_known_faults(state, self.known_faults)
-                state = with_attributes(state, replicas.get(state.id, {}))
+                state = with_attributes(state, replicas.get(state.id, {}) | copies.get(node.id, {}))
                 states.append(left_alone(state) if is_held else state)
         states += [self._remote_state(remote, cut_off) for remote in remotes]
         if remotes:
@@ -516,6 +523,12 @@ class ClusterState:
             tuple((name, tuple(sorted(state.items()))) for name, state in self.tickets.items()),
             "".join(entry.text for entry in self.unfinished_removals()),
         )
+
+    def _copy_attributes(self) -> dict[int, dict[str, str]]:
+        # A node of release 0.6 announces its address again only if its copy is restarted.
+        if self.config.level < KEPT_COPIES:
+            return {}
+        return copy_attributes(self.node_table.nodes, self.declarations.duplicable)
 
     def _without_duplicable(self, state: NodeStateRecord, id: int) -> NodeStateRecord:
         """Drop the history of duplicable resources if node *id* is lost, so that they fail over."""

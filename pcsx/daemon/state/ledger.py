@@ -35,6 +35,7 @@ from pcsx.daemon.state.failure_fencings import CausesForgotten, FailureFencings,
 from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered, Incidents
 from pcsx.daemon.state.ownership import Claim, ClaimsChanged, OwnershipRecord
 from pcsx.daemon.state.remote_registry import (
+    DeletedResource,
     RemoteAdded,
     RemoteKeyAdded,
     RemoteRegistry,
@@ -569,6 +570,8 @@ class Ledger:
             plain["remotes"] = self.remotes.to_json()
         if self.remotes.machines:
             plain["guest_machines"] = sorted(self.remotes.machines.items())
+        if self.remotes.deleted:
+            plain["deleted_remote_resources"] = sorted(self.remotes.deleted.items())
         if self.failure_fencings.resources:
             plain["failure_fencings"] = self.failure_fencings.to_json()
         if self.standby_failures:
@@ -613,6 +616,10 @@ class Ledger:
         ledger.tickets = {name: dict(state) for name, state in plain.get("tickets", ())}
         ledger.remotes = RemoteRegistry.from_json(plain.get("remotes", ()))
         ledger.remotes.machines = dict(plain.get("guest_machines", ()))
+        ledger.remotes.deleted = {
+            id: DeletedResource(tuple(agent), tuple(map(tuple, params)))
+            for id, (agent, params) in plain.get("deleted_remote_resources", ())
+        }
         ledger.failure_fencings = FailureFencings(plain.get("failure_fencings", ()))
         ledger.standby_failures = restore_failures(plain.get("standby_failures", ()))
         ledger.unproven_checks = set(plain.get("unproven_checks", ()))

@@ -48,7 +48,7 @@ def creation_entry(
     newest: dict[str, OpRecord] = {}
     for record in records:
         previous = newest.get(record.resource)
-        if record.task != "notify" and (previous is None or previous.call < record.call):
+        if record.task != "notify" and (previous is None or previous.call <= record.call):
             newest[record.resource] = record
     resources = [[id, *record.agent, _role_after(record)] for id, record in sorted(newest.items())]
     attributes = (

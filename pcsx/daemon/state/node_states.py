@@ -122,9 +122,17 @@ class NodeHistory:
         The resource has migrated here, its history was deleted, or the node began the stop itself.
         """
         for record in records:
-            self._put(record)
+            self._restore(record)
         self._xml: dict[str, ResourceHistory] = {}
         self._histories_cached: tuple[ResourceHistory, ...] | None = None
+
+    def _restore(self, record: OpRecord) -> None:
+        """Store one of the `records` of a history. Release 0.6 lists healed failures last."""
+        slots = self._slots.get(record.resource, {})
+        if _has_healed(record, slots):
+            slots[f"{record.resource}_last_failure_0"] = record
+        else:
+            self._put(record)
 
     def _put(self, record: OpRecord) -> dict[str, OpRecord]:
         """Store *record* in its slot, and a failure in the last-failure slot too.
@@ -268,7 +276,11 @@ class NodeHistory:
 
     def newest(self, id: str) -> OpRecord | None:
         """Return the record of the last operation on the resource *id*, or None."""
-        return max(self._slots.get(id, {}).values(), key=lambda record: record.call, default=None)
+        return max(self._slots.get(id, {}).values(), key=_age_key, default=None)
+
+    def last_failure(self, id: str) -> OpRecord | None:
+        """Return the record of the last failed operation on the resource *id*, or None."""
+        return self.slots(id).get(f"{id}_last_failure_0")
 
     def last_action(self, id: str) -> OpRecord | None:
         """Return the last record of the resource *id* that is not of a recurring operation."""
@@ -319,7 +331,7 @@ class NodeHistory:
     def is_running(self, id: str) -> bool:
         """Return whether the resource *id* has finished starting, and has not failed since."""
         records = (record for record in self._slots.get(id, {}).values() if record.task != "notify")
-        newest = max(records, key=lambda record: record.call, default=None)
+        newest = max(records, key=_age_key, default=None)
         if newest is None or failed(newest) or (newest.task, newest.status) == ("start", PENDING):
             return False
         return self.may_run(id)
@@ -341,7 +353,7 @@ class NodeHistory:
         return tuple(
             record
             for _, slots in sorted(self._slots.items())
-            for slot, record in sorted(slots.items(), key=lambda item: item[1].call)
+            for slot, record in sorted(slots.items(), key=lambda item: _age_key(item[1]))
             if not (slot.endswith("_last_failure_0") and slots.get(_slot(record)) == record)
         )
 
@@ -362,7 +374,9 @@ class NodeHistory:
             slots = self._slots[id]
             newest = max(slots.values(), key=lambda record: record.call)
             operations = tuple(
-                OperationRecord(slot, _xml_attributes(record, name, cluster))
+                OperationRecord(
+                    slot, _xml_attributes(_dated_for_scheduler(record, slots), name, cluster)
+                )
                 for slot, record in sorted(slots.items())
             )
             self._xml[id] = ResourceHistory(id, newest.agent, operations, newest.lock_s)
@@ -372,7 +386,7 @@ class NodeHistory:
 def _may_run(records: Iterable[OpRecord]) -> bool:
     """Return whether a resource may run, according to its newest record."""
     relevant = [record for record in records if record.task != "notify"]
-    newest = max(relevant, key=lambda record: record.call, default=None)
+    newest = max(relevant, key=_age_key, default=None)
     if newest is None or (newest.task == "stop" and newest.rc == OK and newest.status == DONE):
         return False
     return not (newest.task == "monitor" and newest.rc in (INSTALLED, NOT_RUNNING))
@@ -454,7 +468,7 @@ def _is_known_failure(name: str, counts: Mapping[str, str], old: Mapping[str, st
 def _outlives_daemon(records: Iterable[OpRecord]) -> bool:
     """Return whether a resource runs according to its *records*, as the scheduler reads them."""
     relevant = [record for record in records if record.task != "notify"]
-    newest = max(relevant, key=lambda record: record.call, default=None)
+    newest = max(relevant, key=_age_key, default=None)
     if newest is None or newest.agent[0] == "stonith" or not _may_run(relevant):
         return False
     # A probe that is still running, or that cannot work on this node, has found nothing.
@@ -479,6 +493,33 @@ def _slot(record: OpRecord) -> str:
     if record.interval_ms:
         return record.key
     return f"{record.resource}_last_0"
+
+
+def _age_key(record: OpRecord) -> tuple[int, bool]:
+    """Return the key that sorts the records of one history, oldest first.
+
+    A monitor keeps its call number. If a history has both its failure and its success, the success
+    came later, because a failure would have replaced it.
+    """
+    return record.call, not failed(record)
+
+
+def _has_healed(record: OpRecord, slots: Mapping[str, OpRecord]) -> bool:
+    """Return whether *record* is the failure of a monitor that has succeeded since."""
+    latest = slots.get(record.key) if record.interval_ms and failed(record) else None
+    if latest is None or failed(latest):
+        return False
+    return (latest.call, latest.transition) == (record.call, record.transition)
+
+
+def _dated_for_scheduler(record: OpRecord, slots: Mapping[str, OpRecord]) -> OpRecord:
+    """Return *record*, dated before its monitor's success if it is a failure that has healed.
+
+    The scheduler orders the two by their times, which can be equal or come from different clocks.
+    """
+    if not _has_healed(record, slots):
+        return record
+    return replace(record, changed_s=min(record.changed_s, slots[record.key].changed_s - 1))
 
 
 def _sort_key(record: OpRecord) -> tuple[int, bool]:

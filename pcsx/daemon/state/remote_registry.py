@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import field, replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from pcsx.cib.document import Cib
-from pcsx.cib.nodes.remote import NodeKind, implied_nodes
+from pcsx.cib.edit.read import agent_of, every_parameter
+from pcsx.cib.nodes.remote import CONNECTION, NodeKind, implied_nodes
 from pcsx.common.lean import dataclass
 
 REMOTES_FROM: Final = 1 << 20
@@ -61,6 +62,13 @@ class RemoteEntry:
         return (self.key, self.other_key) if self.other_key else (self.key,)
 
 
+class DeletedResource(NamedTuple):
+    """The last definition of a node's connection or machine, with which it can be probed."""
+
+    agent: tuple[str, str, str]
+    params: tuple[tuple[str, str], ...]
+
+
 class RemoteRegistry:
     """All remote nodes in the log. Ids are never reused."""
 
@@ -71,6 +79,8 @@ class RemoteRegistry:
         """The nodes inside bundle containers. They have no key."""
         self.machines: dict[str, str] = {}
         """By name, the resource that ran each guest node; see `removed_guests.py`."""
+        self.deleted: dict[str, DeletedResource] = {}
+        """The connections and machines of these nodes that are no longer configured, by id."""
         self._update_inside()
 
     def _update_inside(self) -> None:
@@ -84,7 +94,8 @@ class RemoteRegistry:
         if isinstance(fact, RemoteRemoved):
             if (removed := self.by_id.pop(fact.node, None)) is not None:
                 del self._by_name[removed.name]
-                self.machines.pop(removed.name, None)
+                self.deleted.pop(removed.name, None)
+                self.deleted.pop(self.machines.pop(removed.name, ""), None)
                 self._update_inside()
             return
         if (existing := self.named(fact.name)) is not None:
@@ -104,6 +115,25 @@ class RemoteRegistry:
                 self.machines[name] = node.resource
             else:  # otherwise, stopping its former machine would count as fencing a remote node
                 self.machines.pop(name, None)
+
+        self._remember_deleted(before, after)
+
+    def _remember_deleted(self, before: Cib, after: Cib) -> None:
+        remaining = implied_nodes(after)
+        for name, node in implied_nodes(before).items():
+            entry = self.named(name)
+            if entry is not None and entry.key and name not in remaining:
+                params = tuple(sorted(pair for pair in node.params.items() if pair[1]))
+                self.deleted[name] = DeletedResource(CONNECTION, params)
+
+        for id in self.machines.values():
+            if agent_of(after, id) is not None:
+                self.deleted.pop(id, None)
+            elif (definition := _definition_of(before, id)) is not None:
+                self.deleted[id] = definition
+
+        used = {*self._by_name, *self.machines.values()}.difference(remaining)
+        self.deleted = {id: definition for id, definition in self.deleted.items() if id in used}
 
     def add_key(self, fact: RemoteKeyAdded) -> None:
         """Apply *fact*, unless its node was removed."""
@@ -133,3 +163,14 @@ class RemoteRegistry:
         return cls(
             RemoteEntry(int(id), str(name), *map(bytes.fromhex, keys)) for id, name, *keys in plain
         )
+
+
+def _definition_of(cib: Cib, id: str) -> DeletedResource | None:
+    primitive = cib.tree.find(f"configuration/resources//primitive[@id='{id}']")
+    if primitive is None:
+        return None
+
+    template = cib.tree.find(f"configuration/resources/template[@id='{primitive.get('template')}']")
+    source = primitive if template is None else template
+    agent = (source.get("class", ""), source.get("provider", ""), source.get("type", ""))
+    return DeletedResource(agent, tuple(sorted(every_parameter(cib, id).items())))

@@ -18,6 +18,7 @@ _NEEDS_NEXT_PLAN: Final = (
     Why.NO_HOST_WITH_MEMORY,
     Why.REMOVED,
     Why.STALE_COPY,
+    Why.SURPLUS_COPY,
 )
 _KEPT: Final = frozenset((*_FENCING, *_NEEDS_NEXT_PLAN))
 

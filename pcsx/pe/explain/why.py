@@ -41,6 +41,7 @@ _GLOBAL_REASONS: Final = (
     Why.BLOCKED,
     Why.REMOVED,
     Why.MULTIPLE_ACTIVE,
+    Why.SURPLUS_COPY,
     Why.NO_QUORUM,
     Why.TICKET,
     Why.LOCKED,

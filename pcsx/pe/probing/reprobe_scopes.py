@@ -26,6 +26,8 @@ SEARCH: Final = "search"
 """The purpose of a probe for an instance that the cluster did not start. It is never recorded."""
 PARTING: Final = "parting"
 """The purpose of a probe by which a node that is leaving finds services started manually."""
+RECONNECTS: Final = "pcsx_reconnects"
+"""The meta attribute of a probe that connects to a node that is no longer configured."""
 
 DUE: Final = "reprobe-scopes"
 """The CIB root attribute with the scopes whose resources must be probed now."""

@@ -6,7 +6,7 @@ resource and everything that is ordered after it. `read/broken_standbys.py` sele
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from pcsx.pe.actions.base import key_of, new_action
@@ -20,11 +20,21 @@ def with_standby_stops(
     work: WorkingSet, transition: Transition, busy: Collection[tuple[str, str]]
 ) -> Transition:
     """Return *transition* with the stops. Those in *busy* (resource, node) are running already."""
-    if not work.standby_stops:
+    return (
+        with_stops(work, transition, _due_stops(work, busy)) if work.standby_stops else transition
+    )
+
+
+def with_stops(
+    work: WorkingSet, transition: Transition, due: Sequence[tuple[Primitive, Node]]
+) -> Transition:
+    """Return *transition* with the *due* stops, which each node runs in the given order."""
+    if not due:
         return transition
+
     stops: list[GraphAction] = []
     describer = StepDescriber(work)
-    for rsc, node in _due_stops(work, busy):
+    for rsc, node in due:
         action = new_action(work, rsc, key_of(rsc, "stop"), "stop", node, required=True)
         earlier = tuple(stop.id for stop in stops if stop.node == node.name)[-1:]
         stop = describer.step(action, len(transition.actions) + len(stops) + 1, earlier)

@@ -31,6 +31,7 @@ ACTIONS: Final[Mapping[type[ask.Request], str]] = {
     ask.ClusterToken: "create a join token for one node",
     ask.Confirm: "keep {change}",
     ask.ConfirmFence: "record that {node} is powered off",
+    ask.ConfirmStopped: "record that {resource} is stopped on {node}",
     ask.Fence: "fence {node} ({action})",
     ask.ForgetFences: "delete the fencing records of {node}",
     ask.KeyRotate: "rotate the cluster key",
@@ -109,6 +110,8 @@ def _validate_request(run: Run, request: ask.Request) -> None:
             require_nodes(run, (name.removeprefix("votes.") for name in voters))
         case ask.WitnessSet() if is_done(run, request):
             raise Failed("this cluster has no witness")
+        case ask.ConfirmStopped():
+            pass  # its node may have been removed
         case ask.NodeStart(nodes):
             require_nodes(run, nodes)
         case ask.LinkChange(addresses=addresses):

@@ -181,6 +181,8 @@ and configure the path to that file instead.
 change-too-large: The change is too large to replicate. Make several smaller changes.
 value-shared: Two resources have the same value for a parameter that their agent requires to be \
 unique.
+duplicate-despite-fencing: A resource with requires=nothing does not wait for fencing. It also \
+starts on a node that is cut off, even one that has just been fenced and has booted again.
 duplicate-harmful: requires=nothing declares that a second copy of a resource is harmless. That is \
 never true of storage, databases and virtual machines.
 duplicate-ineffective: A resource fails over without quorum only if it and everything that it \
@@ -487,7 +489,10 @@ both resources managed, or both unmanaged. With --force, the managed resource is
 If the cluster cannot stop it, as in a group, both keep running, and a node that you stop may be \
 fenced.
 left-running: Unmanaged services would be left running on the node, and the node would be fenced \
-when the cluster resumes managing them. Take the services out of maintenance first.
+when the cluster resumes managing them. Take the services out of maintenance first. A removed node \
+is not fenced, so its services wait for `pcsx resource confirm-stopped`.
+runs-twice: A service may keep running on a node that is being removed, and the cluster does not \
+wait for it. Stop the service on that machine, or power the machine off.
 stops-unmanaged: Deleting an unmanaged resource stops it, unless stop-orphan-resources is false. \
 If the resource is a virtual machine, you must confirm with --force.
 remote-not-fenced: The remote node is out of reach and might still be running services. Make sure \

@@ -825,14 +825,25 @@ def test_what_was_interrupted_and_runs_is_left_alone():
     assert [record.rc for record in rig.records()] == [0]
 
 
-def test_a_service_whose_stop_failed_is_stopped_again_before_a_monitor_is_believed():
+def test_probe_after_a_failed_stop_reports_what_it_finds():
     rig = Rig()
     rig.started()
     rig.obey("stop")
     rig.end(rig.spawned()[-1], 1)
     rig.obey("monitor")
     rig.end(rig.spawned()[-1], 7)
-    assert called(rig) == ("Dummy", "stop")
+    assert [(record.task, record.rc) for record in rig.records()] == [("monitor", 7)]
+
+
+@pytest.mark.parametrize(("on_fail", "is_repeated"), [("block", True), ("ignore", False)])
+def test_stop_that_timed_out_is_repeated_by_a_probe_unless_it_is_ignored(on_fail, is_repeated):
+    rig = Rig()
+    rig.started()
+    rig.obey("stop", meta=(("on_fail", on_fail),))
+    rig.end(rig.spawned()[-1], None, timed_out=True)
+    rig.obey("monitor")
+    rig.end(rig.spawned()[-1], 7)
+    assert bool(rig.spawned()) == is_repeated
 
 
 @pytest.mark.parametrize(("probed", "rc"), [(7, 0), (0, 1), (1, 1), (6, 1)])

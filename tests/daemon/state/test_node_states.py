@@ -186,3 +186,26 @@ def test_a_recovered_instance_is_not_failed_while_it_is_promoted():
     cib = small.cluster(clone, nodes="a", histories={"a": text})
     (instance,) = leaves(status_object(cib, None, small.NOON)[0]["resources"])
     assert (instance["pending"], instance["failed"]) == ("promote", False)
+
+
+@pytest.mark.parametrize("is_reversed", [False, True], ids=["this release", "release 0.6"])
+def test_monitor_that_has_healed_stays_healed_when_the_history_is_rebuilt(is_reversed):
+    history = NodeHistory([replace(record("start", 1), call=0)])
+    for rc in (7, 0):
+        history.take(record("monitor", rc, interval_ms=2000))
+
+    start, *monitors = history.records()
+    rebuilt = NodeHistory((start, *(reversed(monitors) if is_reversed else monitors)))
+    assert rebuilt.slots("r") == history.slots("r")
+    assert rebuilt.is_running("r") and history.is_running("r")
+
+
+@pytest.mark.parametrize("failed_s", [100, 102])
+def test_scheduler_sees_a_healed_failure_before_the_success_whatever_the_clocks_say(failed_s):
+    history = NodeHistory()
+    history.take(replace(record("monitor", 1, interval_ms=500), changed_s=failed_s))
+    history.take(replace(record("monitor", 0, interval_ms=500), changed_s=100))
+
+    (resource,) = history.xml(NodeName("n1"), "c" * 32)
+    times = {entry.id: dict(entry.attributes)["last-rc-change"] for entry in resource.operations}
+    assert times == {"r_last_failure_0": "99", "r_monitor_500": "100"}

@@ -24,7 +24,6 @@ from tests.sim.outages import answer_to, restart_all
 from tests.sim.planning import Planning
 from tests.sim.remotes.unseen_support import restart_cluster_nodes
 from tests.sim.resources.left_running_support import stop_daemon
-from tests.sim.resources.ownership_support import forget
 from tests.sim.resources.scheduler_faults_support import Poisoned, add_poison
 
 CASES: list[tuple[kinds.ProblemKind, Callable[[Site], None]]] = []
@@ -293,12 +292,21 @@ def remote_node_is_powered_off(site):
 
 
 @provokes(kinds.HELD_BY_PROBE)
-def forgotten_service(site):
-    cluster = site.start()
-    with site.monkeypatch.context() as patch:
-        forget(patch, "db", "n3")
-        cluster.prefer("db", "n2")
-        site.read_status()
+def service_that_can_be_neither_stopped_nor_probed(site):
+    site.start()
+    site.must("resource update db op stop on-fail=ignore")
+    site.fail("stop", "monitor")
+    site.cluster.prefer("db", "n2")
+    site.read_status()
+    site.cluster.judge.stop_by_hand(site.home, "db")
+
+
+@provokes(kinds.HELD_BY_REMOVED)
+def service_on_a_removed_node(site):
+    site.start(count=4)
+    site.must("node maintenance n4", "cluster node remove n4 --force")
+    site.read_status()
+    site.cluster.switch_off(site.home)
 
 
 def _start_by_hand(site, resource):

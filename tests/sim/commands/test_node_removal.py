@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.errors import Failed
-from pcsx.shell.commands.cluster import members
+from pcsx.shell.commands.cluster import node_removal
 from tests.sim.commands.node_removal_support import add_check_that_fails_elsewhere
 from tests.sim.commands.rollback_support import ERROR, Site
 
@@ -70,7 +70,7 @@ def test_removal_that_fails_later_leaves_standby_as_it_was(site, monkeypatch, wa
     def fail(*_, **__):
         raise Failed("a later step has failed")
 
-    monkeypatch.setattr(members, "Destroy", fail)
+    monkeypatch.setattr(node_removal, "Destroy", fail)
     if was_in_standby:
         site.must("node standby {home}")
     ran = site.run(REMOVE)

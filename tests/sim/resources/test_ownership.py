@@ -65,7 +65,7 @@ def move_forgotten_primary(monkeypatch):
 def test_forgotten_service_is_held_until_a_probe_finds_it_stopped(monkeypatch):
     cluster, home, other = move_forgotten_service(monkeypatch)
     assert cluster.active("db") == holders(cluster, "db") == [home.name] and cluster.at_rest()
-    assert holds(cluster) == [(["db"], "pcsx resource refresh db")]
+    assert holds(cluster) == [(["db"], f"pcsx resource confirm-stopped db {home.name}")]
     del home.services["db"]
     cluster.until(lambda: cluster.active("db") == [other.name] and cluster.at_rest(), 12_000)
     assert holds(cluster) == []
@@ -78,7 +78,7 @@ def turn_record_off(monkeypatch) -> None:
 def test_forgotten_primary_gets_no_rival(monkeypatch):
     cluster, home = move_forgotten_primary(monkeypatch)
     assert cluster.promoted() == [home] and cluster.at_rest()
-    assert holds(cluster) == [(["store"], "pcsx resource refresh store")]
+    assert holds(cluster) == [(["store"], f"pcsx resource confirm-stopped store {home.name}")]
 
 
 @pytest.mark.parametrize("scenario", [move_forgotten_service, move_forgotten_primary])

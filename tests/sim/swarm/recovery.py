@@ -11,7 +11,8 @@ from typing import Final
 from lxml import etree
 
 from pcsx.daemon.controller.held_actions import held_resources_of
-from pcsx.protocol import Cleanup, ConfirmFence, TicketSet
+from pcsx.daemon.state import left_running
+from pcsx.protocol import Cleanup, ConfirmFence, ConfirmStopped, TicketSet
 from tests.sim import half_alive, roles, trouble
 from tests.sim.administrators import administrators_of
 from tests.sim.cluster import NEW
@@ -138,6 +139,7 @@ class Recovery:
         if self._names & _TICKET_EVENTS:
             cluster.ask(machine.id, TicketSet(TICKET, _GRANTED))
         self._confirm_deleted_nodes(machine)
+        self._confirm_left_services(machine)
         if any(trait.needs_cleanup for trait in self._traits):
             roles.stop_deleted_spare_by_hand(cluster)
             cluster.ask(machine.id, Cleanup())
@@ -152,6 +154,16 @@ class Recovery:
             if machine.name in deleted:
                 self._cluster.switch_off(machine)
                 self._cluster.ask(member.id, ConfirmFence(machine.name))
+
+    def _confirm_left_services(self, member: Machine) -> None:
+        """Do what the status asks for if a node left services running, and was then removed."""
+        state = member.member.cluster_state
+        records = left_running.read(state.ledger.tickets)
+        names = {state.last_name_of(record.node) for record in records}
+        for hold in held_resources_of(state):
+            resource, node = hold["resource"], hold["node"]
+            if hold["removed"] and node in names and node not in self._cluster.active(resource):
+                self._cluster.ask(member.id, ConfirmStopped(resource, node))
 
     def _is_over(self) -> bool:
         return not self._shortfall() and self._is_answered()

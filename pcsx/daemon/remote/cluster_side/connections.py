@@ -67,6 +67,7 @@ from pcsx.daemon.state.node_states import SHUTDOWN
 from pcsx.daemon.state.records import STARTS, ActionOrder
 from pcsx.daemon.state.remote_registry import RemoteEntry
 from pcsx.daemon.state.takeover_wait import Takeover
+from pcsx.pe.probing.reprobe_scopes import RECONNECTS
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import Address
 from pcsx.ring.port import Note, Priority, ViewId
@@ -197,7 +198,7 @@ class Connections:
                 return self._start(child, order, now)
             case "stop":
                 return [*self._stop(order.resource), ConnectionEnded(child, Exit(code=0))]
-            case "monitor" if connection is None and self._is_surviving_guest_probe(order):
+            case "monitor" if connection is None and self._is_reconnecting_probe(order):
                 return self._start(child, order, now)
             case "monitor":
                 return [
@@ -214,11 +215,15 @@ class Connections:
             return True
         return order.task in STARTS and remote.name in self._cluster_state.remote_hosts()
 
-    def _is_surviving_guest_probe(self, order: ActionOrder) -> bool:
-        """Return whether *order* probes a guest node whose machine outlived this daemon's last run.
+    def _is_reconnecting_probe(self, order: ActionOrder) -> bool:
+        """Return whether the probe *order* connects to its node.
 
-        The probe connects to the node, so that the cluster restarts neither it nor its resources.
+        That spares a guest whose machine outlived this daemon's last run a restart. And it lets the
+        DC drain a node that is no longer configured (`controller/hold_probes.py`).
         """
+        if order.resource in self._cluster_state.ledger.remotes.deleted:
+            return RECONNECTS in dict(order.meta)
+
         implied = self._cluster_state.implied.get(order.resource)
         if implied is None or implied.kind is not NodeKind.GUEST or order.interval_ms:
             return False
@@ -258,7 +263,10 @@ class Connections:
         )
         connection.dialer.begin(now, relays_ms=now.ms + RELAY_MS)
         connection.is_probe = order.task == "monitor"
-        connection.is_guest = connection.is_probe or bool(dict(order.meta).get("container"))
+        connection.is_guest = bool(dict(order.meta).get("container"))
+        if connection.is_probe:
+            machines = self._cluster_state.ledger.remotes.machines
+            connection.is_guest = self._is_guest(remote.name) or remote.name in machines
         if connection.is_guest and not connection.is_probe:
             # Its machine was just started, and is booting.
             connection.start_ms = max(START_MS, order.timeout_ms)
@@ -416,6 +424,7 @@ class Connections:
         if (
             self._cluster_state.fencing
             or connection.is_guest
+            or (connection.child and connection.is_probe)
             or self._cluster_state.is_clean_down(id)
         ):
             return default_ms

@@ -66,6 +66,10 @@ class VipResource:
             if not interface.is_up:
                 interface.bring_up()
             netlink.add_address(self._ip, prefix, interface.index)
+        return self.announce()
+
+    def announce(self) -> int:
+        """Announce the address if this node has it, whichever agent has added it."""
         self._announce()
         self._repeat_announcement()
         return OK
@@ -194,6 +198,7 @@ def main(action: str) -> int:
         "start": vip.start,
         "stop": vip.stop,
         "monitor": vip.monitor,
+        "announce": vip.announce,
         "validate-all": vip.validate,
         "meta-data": _print_metadata,
     }

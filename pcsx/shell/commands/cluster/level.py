@@ -17,6 +17,7 @@ from pcsx.shell.commands.cluster import (
     field,
     force_new,
     members,
+    node_removal,
     remotes,
     setup,
 )
@@ -97,4 +98,5 @@ command.add_package(str(__package__), {".takeover": "import", ".from_pacemaker":
 for _module in (setup, document, config, remotes, force_new, cipher):
     command.add_module(_module)
 command.add_module(members, remotes.NODE)
+remotes.NODE.add_module(node_removal)
 command.add_module(field, remotes.NODE)

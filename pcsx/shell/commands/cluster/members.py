@@ -23,7 +23,6 @@ from pcsx.errors import (
     Finding,
     NoCluster,
     NoQuorum,
-    PcsxError,
     Refused,
     Severity,
     TimedOut,
@@ -35,33 +34,23 @@ from pcsx.protocol import (
     ClusterJoin,
     ClusterRename,
     ClusterToken,
-    Destroy,
     GetStatus,
     KeyRotate,
     KeyStatus,
     LinkChange,
     NodeInfo,
     NodeKeyRotate,
-    NodeRemove,
     NodeRename,
     QuorumInfo,
-    QuorumUpdate,
     RingStats,
     RingStatus,
 )
-from pcsx.shell.base.called import is_called
 from pcsx.shell.change.dry_run import is_repeated
-from pcsx.shell.change.outage_guard import guard_departure
-from pcsx.shell.change.temporary import interruptible
-from pcsx.shell.change.voter_guard import guard_voters
 from pcsx.shell.commands.cluster import tokens
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.procedures.evacuation import leaving
-from pcsx.shell.procedures.leaving import staying
-from pcsx.shell.procedures.lock import one_disruption_at_a_time
-from pcsx.status.model import DaemonNode, StatusReply
+from pcsx.status.model import DaemonNode
 from pcsx.values import parse_duration_ms
 
 JOIN_S: Final = 60.0
@@ -92,7 +81,6 @@ def register(level: CommandGroup, node: CommandGroup) -> None:
         "disable", usage="[NODE]...", intent=Intent.LOCAL, options={"all": "Apply to all nodes."}
     )(disable)
     node.verb("add", usage="[NODE] [addr=ADDRESS]...")(add)
-    node.verb("remove", "delete", usage="NODE", intent=Intent.DELETES | Intent.WAITS_ITSELF)(remove)
     node.verb("rename", usage="NODE NEW_NAME")(rename_node)
     link = CommandGroup(
         "link", "Add, update, remove and show links on a running cluster.", default="status"
@@ -315,115 +303,6 @@ def add(run: Run, words: list[str]) -> None:
         "within an hour:"
     )
     run.print(f"  pcsx cluster join {answer['token']}")
-
-
-def remove(run: Run, words: list[str]) -> None:
-    """Permanently remove a node from the cluster, and move its resources to other nodes.
-
-    The command fails if the remaining nodes would lose quorum, or, without --force, if a service
-    is unhealthy after its move. It revokes the node's key and join tokens, and rotates the cluster
-    key. If the node cannot be stopped, fence it first or use --force to confirm that it is off.
-
-    \b
-    Example:
-        pcsx cluster node remove n3
-    """
-    name = words[0]
-    client = _client(run)
-    status = client.call(GetStatus())
-    node = next((member for member in status["nodes"] if member["name"] == name), None)
-    if name == status["cluster"]["me"]:
-        raise Failed("a node cannot remove itself", "Run this on another node.")
-    if node is None:
-        known = [member["name"] for member in status["nodes"]]
-        hint = "To list the nodes, run: pcsx status"
-        raise Refused([Finding.no_such("no-such-node", "node", name, known, hint)])
-    guard_voters(run, removed=[name])
-    if node["online"]:
-        with one_disruption_at_a_time(run):
-            _retire(run, client, client.call(GetStatus()), name)
-    if not run.acts(f"remove {name} from the cluster and rotate the cluster key"):
-        return
-    client.call(NodeRemove(name, run.force))
-    run.mark_changed()
-    run.print(f"{name} was removed from the cluster. The cluster key is being rotated.")
-    run.note(
-        "The removed node still has the bootstrap key and the passwords of fence devices and "
-        "services."
-    )
-
-
-def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:
-    """Remove the vote of the online node *name*, then stop it and delete its cluster state."""
-    answer = client.call(QuorumInfo((name,), "removed"))
-    if answer["quorate"] and not answer["foreseen"]["quorate"]:
-        absent = [node["name"] for node in answer["nodes"] if node["votes"] and not node["present"]]
-        remaining = " and ".join(staying(status, (name,)))
-        text = f"without {name}, {remaining} would lose quorum: {answer['foreseen']['reason']}"
-        hint = "To see which votes are missing, run: pcsx quorum status"
-        if absent:
-            hint = (
-                "First remove the nodes that are permanently lost: pcsx cluster node remove "
-                f"{absent[0]}"
-            )
-        raise Refused([Finding.error("quorum-lost", name, text, hint=hint)])
-    run.judge(_check_unmanaged(status, name))
-    guard_departure(run, [name], is_removed=True)
-    if not run.acts(
-        f"stop all resources on {name}, and delete the cluster configuration from that node"
-    ):
-        return
-    votes = next(node["votes"] for node in answer["nodes"] if node["name"] == name)
-    wait_s = run.wait_s or 600.0
-    try:
-        with interruptible(), leaving(run, [name], wait_s, verifies=not is_called("pcs", "crm")):
-            # Remove its vote first, so that the remaining nodes keep quorum when it stops.
-            if votes:
-                client.call(QuorumUpdate(((f"votes.{name}", "0"),)))
-            run.note(f"Stopping {name}...")
-            client.call(Destroy(status["cluster"]["name"], name, wait=True), timeout_s=wait_s)
-            wait_offline(client, name, wait_s)
-    except BaseException:
-        with contextlib.suppress(PcsxError, OSError):  # it is still a member, so restore its votes
-            client.call(QuorumUpdate(((f"votes.{name}", str(votes)),)))
-        raise
-
-
-def _check_unmanaged(status: StatusReply, name: str) -> Iterator[Finding]:
-    """Yield an error if *name* would leave services running, for which it would later be fenced."""
-    from pcsx.cib.document import Cib
-    from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
-    from pcsx.shell.output.running import running_on
-
-    cib = Cib.from_bytes(status["cib"].encode())
-    running = running_on(cib, name)
-    unmanaged = running if nodes_left_alone(cib, [name]) else instances_of(left_alone(cib), running)
-    if unmanaged:
-        text = (
-            f"{name} cannot stop {', '.join(sorted(unmanaged))}, which is unmanaged or in "
-            "maintenance"
-        )
-        hint = (
-            "Turn off maintenance mode first. To see where it is enabled, run: pcsx maintenance "
-            "status"
-        )
-        yield Finding.error("left-running", name, text, hint=hint, force="left-running")
-
-
-def wait_offline(client: Client, name: str, limit_s: float) -> None:
-    """Wait until *name* has left the cluster membership, or raise `TimedOut`."""
-    deadline = time.monotonic() + limit_s
-    while time.monotonic() < deadline:
-        nodes = client.call(GetStatus())["nodes"]
-        if not any(node["name"] == name and node["online"] for node in nodes):
-            time.sleep(0.5)  # give the replicated log a moment to record it
-            return
-        time.sleep(0.2)
-    raise TimedOut(
-        f"waiting for {name} to leave",
-        limit_s,
-        f"To see what is still running on {name}, run: pcsx status",
-    )
 
 
 def rename_node(run: Run, words: list[str]) -> None:
@@ -701,6 +580,7 @@ def check(run: Run, words: list[str]) -> None:
         if cluster := find_pacemaker(run, is_assumed=True):
             check_failovers(run, cluster)
             return
+    from pcsx.change.rules.duplicates import check_fenced_duplicates
     from pcsx.cib.validation.unsupported_agents import unusable_findings
     from pcsx.shell.nodes.extra_copies import find_extra_copies
     from pcsx.shell.nodes.readiness import check_start_readiness, failover_findings
@@ -712,6 +592,7 @@ def check(run: Run, words: list[str]) -> None:
         me = str(status["cluster"]["me"])
         in_cluster = [
             *unusable_findings(run.cib()),
+            *check_fenced_duplicates(run.cib()),
             *_check_bootstrap_key(),
             *check_start_readiness(),
         ]

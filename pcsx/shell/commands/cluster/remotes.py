@@ -143,7 +143,7 @@ def _remove_leftover(run: Run, name: str, kind: str) -> None:
     """Remove the machine *name* if it is still enrolled although it is no longer configured."""
     may_remove = run.is_live and not run.flag("dry-run") and not _find_connections(run.cib(), name)
     request = RemoteRemove(name, _address(name, ""), force=run.force)
-    if may_remove and "already" not in run.source.call(request):
+    if may_remove and _send_removal(run, request):
         run.note(
             f"If '{name}' is not the {kind} node's address, run this on that machine: pcsx "
             "cluster destroy"
@@ -156,7 +156,19 @@ def _release(run: Run, name: str, host: str, port: str) -> None:
     """Remove the node *name*, so that its machine is waiting to join a cluster again."""
     if run.is_live and not run.flag("dry-run"):
         run.settle(SETTLE_S)  # resources there are stopped first
-        run.source.call(RemoteRemove(name, _address(host, port), force=run.force))
+        _send_removal(run, RemoteRemove(name, _address(host, port), force=run.force))
+
+
+def _send_removal(run: Run, request: RemoteRemove) -> bool:
+    """Send *request*, and return whether its node still existed."""
+    answer = run.source.call(request)
+    if isinstance(released := answer.get("released"), list) and released:
+        text = (
+            f"--force has confirmed that {request.name} is powered off. If it is not, "
+            f"{', '.join(released)} will run twice"
+        )
+        run.warn(text, code="runs-twice")
+    return "already" not in answer
 
 
 def _address(host: str, port: str) -> str:

@@ -21,6 +21,7 @@ MODULES: Final = {
     ".create": "create delete remove",
     ".update": "update meta utilization",
     ".state": "enable start disable stop safe-disable manage unmanage cleanup refresh",
+    ".confirm": "confirm-stopped",
     ".restart": "restart",
     ".promoting": "promote demote",
     ".describing": "description secret",
