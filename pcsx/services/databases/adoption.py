@@ -34,7 +34,7 @@ from pcsx.services.databases.handover import (
 from pcsx.services.ocf.call import NOT_INSTALLED, UNKNOWN_ACTION
 from pcsx.services.ocf.handover import ExistingServer, constraint_of, no_server, records_of
 from pcsx.services.postgresql.agent.settings import encode_settings
-from pcsx.services.recipes.recipe import Values
+from pcsx.services.recipes.template import Values
 from pcsx.shell.change.temporary import (
     POLL_INTERVAL_S,
     commit_step,

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable
 from typing import Final
 
-from pcsx.errors import Finding, Refused
-from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.drbd import database_unit, readiness
-from pcsx.services.recipes.recipe import Recipe, Values, service_values
+from pcsx.services.drbd import database_unit
+from pcsx.services.drbd.parts import DrbdMirror, MirroredMount, find_mirror_nodes
+from pcsx.services.recipes.common_parts import ResourceGroup, UnitServer
+from pcsx.services.recipes.part import CheckPart
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import Values, invalid_value, service_values
+from pcsx.services.virtual_ip.parts import STOCK_AGENT, PlainAddress
 
 _VALUES: Final = """resource: the name of the DRBD resource
     device: the DRBD device, such as /dev/drbd0
@@ -22,89 +25,55 @@ _VALUES: Final = """resource: the name of the DRBD resource
     port=: the port for the health check; not needed for Debian's PostgreSQL or for MariaDB
     nodes=: the DRBD nodes, separated by commas; read from the DRBD configuration by default"""
 
-_TEXT: Final = """
-primitive ${id}-drbd ocf:linbit:drbd params drbd_resource=$resource \\
-  op start timeout=240s op promote timeout=90s op demote timeout=90s op stop timeout=100s \\
-  op monitor interval=10s role=Promoted timeout=20s \\
-  op monitor interval=20s role=Unpromoted timeout=20s
-clone ${id}-disk ${id}-drbd meta promotable=true promoted-max=1 clone-max=$copies notify=true
-primitive ${id}-fs ocf:heartbeat:Filesystem params device=$device directory=$directory \\
-  fstype=$fstype op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
-primitive ${id}-db systemd:$unit \\
-?check  meta pcsx-check-1="$check" \\
-  op start timeout=120s op stop timeout=120s op monitor interval=20s timeout=60s
-primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip op monitor interval=10s timeout=20s
-group $id ${id}-fs ${id}-db ${id}-ip
-colocation ${id}-with-disk inf: $id ${id}-disk:Promoted
-order ${id}-after-disk Mandatory: ${id}-disk:promote $id:start
-"""
-
 
 def _unit(values: Values) -> str:
     return values["unit"].removesuffix(".service")
 
 
-def _defaults(values: Values, node: MachineFacts) -> Values:
-    resource = readiness.read_resource(node, values["resource"])
-    if resource is None or node.name.lower() not in resource.devices:
-        return {}
-    defaults = {"nodes": ",".join(sorted(resource.devices))}
-    port = database_unit.postgresql_setting(node, _unit(values), "port")
-    return defaults | {"port": port} if port else defaults
+class _DatabaseServer(UnitServer):
+    """A database that keeps its data on the mirror."""
+
+    resource = "${id}-db"
+    monitor_interval = "20s"
+
+    def needs(self, values: Values, node: MachineFacts) -> Iterable[Unmet]:
+        return database_unit.unmet_by(node, _unit(values), values["directory"])
+
+    def must_match(self, values: Values, node: MachineFacts) -> Values:
+        user = database_unit.find_unit_data(node, _unit(values)).user
+        passwd_fields = node.query("user", user).out.split(":") if user else []
+        description = f"the UID and GID of {user}, who owns the data on the DRBD device"
+        return {description: ":".join(passwd_fields[2:4])} if passwd_fields[2:4] else {}
 
 
-def _derived(values: Values) -> Values:
-    if values["node_count"] == "1":
-        raise Refused([Finding.error("recipe-value", "nodes", "DRBD needs at least two nodes")])
-    if not re.fullmatch("[0-9]{0,5}", values["port"]):
-        text = f"port={values['port']} is not a valid port number"
-        raise Refused([Finding.error("recipe-value", "port", text)])
-    check = database_unit.build_health_check(_unit(values), values["port"])
-    return {"copies": values["node_count"] or "2", "check": check}
+class _DatabaseCheck(CheckPart):
+    """A check with the database's own client, or else of its `port`."""
+
+    meta = '?check  meta pcsx-check-1="$check"'
+
+    def defaults(self, values: Values, node: MachineFacts) -> Values:
+        if not find_mirror_nodes(values, node):
+            return {}  # any server on this node is not the one that fails over
+        port = database_unit.postgresql_setting(node, _unit(values), "port")
+        return {"port": port} if port else {}
+
+    def derive(self, values: Values) -> Values:
+        if not re.fullmatch("[0-9]{0,5}", values["port"]):
+            raise invalid_value("port", f"port={values['port']} is not a valid port number")
+        return {"check": database_unit.build_health_check(_unit(values), values["port"])}
 
 
-def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    yield from _drbd_needs(values, node)
-    yield from needs.left_to_cluster(node, "drbd")
-    yield from needs.not_mounted(node, values["directory"])
-    yield from database_unit.unmet_by(node, _unit(values), values["directory"])
-
-
-def _drbd_needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    name = values["resource"]
-    device = values["device"]
-    missing = list(readiness.configuration(node, name))
-    resource = readiness.read_resource(node, name)
-    if missing or resource is None:
-        yield from missing
-        return
-    devices = resource.devices.get(node.name.lower(), [device])
-    if device not in devices and not device.startswith(f"/dev/drbd/by-res/{name}"):
-        yield Unmet(
-            f"the DRBD resource {name} uses the device {' or '.join(devices)}, not {device}"
-        )
-    disk = node.query("drbd-disk", name)
-    if "No valid meta data" in disk.out + disk.err:
-        yield Unmet(f"the backing disk of {name} has no DRBD metadata", f"drbdadm create-md {name}")
-    elif disk.status:
-        yield Unmet(f"DRBD cannot read the backing disk of {name}: {' '.join(disk.err.split())}")
-    yield from readiness.fence_handlers(resource, node)
-
-
-def _must_match(values: Values, node: MachineFacts) -> Values:
-    user = database_unit.find_unit_data(node, _unit(values)).user
-    passwd_fields = node.query("user", user).out.split(":") if user else []
-    description = f"the UID and GID of {user}, who owns the data on the DRBD device"
-    return {description: ":".join(passwd_fields[2:4])} if passwd_fields[2:4] else {}
+_GROUP: Final = ResourceGroup(
+    DrbdMirror(),
+    MirroredMount(),
+    _DatabaseServer("$unit", _DatabaseCheck()),
+    PlainAddress(STOCK_AGENT),
+)
 
 
 RECIPE: Final = Recipe(
     "drbd-db",
     "A database on a DRBD device that is replicated between two nodes",
     service_values(_VALUES),
-    _TEXT,
-    defaults=_defaults,
-    derived=_derived,
-    needs=_needs,
-    must_match=_must_match,
+    parts=(_GROUP,),
 )

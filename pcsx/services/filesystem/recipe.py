@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import Final
 
-from pcsx.readiness.machine import needs
-from pcsx.readiness.machine.facts import MachineFacts
-from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.recipes.recipe import Recipe, Values, service_values
+from pcsx.services.filesystem.parts import FileSystemMount
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import Values, service_values
 
 _VALUES: Final = """device: the block device
     directory: the mount point
@@ -20,8 +18,10 @@ primitive $id ocf:heartbeat:Filesystem params device=$device directory=$director
 """
 
 
-def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    return needs.file_system(node, values["device"], values["directory"], values["fstype"])
+class _SingleMount(FileSystemMount):
+    """The service's only resource, which therefore has its id."""
+
+    text = _TEXT
 
 
 def _advice(values: Values) -> str:
@@ -35,7 +35,7 @@ RECIPE: Final = Recipe(
     "filesystem",
     "A file system that is mounted on one node at a time",
     service_values(_VALUES),
-    _TEXT,
-    needs=_needs,
+    parts=(_SingleMount(),),
     advice=_advice,
+    is_experimental=True,
 )

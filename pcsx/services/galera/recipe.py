@@ -11,7 +11,10 @@ from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.galera import readiness
-from pcsx.services.recipes.recipe import Recipe, Values, nodes_in, service_values
+from pcsx.services.recipes.part import Gathered, RecipePart
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import Values, nodes_in, service_values
+from pcsx.services.virtual_ip.parts import VirtualAddress
 from pcsx.text.listing import listed
 
 _VALUES: Final = """nodes: the nodes, separated by commas; the last one bootstraps the cluster
@@ -42,11 +45,6 @@ primitive ${id}-server ocf:heartbeat:galera params wsrep_cluster_address="gcomm:
   timeout=30s
 clone $id ${id}-server meta promotable=true promoted-max=$node_count ordered=true \\
   interleave=true
-?ip primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip \\
-?ip_options  $ip_options \\
-?ip   meta resource-stickiness=100 op monitor interval=10s timeout=20s
-?ip colocation ${id}-ip-with-server inf: ${id}-ip ${id}:Promoted
-?ip order ${id}-ip-after-promote Mandatory: ${id}:promote ${id}-ip:start
 """
 
 _DEFAULT_DATA_DIRECTORY: Final = "/var/lib/mysql"
@@ -55,91 +53,118 @@ _DEBIAN_LOGS: Final = "/var/log/mysql"
 _SYSTEM_DATABASES: Final = ("mysql", "performance_schema", "sys", "test")
 
 
-def _defaults(values: Values, node: MachineFacts) -> Values:
-    options = readiness.read_options(node)
-    data = options.get("datadir", _DEFAULT_DATA_DIRECTORY).rstrip("/")
-    # The agent's default socket overrides the server's, but its own client uses the latter.
-    return {
-        "data": "" if data == _DEFAULT_DATA_DIRECTORY else data,
-        "socket": options.get("socket", ""),
-    }
+class _Servers(RecipePart):
+    text = _TEXT
+
+    def defaults(self, values: Values, node: MachineFacts) -> Values:
+        options = readiness.read_options(node)
+        data = options.get("datadir", _DEFAULT_DATA_DIRECTORY).rstrip("/")
+        # The agent's default socket overrides the server's, but its own client uses the latter.
+        return {
+            "data": "" if data == _DEFAULT_DATA_DIRECTORY else data,
+            "socket": options.get("socket", ""),
+        }
+
+    def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
+        """Keep the login and socket of an existing database. A change restarts every server."""
+        if cib is None:
+            return {}, []
+
+        for primitive in cib.tree.iterfind("configuration/resources//primitive"):
+            if primitive.get("id") == f"{values['id']}-server":
+                return {"keeps_login": "" if values["monitor_user"] else "true", "socket": ""}, []
+        return {}, []
+
+    def derive(self, values: Values) -> Values:
+        if values.get("keeps_login"):
+            return {"monitor": ""}
+        return {"monitor": values["monitor_user"] or values["user"]}
+
+    def needs(self, values: Values, node: MachineFacts) -> Iterator[Unmet]:
+        if missing := list(readiness.installation(node)):
+            yield from missing
+            return
+
+        yield from needs.left_to_cluster(node, "mariadb")
+        yield from needs.names_resolve(node, nodes_in(values))
+        yield from readiness.replication_settings(node, values["ip"], values["nodes"])
+
+        user = values["user"]
+        data = values["data"] or _DEFAULT_DATA_DIRECTORY
+        if node.distribution == DEBIAN:
+            fix = f"install -d -o {user} -g adm {_DEBIAN_LOGS}"
+            yield from needs.path(node, _DEBIAN_LOGS, "directory", fix)
+        fix = f"mysql_install_db --user={user} --datadir={data}"
+        yield from needs.path(node, f"{data}/mysql", "directory", fix)
+
+        yield from readiness.transfer_program(node)
+        if (monitor := values["monitor_user"]) and not node.output("user", monitor):
+            yield Unmet(f"the user {monitor} does not exist", f"useradd --system {monitor}")
+
+    def must_match(self, values: Values, node: MachineFacts) -> Values:
+        name = readiness.read_options(node).get("wsrep_cluster_name", "my_wsrep_cluster")
+        return {"wsrep_cluster_name": name}
+
+    def conflicts(self, values: Values, nodes: Sequence[MachineFacts]) -> Iterator[str]:
+        """Yield an error for each node whose databases the state transfer would overwrite.
+
+        A server that has been in a Galera cluster bootstraps the new one, or else the last of
+        `nodes`.
+        """
+        data = values["data"] or _DEFAULT_DATA_DIRECTORY
+        histories = _group_by_history(nodes, data)
+        if len(histories) > 1:
+            places = ", another on ".join(map(listed, histories.values()))
+            yield (
+                f"there is one Galera cluster's data on {places}, and either may overwrite the "
+                f"other. Move {data} aside on the nodes whose data you do not want to serve"
+            )
+
+        members = [name for names in histories.values() for name in names]
+        members = members or [node.name for node in nodes if node.kind(f"{data}/grastate.dat")]
+        bootstrap_nodes = members or nodes_in(values)[-1:]
+
+        for node in nodes:
+            databases = _list_databases(node, data)
+            if databases and node.name not in bootstrap_nodes:
+                fix = "" if members else f"list {node.name} last in nodes=, or "
+                yield (
+                    f"{node.name} contains databases ({listed(databases)}) that a state transfer "
+                    f"from {listed(bootstrap_nodes, 'or')} would overwrite; {fix}dump and drop "
+                    "those databases"
+                )
 
 
-def _from_cluster(values: Values, cib: Cib) -> Values:
-    """Keep the login and socket of an existing database, because a change restarts every server."""
-    for primitive in cib.tree.iterfind("configuration/resources//primitive"):
-        if primitive.get("id") == f"{values['id']}-server":
-            return {"keeps_login": "" if values["monitor_user"] else "true", "socket": ""}
-    return {}
-
-
-def _derived(values: Values) -> Values:
-    pairs = {"cidr_netmask": values["prefix"], "nic": values["nic"]} if values["ip"] else {}
-    return {
-        "ip_options": " ".join(f"{name}={value}" for name, value in pairs.items() if value),
-        "monitor": "" if values.get("keeps_login") else values["monitor_user"] or values["user"],
-    }
-
-
-def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    if missing := list(readiness.installation(node)):
-        yield from missing
-        return
-    yield from needs.left_to_cluster(node, "mariadb")
-    yield from needs.names_resolve(node, nodes_in(values))
-    yield from readiness.replication_settings(node, values["ip"], values["nodes"])
-    user = values["user"]
-    data = values["data"] or _DEFAULT_DATA_DIRECTORY
-    if node.distribution == DEBIAN:
-        fix = f"install -d -o {user} -g adm {_DEBIAN_LOGS}"
-        yield from needs.path(node, _DEBIAN_LOGS, "directory", fix)
-    fix = f"mysql_install_db --user={user} --datadir={data}"
-    yield from needs.path(node, f"{data}/mysql", "directory", fix)
-    yield from readiness.transfer_program(node)
-    if (monitor := values["monitor_user"]) and not node.output("user", monitor):
-        yield Unmet(f"the user {monitor} does not exist", f"useradd --system {monitor}")
-
-
-def _must_match(values: Values, node: MachineFacts) -> Values:
-    return {
-        "wsrep_cluster_name": readiness.read_options(node).get(
-            "wsrep_cluster_name", "my_wsrep_cluster"
-        )
-    }
-
-
-def _conflicts(values: Values, nodes: Sequence[MachineFacts]) -> Iterator[str]:
-    """Yield an error for each node whose databases the state transfer would overwrite.
-
-    A server that has been in a Galera cluster bootstraps the new one, or else the last of `nodes`.
-    """
-    data = values["data"] or _DEFAULT_DATA_DIRECTORY
+def _group_by_history(nodes: Sequence[MachineFacts], data: str) -> dict[str, list[str]]:
+    """Return the nodes whose directory *data* comes from each Galera cluster, by its UUID."""
     histories: dict[str, list[str]] = {}
     for node in nodes:
         for uuid in node.settings(f"{data}/grastate.dat", "uuid:"):
             if uuid.strip("0-"):  # zeros stand for an unknown history
                 histories.setdefault(uuid, []).append(node.name)
-    if len(histories) > 1:
-        places = ", another on ".join(map(listed, histories.values()))
-        yield (
-            f"there is one Galera cluster's data on {places}, and either may overwrite the other. "
-            f"Move {data} aside on the nodes whose data you do not want to serve"
-        )
-    members = [name for names in histories.values() for name in names]
-    members = members or [node.name for node in nodes if node.kind(f"{data}/grastate.dat")]
-    bootstrap_nodes = members or nodes_in(values)[-1:]
-    for node in nodes:
-        folders = (posixpath.dirname(path) for path in node.paths(f"{data}/*/db.opt"))
-        databases = [
-            name for name in map(posixpath.basename, folders) if name not in _SYSTEM_DATABASES
-        ]
-        if databases and node.name not in bootstrap_nodes:
-            fix = "" if members else f"list {node.name} last in nodes=, or "
-            yield (
-                f"{node.name} contains databases ({listed(databases)}) that a state transfer from "
-                f"{listed(bootstrap_nodes, 'or')} would overwrite; {fix}dump and drop those "
-                "databases"
-            )
+    return histories
+
+
+def _list_databases(node: MachineFacts, data: str) -> list[str]:
+    """Return the users' databases in the directory *data*."""
+    folders = map(posixpath.dirname, node.paths(f"{data}/*/db.opt"))
+    return [name for name in map(posixpath.basename, folders) if name not in _SYSTEM_DATABASES]
+
+
+class _Address(VirtualAddress):
+    """An optional virtual IP, which stays on any node that is in sync."""
+
+    text = """
+?ip primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip \\
+?ip_options  $ip_options \\
+?ip   meta resource-stickiness=100 op monitor interval=10s timeout=20s
+?ip colocation ${id}-ip-with-server inf: ${id}-ip ${id}:Promoted
+?ip order ${id}-ip-after-promote Mandatory: ${id}:promote ${id}-ip:start
+"""
+
+    def derive(self, values: Values) -> Values:
+        pairs = {"cidr_netmask": values["prefix"], "nic": values["nic"]} if values["ip"] else {}
+        return {"ip_options": " ".join(f"{name}={value}" for name, value in pairs.items() if value)}
 
 
 def _advice(values: Values) -> str:
@@ -154,12 +179,6 @@ RECIPE: Final = Recipe(
     "galera",
     "A MariaDB Galera cluster in which every node accepts writes",
     service_values(_VALUES),
-    _TEXT,
-    defaults=_defaults,
-    from_cluster=_from_cluster,
-    derived=_derived,
-    needs=_needs,
-    must_match=_must_match,
-    conflicts=_conflicts,
+    parts=(_Servers(), _Address()),
     advice=_advice,
 )

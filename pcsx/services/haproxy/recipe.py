@@ -9,10 +9,13 @@ from typing import Final
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.haproxy.readiness import HAPROXY
-from pcsx.services.recipes.recipe import Recipe, Values, service_values
+from pcsx.services.haproxy.readiness import CONFIG, HAPROXY
+from pcsx.services.recipes.common_parts import ResourceGroup, UnitServer
+from pcsx.services.recipes.part import CheckPart
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import URL, Values, service_values
+from pcsx.services.virtual_ip.parts import VirtualAddress
 
-_CONFIG: Final = "/etc/haproxy/haproxy.cfg"
 _SECTIONS: Final = ("frontend", "listen", "backend", "defaults", "global", "peers")
 
 _VALUES: Final = """ip: the virtual IP
@@ -21,73 +24,73 @@ _VALUES: Final = """ip: the virtual IP
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP"""
 
-_TEXT: Final = """
-primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip \\
-?prefix  cidr_netmask=$prefix \\
-?nic  nic=$nic \\
-  op monitor interval=10s timeout=20s
-primitive ${id}-server systemd:haproxy \\
-?port  meta pcsx-check-1="$scheme://$host:$port$uri interval=2s timeout=3s" \\
-  op start timeout=120s op stop timeout=120s op monitor interval=10s timeout=60s
-group $id ${id}-ip ${id}-server
-"""
-
 
 def _frontends(node: MachineFacts, ip: str) -> Iterator[tuple[str, str]]:
     """Yield each port on which HAProxy listens at *ip*, with its monitor-uri if that is usable."""
     sections: list[list[list[str]]] = [[[""]]]
-    for words in map(str.split, node.lines(_CONFIG)):
+    for words in map(str.split, node.lines(CONFIG)):
         if words[0] in _SECTIONS:
             sections.append([])
         sections[-1].append(words)
+
     for lines in (lines for lines in sections if lines[0][0] in _SECTIONS[:2]):
         settings = [words for words in lines if len(words) > 1]
         uri = next((words[1] for words in settings if words[0] == "monitor-uri"), "")
         # With `monitor fail`, the path reports dead backends, which a restart does not repair.
         is_usable = re.fullmatch(r"/[\w./-]*", uri) and all(w[0] != "monitor" for w in settings)
+
         for _, addresses, *options in (words for words in settings if words[0] == "bind"):
             is_plain = not {"ssl", "accept-proxy", "proto"} & {*options}
-            for port in filter(
-                None, (needs.port_at(ip, address) for address in addresses.split(","))
-            ):
-                yield port, uri if is_usable and is_plain else ""
+            for address in addresses.split(","):
+                if port := needs.port_at(ip, address):
+                    yield port, uri if is_usable and is_plain else ""
 
 
-def _defaults(values: Values, node: MachineFacts) -> Values:
-    frontends = [
-        frontend
-        for frontend in _frontends(node, values["ip"])
-        if values["port"] in ("", frontend[0])
-    ]
-    port, uri = next(
-        (frontend for frontend in frontends if frontend[1]), frontends[0] if frontends else ("", "")
-    )
-    return {"port": port, "uri": uri}
+class _FrontendCheck(CheckPart):
+    """A check of the first frontend at the virtual IP, with its monitor-uri if it has one."""
+
+    meta = '?port  meta pcsx-check-1="$scheme://$host:$port$uri interval=2s timeout=3s"'
+    patterns = {"uri": f"/{URL}"}
+
+    def defaults(self, values: Values, node: MachineFacts) -> Values:
+        frontends = [
+            frontend
+            for frontend in _frontends(node, values["ip"])
+            if values["port"] in ("", frontend[0])
+        ]
+        with_uri = [frontend for frontend in frontends if frontend[1]]
+        port, uri = (with_uri or frontends or [("", "")])[0]
+        return {"port": port, "uri": uri}
+
+    def derive(self, values: Values) -> Values:
+        return {"scheme": "http" if values["uri"] else "tcp"}
 
 
-def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    if not node.program("haproxy"):
-        yield Unmet("HAProxy is not installed", needs.install(node, "haproxy"))
-        return
-    yield from needs.left_to_cluster(node, "haproxy")
-    output = node.query("haproxy")
-    if alert := HAPROXY.first_error(output.err if output.status else ""):
-        yield Unmet(f"HAProxy rejected its configuration: {alert}")
-    elif not any(_frontends(node, values["ip"])):
-        # The address may be bound in another file or through a variable, so that is only a warning.
-        may_bind_elsewhere = bool(
-            node.settings(_CONFIG, "bind") or node.paths("/etc/haproxy/conf.d/*")
-        )
-        yield Unmet(
-            f"{_CONFIG} has no frontend that binds to {values['ip']}", is_risk=may_bind_elsewhere
-        )
+class _Haproxy(UnitServer):
+    def needs(self, values: Values, node: MachineFacts) -> Iterator[Unmet]:
+        if not node.program("haproxy"):
+            yield Unmet("HAProxy is not installed", needs.install(node, "haproxy"))
+            return
+        yield from super().needs(values, node)
+
+        output = node.query("haproxy")
+        if alert := HAPROXY.first_error(output.err if output.status else ""):
+            yield Unmet(f"HAProxy rejected its configuration: {alert}")
+        elif not any(_frontends(node, values["ip"])):
+            # Another file or a variable may bind the address, so that is only a warning.
+            may_bind_elsewhere = bool(
+                node.settings(CONFIG, "bind") or node.paths("/etc/haproxy/conf.d/*")
+            )
+            yield Unmet(
+                f"{CONFIG} has no frontend that binds to {values['ip']}", is_risk=may_bind_elsewhere
+            )
 
 
 def _advice(values: Values) -> str:
     address = f"{values['host']}:{values['port']}" if values["port"] else values["ip"]
     return (
         f"HAProxy is listening on {address}. To see which node is active, run pcsx status. After "
-        f"you change {_CONFIG} on all nodes, run this on the active node: systemctl reload haproxy"
+        f"you change {CONFIG} on all nodes, run this on the active node: systemctl reload haproxy"
     )
 
 
@@ -95,9 +98,6 @@ RECIPE: Final = Recipe(
     "haproxy",
     "The HAProxy load balancer behind a virtual IP",
     service_values(_VALUES),
-    _TEXT,
-    defaults=_defaults,
-    derived=lambda values: {"scheme": "http" if values["uri"] else "tcp"},
-    needs=_needs,
+    parts=(ResourceGroup(VirtualAddress(), _Haproxy("haproxy", _FrontendCheck())),),
     advice=_advice,
 )

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from posixpath import join, normpath
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.errors import Finding, Refused
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
+from pcsx.services.filesystem.parts import FileSystemMount
 from pcsx.services.nfs import readiness
-from pcsx.services.recipes.recipe import Recipe, Values, service_values
+from pcsx.services.recipes.common_parts import ResourceGroup
+from pcsx.services.recipes.part import Gathered, RecipePart
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import SAFE_CHARACTERS, Values, invalid_value, service_values
+from pcsx.services.virtual_ip.parts import STOCK_AGENT, PlainAddress
 
 _VALUES: Final = """ip: the virtual IP
     device: the block device
@@ -23,11 +27,7 @@ _VALUES: Final = """ip: the virtual IP
     clients=*: the clients that are allowed to mount the export
     fsid=1: the id of the export, which must be unique"""
 
-# The virtual IP starts after the export, or clients would find their files gone. NFSv3 clients are
-# notified to reclaim their locks last, when they can reach the server.
 _TEXT: Final = """
-primitive ${id}-fs ocf:heartbeat:Filesystem params device=$device directory=$directory \\
-  fstype=$fstype op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
 primitive ${id}-state ocf:pcsx:nfsstate params directory=$state ip=$ip export=$exported \\
   op start timeout=60s op stop timeout=20s op monitor interval=10s timeout=20s
 primitive ${id}-server ocf:heartbeat:nfsserver params nfs_shared_infodir=$state/nfs \\
@@ -37,53 +37,82 @@ primitive ${id}-server ocf:heartbeat:nfsserver params nfs_shared_infodir=$state/
 primitive ${id}-export ocf:heartbeat:exportfs params clientspec="$clients" directory=$exported \\
   fsid=$fsid options="rw,sync" rmtab_backup=none unlock_on_stop=false \\
   op start timeout=40s op stop timeout=120s op monitor interval=30s timeout=40s
-primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip op monitor interval=10s timeout=20s
-primitive ${id}-notify ocf:heartbeat:nfsnotify meta critical=false \\
-  op start timeout=90s op stop timeout=90s op monitor interval=60s timeout=90s
-group $id ${id}-fs ${id}-state ${id}-server ${id}-export ${id}-ip ${id}-notify
-?apart $apart
 """
 
 
-def _from_cluster(values: Values, cib: Cib) -> Values:
-    """Return anti-colocations with the existing NFS servers, because a kernel runs only one."""
-    servers = cib.tree.iterfind("configuration/resources//primitive[@type='nfsserver']")
-    id = values["id"]
-    ids = (server.get("id", "") for server in servers)
-    earlier = takewhile(f"{id}-server".__ne__, ids)
-    lines = (f"colocation {id}-apart-from-{other} -inf: {id} {other}" for other in earlier)
-    return {"apart": "\n".join(lines)}
+class _Programs(RecipePart):
+    """Comes first, so that a missing package is the first error."""
+
+    def needs(self, values: Values, node: MachineFacts) -> Iterator[Unmet]:
+        yield from readiness.nfs_server(node)
+        yield from readiness.nfs_notifier(node)
+        if not values["apart"]:  # with a second NFS server, the unit may be running for that one
+            yield from needs.left_to_cluster(node, "nfs-server")
 
 
-def _derived(values: Values) -> Values:
-    directory = normpath(values["directory"])
-    exported = normpath(join(directory, values["export"]))
-    state = join(directory, ".nfsinfo")
-    if not needs.is_within(exported, directory) or needs.is_within(exported, state):
-        fault = f"export={values['export']} must be a directory in {directory}, other than .nfsinfo"
-        raise Refused([Finding.error("recipe-value", "export", fault)])
-    return {
-        "exported": exported,
-        "state": state,
-        "scope": values["ip"].replace(":", "x"),  # it must be a valid host name
-        "apart": values.get("apart", ""),
-    }
+class _ExportingServer(RecipePart):
+    """The server with its state on the shared disk, and the export."""
 
+    text = _TEXT
+    members = ("${id}-state", "${id}-server", "${id}-export")
+    constraints = "?apart $apart"
+    patterns = {"clients": rf"[{SAFE_CHARACTERS}*?\[\]]+"}
 
-def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    yield from readiness.nfs_server(node)
-    yield from readiness.nfs_notifier(node)
-    if not values["apart"]:  # with a second NFS server, the unit may be running for that one
-        yield from needs.left_to_cluster(node, "nfs-server")
-    yield from needs.file_system(node, values["device"], values["directory"], values["fstype"])
-    yield from readiness.not_exported(node, values["directory"])
-    for path in readiness.own_exports(node):
-        if not needs.is_within(path, values["directory"]):
-            text = (
-                f"/etc/exports lists {path}, which will be exported only while {values['id']} is "
-                "running on that node"
+    def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
+        """Return anti-colocations with the existing NFS servers, because a kernel runs only one."""
+        if cib is None:
+            return {}, []
+
+        servers = cib.tree.iterfind("configuration/resources//primitive[@type='nfsserver']")
+        id = values["id"]
+        ids = (server.get("id", "") for server in servers)
+        earlier = takewhile(f"{id}-server".__ne__, ids)
+        lines = (f"colocation {id}-apart-from-{other} -inf: {id} {other}" for other in earlier)
+        return {"apart": "\n".join(lines)}, []
+
+    def derive(self, values: Values) -> Values:
+        directory = normpath(values["directory"])
+        exported = normpath(join(directory, values["export"]))
+        state = join(directory, ".nfsinfo")
+        if not needs.is_within(exported, directory) or needs.is_within(exported, state):
+            fault = (
+                f"export={values['export']} must be a directory in {directory}, other than .nfsinfo"
             )
-            yield Unmet(text, is_risk=True)
+            raise invalid_value("export", fault)
+
+        return {
+            "exported": exported,
+            "state": state,
+            "scope": values["ip"].replace(":", "x"),  # it must be a valid host name
+            "apart": values.get("apart", ""),
+        }
+
+    def needs(self, values: Values, node: MachineFacts) -> Iterator[Unmet]:
+        yield from readiness.not_exported(node, values["directory"])
+        for path in readiness.own_exports(node):
+            if not needs.is_within(path, values["directory"]):
+                text = (
+                    f"/etc/exports lists {path}, which will be exported only while {values['id']} "
+                    "is running on that node"
+                )
+                yield Unmet(text, is_risk=True)
+
+
+class _Notifier(RecipePart):
+    """Tells NFSv3 clients to reclaim their locks."""
+
+    text = """
+primitive ${id}-notify ocf:heartbeat:nfsnotify meta critical=false \\
+  op start timeout=90s op stop timeout=90s op monitor interval=60s timeout=90s
+"""
+    members = ("${id}-notify",)
+
+
+# The virtual IP starts after the export, or clients would find their files gone. They are notified
+# last, when they can reach the server.
+_GROUP: Final = ResourceGroup(
+    FileSystemMount(), _ExportingServer(), PlainAddress(STOCK_AGENT), _Notifier()
+)
 
 
 def _advice(values: Values) -> str:
@@ -95,9 +124,6 @@ RECIPE: Final = Recipe(
     "nfs",
     "An NFS server with its file system, exports and virtual IP",
     service_values(_VALUES),
-    _TEXT,
-    from_cluster=_from_cluster,
-    derived=_derived,
-    needs=_needs,
+    parts=(_Programs(), _GROUP),
     advice=_advice,
 )

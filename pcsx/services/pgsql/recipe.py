@@ -11,7 +11,16 @@ from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.pgsql import readiness
-from pcsx.services.recipes.recipe import Recipe, Values, service_values
+from pcsx.services.recipes.part import RecipePart
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import Values, service_values
+from pcsx.services.virtual_ip.parts import (
+    AFTER_PROMOTION,
+    STOCK_AGENT,
+    UNTIL_DEMOTION,
+    WITH_PRIMARY,
+    PlainAddress,
+)
 
 _DATA: Final = "/var/lib/pgsql/data"
 _LOCK: Final = "/var/lib/pgsql/tmp/PGSQL.lock"
@@ -42,72 +51,79 @@ primitive ${id}-server ocf:heartbeat:pgsql params pgdata=$pgdata pgctl=$bindir/p
   op monitor interval=7s timeout=180s op monitor interval=4s role=Promoted timeout=180s \\
   op notify timeout=180s
 clone $id ${id}-server meta promotable=true notify=true interleave=true clone-max=$node_count
-primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip op monitor interval=10s timeout=20s
-colocation ${id}-ip-with-primary inf: ${id}-ip ${id}:Promoted
-order ${id}-ip-after-promote Mandatory: ${id}:promote ${id}-ip:start symmetrical=false
-order ${id}-ip-till-demote Optional: ${id}:demote ${id}-ip:stop symmetrical=false
 """
-
-
-def _defaults(values: Values, node: MachineFacts) -> Values:
-    defaults = {}
-    data = values["pgdata"]
-    if node.distribution == DEBIAN:
-        if data == _DATA and not node.kind(data):
-            names = [path.split("/")[3] for path in node.paths("/etc/postgresql/*/main")]
-            if versions := [int(name) for name in names if name.isdecimal()]:
-                data = defaults["pgdata"] = f"/var/lib/postgresql/{max(versions)}/main"
-        cluster = readiness.debian_cluster(data)
-        version = cluster[0] if cluster else "".join(node.lines(f"{data}/PG_VERSION"))
-        if version.isdecimal():
-            defaults["bindir"] = f"/usr/lib/postgresql/{version}/bin"
-        if cluster and not node.kind(f"{data}/postgresql.conf"):
-            defaults["config"] = "/etc/postgresql/{}/{}/postgresql.conf".format(*cluster)
-            defaults["logfile"] = "/var/log/postgresql/postgresql-{}-{}.log".format(*cluster)
-    config = _config({"pgdata": data, "config": values["config"] or defaults.get("config", "")})
-    if match := re.match(
-        r"/[\w./-]+", readiness.read_setting(node, config, "unix_socket_directories")
-    ):
-        defaults["socketdir"] = match[0]
-    if (port := readiness.read_setting(node, config, "port")).isdecimal():
-        defaults["port"] = port
-    return defaults
-
-
-def _derived(values: Values) -> Values:
-    default_log = f"{os.path.dirname(values['pgdata'].rstrip('/'))}/{values['id']}.log"
-    return {"log": values["logfile"] or default_log}
 
 
 def _config(values: Values) -> str:
     return values["config"] or f"{values['pgdata']}/postgresql.conf"
 
 
-def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    data = values["pgdata"]
-    config = _config(values)
-    yield from readiness.installation(node, f"{values['bindir']}/pg_ctl", data, config)
-    if not node.kind(f"{data}/PG_VERSION"):
-        return
+def _find_debian_paths(data: str, node: MachineFacts) -> dict[str, str]:
+    """Return the values that follow from Debian's layout for the data directory *data*."""
+    paths = {}
+    if data == _DATA and not node.kind(data):
+        names = [path.split("/")[3] for path in node.paths("/etc/postgresql/*/main")]
+        if versions := [int(name) for name in names if name.isdecimal()]:
+            data = f"/var/lib/postgresql/{max(versions)}/main"
+            paths["pgdata"] = data
+
     cluster = readiness.debian_cluster(data)
-    own_units = ["postgresql@{}-{}".format(*cluster)] if cluster else []
-    yield from needs.left_to_cluster(node, "postgresql", *own_units)
-    yield from readiness.replication_settings(node, data, config, values["repuser"], has_vip=True)
-    if node.kind(_LOCK):
-        yield Unmet(
-            f"{_LOCK} marks the data as belonging to a former primary; rebuild the data directory "
-            "with pg_basebackup"
+    version = cluster[0] if cluster else "".join(node.lines(f"{data}/PG_VERSION"))
+    if version.isdecimal():
+        paths["bindir"] = f"/usr/lib/postgresql/{version}/bin"
+    if cluster and not node.kind(f"{data}/postgresql.conf"):
+        paths["config"] = "/etc/postgresql/{}/{}/postgresql.conf".format(*cluster)
+        paths["logfile"] = "/var/log/postgresql/postgresql-{}-{}.log".format(*cluster)
+    return paths
+
+
+class _Servers(RecipePart):
+    text = _TEXT
+
+    def defaults(self, values: Values, node: MachineFacts) -> Values:
+        defaults = _find_debian_paths(values["pgdata"], node) if node.distribution == DEBIAN else {}
+        data = defaults.get("pgdata", values["pgdata"])
+        config = _config({"pgdata": data, "config": values["config"] or defaults.get("config", "")})
+
+        socket_directories = readiness.read_setting(node, config, "unix_socket_directories")
+        if first := re.match(r"/[\w./-]+", socket_directories):
+            defaults["socketdir"] = first[0]
+        if (port := readiness.read_setting(node, config, "port")).isdecimal():
+            defaults["port"] = port
+        return defaults
+
+    def derive(self, values: Values) -> Values:
+        default_log = f"{os.path.dirname(values['pgdata'].rstrip('/'))}/{values['id']}.log"
+        return {"log": values["logfile"] or default_log}
+
+    def needs(self, values: Values, node: MachineFacts) -> Iterator[Unmet]:
+        data = values["pgdata"]
+        config = _config(values)
+        yield from readiness.installation(node, f"{values['bindir']}/pg_ctl", data, config)
+        if not node.kind(f"{data}/PG_VERSION"):
+            return
+
+        cluster = readiness.debian_cluster(data)
+        own_units = ["postgresql@{}-{}".format(*cluster)] if cluster else []
+        yield from needs.left_to_cluster(node, "postgresql", *own_units)
+        yield from readiness.replication_settings(
+            node, data, config, values["repuser"], has_vip=True
         )
 
+        if node.kind(_LOCK):
+            yield Unmet(
+                f"{_LOCK} marks the data as belonging to a former primary; rebuild the data "
+                "directory with pg_basebackup"
+            )
 
-def _identity(values: Values, node: MachineFacts) -> Values:
-    """Return the system identifier, which is the same in all replicas of one database."""
-    identifier = node.head(f"{values['pgdata']}/global/pg_control")
-    return (
-        {"their system identifiers, so they are not replicas of the same database": identifier}
-        if identifier
-        else {}
-    )
+    def must_match(self, values: Values, node: MachineFacts) -> Values:
+        """Return the system identifier, which is the same in all replicas of one database."""
+        identifier = node.head(f"{values['pgdata']}/global/pg_control")
+        return (
+            {"their system identifiers, so they are not replicas of the same database": identifier}
+            if identifier
+            else {}
+        )
 
 
 def _advice(values: Values) -> str:
@@ -122,10 +138,6 @@ RECIPE: Final = Recipe(
     "pgsql",
     "PostgreSQL with the pgsql agent, and a virtual IP for the primary",
     service_values(_VALUES),
-    _TEXT,
-    defaults=_defaults,
-    derived=_derived,
-    needs=_needs,
-    must_match=_identity,
+    parts=(_Servers(), PlainAddress(STOCK_AGENT), WITH_PRIMARY, AFTER_PROMOTION, UNTIL_DEMOTION),
     advice=_advice,
 )

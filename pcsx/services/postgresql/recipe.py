@@ -3,12 +3,22 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterator
+from collections.abc import Sequence
 from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding, Refused
-from pcsx.services.recipes.recipe import Recipe, Values, nodes_in, service_values
+from pcsx.readiness.machine.facts import MachineFacts
+from pcsx.services.postgresql.service import AGENT
+from pcsx.services.recipes.part import DatabasePart, Gathered
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import SAFE_CHARACTERS, Values, nodes_in, service_values
+from pcsx.services.virtual_ip.parts import (
+    AFTER_PROMOTION,
+    UNTIL_DEMOTION,
+    WITH_PRIMARY,
+    VirtualAddress,
+)
 
 _VALUES: Final = """ip: the virtual IP of the primary
     nodes=: the nodes that can run the database, separated by commas; defaults to all nodes
@@ -21,68 +31,87 @@ _VALUES: Final = """ip: the virtual IP of the primary
     bindir=: the directory of PostgreSQL's programs, if they are not from a package
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP"""
+_PARAMETERS: Final = (
+    "first",
+    "password",
+    "mode",
+    "port",
+    "data",
+    "config",
+    "user",
+    "bindir",
+    "settings",
+)
+"""The values that the agent gets."""
 
 
-def _from_cluster(values: Values, cib: Cib) -> dict[str, str]:
-    """Return the first node and the password. Running the recipe again keeps the stored values."""
-    all_nodes = [node.get("uname", "") for node in cib.tree.iterfind("configuration/nodes/node")]
-    nodes = nodes_in(values) or all_nodes
-    if values["first"] not in ("", *nodes):
-        raise Refused([Finding.no_such("no-such-node", "node", values["first"], nodes)])
-    pairs = cib.tree.xpath(
-        "configuration/resources//primitive[@id=$id]/instance_attributes/nvpair",
-        id=f"{values['id']}-server",
-    )
-    assert isinstance(pairs, list)
-    stored = {pair.get("name"): pair.get("value", "") for pair in pairs}  # type: ignore[union-attr]
-    return {
-        "first": values["first"] or stored.get("first") or (nodes[0] if nodes else ""),
-        "password": stored.get("password") or secrets.token_hex(24),
-    }
+def _format_parameters(values: Values) -> str:
+    return " ".join(f"{name}={_quoted(value)}" for name, value in values.items() if value)
 
 
-def _inspected(values: Values, given: Values) -> Values:
-    # Without a port, the agent refuses to move a running server to the default one.
-    parameters = {name: given.get(name, "") for name in ("ip", "port", "config", "user", "bindir")}
-    return parameters | {"data": values["data"] or f"~/{values['id']}"}
+def _quoted(value: str) -> str:
+    return '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'
 
 
-def _lines(values: Values) -> Iterator[str]:
-    """Yield the lines of the recipe."""
-    id = values["id"]
-    server = {"first": "FIRST-NODE", "password": "RANDOM"} | {
-        name: values[name]
-        for name in (
-            "first",
-            "password",
-            "mode",
-            "port",
-            "data",
-            "config",
-            "user",
-            "bindir",
-            "settings",
-        )
-        if values.get(name)
-    }
-    server.setdefault("data", f"~/{id}")
-    address = {"ip": values["ip"], "cidr_netmask": values["prefix"], "nic": values["nic"]}
-    yield (
-        f"primitive {id}-server ocf:pcsx:postgresql params {_format_parameters(server)} "
+class _Servers(DatabasePart):
+    agent = AGENT.name
+    text = (
+        "primitive ${id}-server ocf:pcsx:postgresql params $server_parameters "
         "meta failure-timeout=1min op start timeout=120s op stop timeout=120s "
         "op promote timeout=300s op demote timeout=120s op notify timeout=60s "
         "op monitor interval=2s role=Promoted timeout=30s "
-        "op monitor interval=3s role=Unpromoted timeout=30s"
+        "op monitor interval=3s role=Unpromoted timeout=30s\n"
+        "clone $id ${id}-server meta promotable=true notify=true"
     )
-    yield f"clone {id} {id}-server meta promotable=true notify=true"
-    yield (
-        f"primitive {id}-ip ocf:pcsx:virtual-ip params {_format_parameters(address)} "
+    patterns = {"data": rf"~/[{SAFE_CHARACTERS}]+"}
+
+    def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
+        """Return the first node and the password. A second run keeps the stored values."""
+        if cib is None:
+            return {}, []
+
+        all_nodes = [
+            node.get("uname", "") for node in cib.tree.iterfind("configuration/nodes/node")
+        ]
+        names = nodes_in(values) or all_nodes
+        if values["first"] not in ("", *names):
+            raise Refused([Finding.no_such("no-such-node", "node", values["first"], names)])
+
+        pairs = cib.tree.xpath(
+            "configuration/resources//primitive[@id=$id]/instance_attributes/nvpair",
+            id=f"{values['id']}-server",
+        )
+        assert isinstance(pairs, list)
+        stored = {pair.get("name"): pair.get("value", "") for pair in pairs}  # type: ignore[union-attr]
+        return {
+            "first": values["first"] or stored.get("first") or (names[0] if names else ""),
+            "password": stored.get("password") or secrets.token_hex(24),
+        }, []
+
+    def inspection_parameters(self, values: Values, given: Values) -> Values:
+        # Without a port, the agent refuses to move a running server to the default one.
+        parameters = {
+            name: given.get(name, "") for name in ("ip", "port", "config", "user", "bindir")
+        }
+        return parameters | {"data": values["data"] or f"~/{values['id']}"}
+
+    def derive(self, values: Values) -> Values:
+        # Only a preview lacks the first node and the password.
+        parameters = {"first": "FIRST-NODE", "password": "RANDOM"}
+        parameters |= {name: values[name] for name in _PARAMETERS if values.get(name)}
+        parameters.setdefault("data", f"~/{values['id']}")
+        return {"server_parameters": _format_parameters(parameters)}
+
+
+class _Address(VirtualAddress):
+    text = (
+        "primitive ${id}-ip ocf:pcsx:virtual-ip params $ip_parameters "
         "op monitor interval=10s timeout=20s"
     )
-    yield f"colocation {id}-ip-with-primary inf: {id}-ip {id}:Promoted"
-    yield f"order {id}-ip-after-promote Mandatory: {id}:promote {id}-ip:start symmetrical=false"
-    # Keep the virtual IP until the demotion, or clients never learn that their connections closed.
-    yield f"order {id}-ip-till-demote Optional: {id}:demote {id}-ip:stop symmetrical=false"
+
+    def derive(self, values: Values) -> Values:
+        parameters = {"ip": values["ip"], "cidr_netmask": values["prefix"], "nic": values["nic"]}
+        return {"ip_parameters": _format_parameters(parameters)}
 
 
 def _advice(values: Values) -> str:
@@ -96,20 +125,11 @@ def _advice(values: Values) -> str:
     )
 
 
-def _format_parameters(values: Values) -> str:
-    return " ".join(f"{name}={_quoted(value)}" for name, value in values.items() if value)
-
-
-def _quoted(value: str) -> str:
-    return '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'
-
-
 RECIPE: Final = Recipe(
     "postgresql",
     "PostgreSQL with automatic replica management, and a virtual IP for the primary",
     service_values(_VALUES),
-    lines=_lines,
-    from_cluster=_from_cluster,
+    parts=(_Servers(), _Address(), WITH_PRIMARY, AFTER_PROMOTION, UNTIL_DEMOTION),
     advice=_advice,
-    inspected=_inspected,
+    shows_template=False,
 )

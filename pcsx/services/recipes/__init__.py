@@ -1,6 +1,7 @@
 """Recipes: the configuration of common services in crm syntax, generated from a few parameters.
 
-`recipe.py` defines what a recipe is, `catalog.py` lists them, and each service has a module. Before
-the change, `survey.py` checks the recipe's prerequisites on the nodes (`readiness/machine/`).
-Afterwards, `coming_up.py` waits for the service.
+A `Recipe` is composed of parts (`part.py`), each with a piece of the text (`template.py`).
+`catalog.py` collects the recipes, and `applying.py` has the steps of `pcsx recipe`. Before the
+change, `survey.py` checks the parts' prerequisites on the nodes. Afterwards, `coming_up.py` waits
+for the service.
 """

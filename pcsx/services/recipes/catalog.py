@@ -1,51 +1,41 @@
-"""The list of all recipes."""
+"""All recipes: those of the services, and the redundancy models."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from pcsx.errors import Finding, Refused
-from pcsx.services.app import recipe as app
-from pcsx.services.drbd import recipe as drbd
-from pcsx.services.filesystem import recipe as filesystem
-from pcsx.services.galera import recipe as galera
-from pcsx.services.gfs2 import recipe as gfs2
-from pcsx.services.haproxy import recipe as haproxy
-from pcsx.services.nfs import recipe as nfs
-from pcsx.services.pgsql import recipe as pgsql
-from pcsx.services.postgresql import recipe as postgresql
-from pcsx.services.recipes.recipe import Recipe, parse_values
-from pcsx.services.redis import recipe as redis
-from pcsx.services.virtual_ip import recipe as virtual_ip
-from pcsx.services.vm import recipe as vm
-from pcsx.services.web import recipe as web
+from pcsx.services.catalog import import_from_services
+from pcsx.services.recipes.part import RecipePart
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import Values, parse_values
 from pcsx.shell.crm import shapes
 
-_SERVICES: Final = (
-    app.RECIPE,
-    virtual_ip.RECIPE,
-    web.RECIPE,
-    haproxy.RECIPE,
-    filesystem.RECIPE,
-    nfs.RECIPE,
-    drbd.RECIPE,
-    postgresql.RECIPE,
-    pgsql.RECIPE,
-    gfs2.RECIPE,
-    galera.RECIPE,
-    redis.RECIPE,
-    vm.RECIPE,
-)
-_SHAPES: Final = tuple(
+
+class _Placement(RecipePart):
+    """The constraints of a redundancy model."""
+
+    def __init__(self, shape: shapes.RedundancyShape) -> None:
+        self._shape = shape
+
+    def lines(self, values: Values) -> Iterable[str]:
+        return self._shape.lines(values)
+
+
+_SERVICES: Final[list[Recipe]] = [module.RECIPE for module in import_from_services("recipe")]
+_SHAPES: Final = [
     Recipe(
-        shape.name, shape.summary, (*parse_values(shape.values),), lines=shape.lines, is_shape=True
+        shape.name,
+        shape.summary,
+        tuple(parse_values(shape.values)),
+        parts=(_Placement(shape),),
+        is_shape=True,
     )
     for shape in shapes.SHAPES
-)
+]
 RECIPES: Final = {recipe.name: recipe for recipe in (*_SERVICES, *_SHAPES)}
 """All recipes, by name."""
-EXPERIMENTAL: Final = frozenset(("filesystem",))
-"""The services that have not passed a trial with the real software, clients and faults."""
 
 
 def recipe_named(name: str) -> Recipe:

@@ -11,10 +11,11 @@ from typing import TypeVar
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding, PcsxError, Refused
-from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.recipes.recipe import Gathered, Recipe, Values, nodes_in
+from pcsx.services.recipes.part import Gathered
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import Values, nodes_in
 from pcsx.text.listing import listed
 
 _Result = TypeVar("_Result")
@@ -47,10 +48,7 @@ class NodeSurvey:
     def defaults(self, given: Values) -> tuple[dict[str, str], list[Finding]]:
         """Return all values, and an error for each default on which the nodes disagree."""
         values = self._recipe.with_defaults(given)
-        read_defaults = self._recipe.defaults
-        if read_defaults is None:
-            return values, []
-        defaults_by_node = self._query_all(partial(read_defaults, dict(values)))
+        defaults_by_node = self._query_all(partial(self._read_defaults, dict(values)))
         for node_defaults in reversed(defaults_by_node.values()):
             values |= {name: value for name, value in node_defaults.items() if name not in given}
         # A node's settings may contain spaces or quotes, which would inject words into the text.
@@ -83,9 +81,14 @@ class NodeSurvey:
         ]
 
     def gather(self, values: Values, cib: Cib | None = None) -> Gathered:
-        """Return the values that the recipe reads from the nodes, and any errors or warnings."""
-        gather = self._recipe.gathered
-        return gather(values, cib, self._nodes) if gather else ({}, [])
+        """Return the values that the parts read from *cib* and the nodes, and any findings."""
+        variables: dict[str, str] = {}
+        findings: list[Finding] = []
+        for part in self._recipe.all_parts:
+            part_variables, part_findings = part.gather(values, cib, self._nodes)
+            variables |= part_variables
+            findings += part_findings
+        return variables, findings
 
     def findings(self, values: Values, serving: Collection[str] = ()) -> Iterator[Finding]:
         """Yield the prerequisites that the nodes lack, and an error for each unreachable node.
@@ -109,11 +112,8 @@ class NodeSurvey:
                 yield Finding.warning("start-risk", id, f"{text}. {hint}" if hint else text)
             else:
                 yield Finding.error("cannot-start", id, text, hint=hint, force="cannot-start")
-        if self._recipe.must_match is not None:
-            values_by_node = self._query_all(partial(self._recipe.must_match, values))
-            for _, text in _differences(values_by_node):
-                hint = "Configure the nodes identically."
-                yield Finding.error("cannot-start", id, text, hint=hint, force="cannot-start")
+
+        yield from self._mismatches(values)
         yield from self._conflicts(values)
         yield from self.unanswered()
 
@@ -129,13 +129,25 @@ class NodeSurvey:
                 hint = "Try again when the node is responding, or exclude it with nodes=."
                 yield Finding.error("not-checked", node.name, text, hint=hint, force="not-checked")
 
+    def _read_defaults(self, values: Values, node: MachineFacts) -> Values:
+        defaults: dict[str, str] = {}
+        for part in self._recipe.all_parts:
+            defaults |= part.defaults(values, node)
+        return defaults
+
+    def _mismatches(self, values: Values) -> Iterator[Finding]:
+        id = values["id"]
+        hint = "Configure the nodes identically."
+        for part in self._recipe.all_parts:
+            for _, text in _differences(self._query_all(partial(part.must_match, values))):
+                yield Finding.error("cannot-start", id, text, hint=hint, force="cannot-start")
+
     def _conflicts(self, values: Values) -> Iterator[Finding]:
         id = values["id"]
-        compare = self._recipe.conflicts
         nodes = [node for node in self._nodes if node.name not in self._unreachable]
         try:
-            if compare:
-                for text in compare(values, nodes):
+            for part in self._recipe.all_parts:
+                for text in part.conflicts(values, nodes):
                     yield Finding.error("cannot-start", id, text, force="cannot-start")
         except PcsxError as error:
             text = f"the recipe cannot compare the nodes ({error})"
@@ -146,11 +158,9 @@ class NodeSurvey:
             return []
         unmet_needs: list[Unmet] = []
         try:
-            if self._recipe.needs:
-                for unmet in self._recipe.needs(values, node):
+            for part in self._recipe.all_parts:
+                for unmet in part.needs(values, node):
                     unmet_needs.append(unmet)
-            if values.get("ip"):
-                unmet_needs += needs.address(node, values["ip"], values.get("nic", ""))
         # keep what was found so far; the user must see it before choosing --force
         except PcsxError as error:
             self._unreachable[node.name] = str(error)

@@ -12,12 +12,14 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.properties import properties
 from pcsx.cib.edit.tree import by_id
-from pcsx.errors import Finding, Refused
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.recipes.recipe import Recipe, Values, filled, nodes_in, service_values
+from pcsx.services.recipes.part import DatabasePart, Gathered, RecipePart
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import Values, filled, invalid_value, nodes_in, service_values
 from pcsx.services.redis import readiness
+from pcsx.services.virtual_ip.parts import UNTIL_DEMOTION, WITH_PRIMARY, VirtualAddress
 
 _VALUES: Final = """ip: the virtual IP of the primary
     prefix=: the prefix length of the network, such as 24
@@ -43,17 +45,7 @@ primitive ${id}-server ocf:heartbeat:redis params config=$config bin=$program po
   op start timeout=300s op stop timeout=120s op promote timeout=120s op demote timeout=120s \\
   op notify timeout=90s op monitor interval=5s role=Promoted timeout=60s \\
   op monitor interval=10s role=Unpromoted timeout=60s"""
-# The virtual IP does not wait for the promotion. That is safe, because a replica refuses writes.
-_TEXT: Final = """
-clone $id ${id}-server meta promotable=true notify=true
-primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip \\
-?prefix  cidr_netmask=$prefix \\
-?nic  nic=$nic \\
-  op monitor interval=10s timeout=20s
-colocation ${id}-ip-with-primary inf: ${id}-ip ${id}:Promoted
-"""
-# The demotion closes the connections. Without the virtual IP, the clients would not learn of that.
-_ORDER: Final = "order ${id}-ip-till-demote Optional: ${id}:demote ${id}-ip:stop symmetrical=false"
+_CLONE: Final = "\nclone $id ${id}-server meta promotable=true notify=true"
 _FORMER_ORDER: Final = (
     "order ${id}-ip-before-demote Optional: ${id}-ip:stop ${id}:demote symmetrical=false"
 )
@@ -68,86 +60,6 @@ _STOCK_SETTINGS: Final = (
 )
 _EMPTY_DUMP_SIZE: Final = 100
 """Largest size of the dump of a server that never had data, in bytes."""
-
-
-def _defaults(values: Values, node: MachineFacts) -> Values:
-    paths = (values["config"], *_CONFIGS, _VALKEY_CONFIG)
-    config = next((path for path in paths if node.kind(path) == "file"), "")
-    name = "valkey" if config.startswith("/etc/valkey/") else "redis"
-    defaults = {
-        "config": config,
-        "program": node.program(f"{name}-server"),
-        "user": name,
-        "port": readiness.read_settings(node, config).get("port", "6379"),
-    }
-    return {name: value for name, value in defaults.items() if value}
-
-
-def _from_cluster(values: Values, cib: Cib) -> Values:
-    nodes = cib.tree.iterfind("configuration/nodes/node")
-    id = f"{values['id']}-server"
-    known = properties(cib)
-    server = by_id(cib.tree, id)
-    agent = values["agent"] or ("" if server is None else server.get("provider", ""))
-    if agent == "pcsx" and server is not None and server.xpath(_STOCK_SETTINGS):
-        text = f"{id} has settings that work only with the stock agent"
-        hint = "Follow 'Switch from the stock agent' in the manual's page on Redis."
-        raise Refused([Finding.error("recipe-value", "agent", text, hint=hint)])
-    return {
-        "agent": agent,
-        "keeps_order": ""
-        if by_id(cib.tree, f"{values['id']}-ip-before-demote") is None
-        else "true",
-        "is_update": "" if server is None else "true",
-        "members": " ".join(n.get("uname", "") for n in nodes if n.get("type") != "remote"),
-        "last_primary": known.get(f"{id}-data-status") or known.get(f"{id}_REPL_INFO", ""),
-    }
-
-
-def _derived(values: Values) -> Values:
-    if values["agent"] not in ("", "pcsx", "heartbeat"):
-        raise Refused([Finding.error("recipe-value", "agent", "agent must be pcsx or heartbeat")])
-    login = f"sed -n s/^[[:blank:]]*requirepass/auth/p {values['config']}"
-    states = "-e link_status:up -e sync_in_progress:1 -e master_host:no-such-master"
-    return {
-        "client": _CLIENT,
-        "link_check": f"({login}; echo info replication) | {_CLIENT} | grep -q {states} "
-        "|| ! echo the replica is not connected to its primary",
-    }
-
-
-def _lines(values: Values) -> Iterator[str]:
-    is_stock = values["agent"] == "heartbeat"
-    order = _FORMER_ORDER if is_stock or values.get("keeps_order") else _ORDER
-    return filled((_STOCK_SERVER if is_stock else _SERVER) + _TEXT + order, values)
-
-
-def _inspected(values: Values, _given: Values) -> Values:
-    if values["agent"] == "heartbeat":
-        return {}
-    return {"bin": values["program"]} | {name: values[name] for name in ("config", "port", "user")}
-
-
-def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    config = values["config"]
-    if not node.program(values["program"]):
-        install = needs.install(node, "redis-server", red_hat="redis", suse="redis")
-        yield Unmet(f"the program {values['program']} is not installed", install)
-        return
-    unit = readiness.unit_of(node, config)
-    if _is_adopted(values, node):  # stopping it could lose its data
-        fix = f"systemctl disable {unit}"
-        yield from (unmet._replace(fix=fix) for unmet in needs.not_enabled(node, unit))
-    else:
-        yield from needs.left_to_cluster(node, unit)
-    yield from needs.names_resolve(node, nodes_in(values) or values.get("members", "").split())
-    yield from needs.path(node, config, "file")
-    if node.kind(config) != "file":
-        return
-    yield from readiness.replication_settings(
-        node, config, values["port"], values["ip"], is_running=_is_adopted(values, node)
-    )
-    yield from _data_needs(values, node, readiness.read_settings(node, config))
 
 
 def _is_adopted(values: Values, node: MachineFacts) -> bool:
@@ -194,17 +106,119 @@ def _data_file_path(settings: Values, name: str, default: str) -> str:
     return posixpath.join(settings.get("dir", "/var/lib/redis"), settings.get(name, default))
 
 
-def _conflicts(values: Values, nodes: Sequence[MachineFacts]) -> Iterator[str]:
-    nodes_by_password: dict[str, list[str]] = {}
-    for node in nodes:
-        if password := readiness.read_settings(node, values["config"]).get("requirepass"):
-            nodes_by_password.setdefault(password, []).append(node.name)
-    if len(nodes_by_password) > 1:
-        places = ", another on ".join(" and ".join(names) for names in nodes_by_password.values())
-        yield (
-            f"requirepass in {values['config']} must be the same on all nodes, but there is one "
-            f"password on {places}"
+class _Servers(DatabasePart):
+    agent = "ocf:pcsx:redis"
+    text = _SERVER + _CLONE
+
+    def defaults(self, values: Values, node: MachineFacts) -> Values:
+        paths = (values["config"], *_CONFIGS, _VALKEY_CONFIG)
+        config = next((path for path in paths if node.kind(path) == "file"), "")
+        name = "valkey" if config.startswith("/etc/valkey/") else "redis"
+        defaults = {
+            "config": config,
+            "program": node.program(f"{name}-server"),
+            "user": name,
+            "port": readiness.read_settings(node, config).get("port", "6379"),
+        }
+        return {name: value for name, value in defaults.items() if value}
+
+    def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
+        if cib is None:
+            return {}, []
+
+        id = f"{values['id']}-server"
+        server = by_id(cib.tree, id)
+        agent = values["agent"] or ("" if server is None else server.get("provider", ""))
+        if agent == "pcsx" and server is not None and server.xpath(_STOCK_SETTINGS):
+            text = f"{id} has settings that work only with the stock agent"
+            hint = "Follow 'Switch from the stock agent' in the manual's page on Redis."
+            raise invalid_value("agent", text, hint)
+
+        known = properties(cib)
+        has_former_order = by_id(cib.tree, f"{values['id']}-ip-before-demote") is not None
+        members = [
+            node.get("uname", "")
+            for node in cib.tree.iterfind("configuration/nodes/node")
+            if node.get("type") != "remote"
+        ]
+        return {
+            "agent": agent,
+            "keeps_order": "true" if has_former_order else "",
+            "is_update": "" if server is None else "true",
+            "members": " ".join(members),
+            "last_primary": known.get(f"{id}-data-status") or known.get(f"{id}_REPL_INFO", ""),
+        }, []
+
+    def inspection_parameters(self, values: Values, given: Values) -> Values:
+        if values["agent"] == "heartbeat":
+            return {}
+        return {"bin": values["program"]} | {
+            name: values[name] for name in ("config", "port", "user")
+        }
+
+    def derive(self, values: Values) -> Values:
+        if values["agent"] not in ("", "pcsx", "heartbeat"):
+            raise invalid_value("agent", "agent must be pcsx or heartbeat")
+
+        login = f"sed -n s/^[[:blank:]]*requirepass/auth/p {values['config']}"
+        states = "-e link_status:up -e sync_in_progress:1 -e master_host:no-such-master"
+        return {
+            "client": _CLIENT,
+            "link_check": f"({login}; echo info replication) | {_CLIENT} | grep -q {states} "
+            "|| ! echo the replica is not connected to its primary",
+        }
+
+    def lines(self, values: Values) -> Iterator[str]:
+        server = _STOCK_SERVER if values["agent"] == "heartbeat" else _SERVER
+        return filled(server + _CLONE, values)
+
+    def needs(self, values: Values, node: MachineFacts) -> Iterator[Unmet]:
+        config = values["config"]
+        if not node.program(values["program"]):
+            install = needs.install(node, "redis-server", red_hat="redis", suse="redis")
+            yield Unmet(f"the program {values['program']} is not installed", install)
+            return
+
+        unit = readiness.unit_of(node, config)
+        if _is_adopted(values, node):  # stopping it could lose its data
+            fix = f"systemctl disable {unit}"
+            yield from (unmet._replace(fix=fix) for unmet in needs.not_enabled(node, unit))
+        else:
+            yield from needs.left_to_cluster(node, unit)
+        yield from needs.names_resolve(node, nodes_in(values) or values.get("members", "").split())
+
+        yield from needs.path(node, config, "file")
+        if node.kind(config) != "file":
+            return
+        yield from readiness.replication_settings(
+            node, config, values["port"], values["ip"], is_running=_is_adopted(values, node)
         )
+        yield from _data_needs(values, node, readiness.read_settings(node, config))
+
+    def conflicts(self, values: Values, nodes: Sequence[MachineFacts]) -> Iterator[str]:
+        nodes_by_password: dict[str, list[str]] = {}
+        for node in nodes:
+            if password := readiness.read_settings(node, values["config"]).get("requirepass"):
+                nodes_by_password.setdefault(password, []).append(node.name)
+
+        if len(nodes_by_password) > 1:
+            places = ", another on ".join(
+                " and ".join(names) for names in nodes_by_password.values()
+            )
+            yield (
+                f"requirepass in {values['config']} must be the same on all nodes, but there is "
+                f"one password on {places}"
+            )
+
+
+class _AddressOrder(RecipePart):
+    """The virtual IP does not wait for the promotion. That is safe, as a replica refuses writes."""
+
+    text = UNTIL_DEMOTION.text
+
+    def lines(self, values: Values) -> Iterator[str]:
+        is_former = values["agent"] == "heartbeat" or values.get("keeps_order")
+        return filled(_FORMER_ORDER if is_former else self.text, values)
 
 
 def _advice(values: Values) -> str:
@@ -216,13 +230,6 @@ RECIPE: Final = Recipe(
     "redis",
     "Redis with asynchronous replicas, and a virtual IP for the primary",
     service_values(_VALUES),
-    f"{_SERVER}{_TEXT}{_ORDER}\n",
-    lines=_lines,
-    defaults=_defaults,
-    from_cluster=_from_cluster,
-    derived=_derived,
-    needs=_needs,
-    conflicts=_conflicts,
+    parts=(_Servers(), VirtualAddress(), WITH_PRIMARY, _AddressOrder()),
     advice=_advice,
-    inspected=_inspected,
 )

@@ -12,7 +12,9 @@ from pcsx.errors import Finding
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.recipes.recipe import Gathered, Recipe, Values, filled, service_values
+from pcsx.services.recipes.part import Gathered, RecipePart
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import URL, Values, filled, service_values
 from pcsx.services.vm.service import VIRTUAL_DOMAIN, VM_AGENT
 from pcsx.shell.crm.lexer import quote
 
@@ -34,67 +36,75 @@ primitive $id ocf:heartbeat:VirtualDomain params config=$config hypervisor="$hyp
 """The text where `ocf:pcsx:vm` cannot be used, and for guests that were created with it."""
 
 
-def _gather(values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
-    """Return `uuid`, `xml` and what follows from them; without these, `VirtualDomain` is used."""
-    from pcsx.services.vm.agent.parameters import LOCAL_QEMU
-    from pcsx.services.vm.commands import definitions
+class _Guest(RecipePart):
+    text = _TEXT
+    patterns = {"hypervisor": URL}
 
-    id = values["id"]
-    config = values["config"]
-    uri = values["hypervisor"]
-    peers = {"peers": ",".join(node.name for node in nodes)}
-    agent = read.agent_of(cib, id) if cib is not None else None
-    stored = read.every_parameter(cib, id) if cib is not None and agent == VM_AGENT else {}
+    def gather(self, values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> Gathered:
+        """Return `uuid`, `xml` and what follows from them; else `VirtualDomain` is used."""
+        from pcsx.services.vm.agent.parameters import LOCAL_QEMU
+        from pcsx.services.vm.commands import definitions
 
-    def fall_back(reason: str) -> Gathered:
-        text = f"{id} uses the VirtualDomain agent, because {reason}"
-        return peers, [Finding.warning("start-risk", id, text)]
+        id = values["id"]
+        config = values["config"]
+        uri = values["hypervisor"]
+        peers = {"peers": ",".join(node.name for node in nodes)}
+        agent = read.agent_of(cib, id) if cib is not None else None
+        stored = read.every_parameter(cib, id) if cib is not None and agent == VM_AGENT else {}
 
-    if agent == VIRTUAL_DOMAIN:  # a repeated run must not replace the agent
-        return peers, []
-    if not re.fullmatch(LOCAL_QEMU, uri):
-        return fall_back("ocf:pcsx:vm supports only the local QEMU driver")
-    xml = definitions.read_on_nodes(id, nodes, config) or stored.get("definition", "")
-    if not xml:
-        return fall_back(f"the file {config} does not exist")
-    uuid = definitions.identify(id, xml, nodes, uri, stored.get("uuid", ""))
-    if cib is not None and not stored:
-        definitions.refuse_second_resource(cib, id, xml, uuid, nodes)
-    timeout_s = definitions.migration_timeout_s(xml)
-    return peers | {"uuid": uuid, "xml": xml, "migration_s": str(timeout_s)}, []
+        def fall_back(reason: str) -> Gathered:
+            text = f"{id} uses the VirtualDomain agent, because {reason}"
+            return peers, [Finding.warning("start-risk", id, text)]
 
+        if agent == VIRTUAL_DOMAIN:  # a repeated run must not replace the agent
+            return peers, []
+        if not re.fullmatch(LOCAL_QEMU, uri):
+            return fall_back("ocf:pcsx:vm supports only the local QEMU driver")
 
-def _lines(values: Values) -> Iterator[str]:
-    if "xml" not in values:
-        return filled(_VIRTUAL_DOMAIN_TEXT, values)
-    return filled(_TEXT, {**values, "definition": quote(values["xml"])})
+        xml = definitions.read_on_nodes(id, nodes, config) or stored.get("definition", "")
+        if not xml:
+            return fall_back(f"the file {config} does not exist")
 
+        uuid = definitions.identify(id, xml, nodes, uri, stored.get("uuid", ""))
+        if cib is not None and not stored:
+            definitions.refuse_second_resource(cib, id, xml, uuid, nodes)
+        timeout_s = definitions.migration_timeout_s(xml)
+        return peers | {"uuid": uuid, "xml": xml, "migration_s": str(timeout_s)}, []
 
-def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    from pcsx.services.vm import readiness
-    from pcsx.services.vm.domain_xml import GuestDomain
+    def lines(self, values: Values) -> Iterator[str]:
+        if "xml" not in values:
+            return filled(_VIRTUAL_DOMAIN_TEXT, values)
+        return filled(_TEXT, {**values, "definition": quote(values["xml"])})
 
-    config = values["config"]
-    uri = values["hypervisor"]
-    if "xml" in values:
-        domain = GuestDomain(values["xml"])
-    elif missing := list(needs.path(node, config, "file")):
-        yield from missing
-        return
-    else:
-        try:
-            domain = readiness.read_domain(node, config)
-        except ValueError as error:
-            yield Unmet(f"{config} is not a valid guest definition ({error})")
+    def needs(self, values: Values, node: MachineFacts) -> Iterator[Unmet]:
+        from pcsx.services.vm import readiness
+        from pcsx.services.vm.domain_xml import GuestDomain
+
+        config = values["config"]
+        uri = values["hypervisor"]
+        if "xml" in values:
+            domain = GuestDomain(values["xml"])
+        elif missing := list(needs.path(node, config, "file")):
+            yield from missing
             return
-    yield from readiness.storage_and_network(node, domain)
-    yield from readiness.backing_chains(node, domain)
-    yield from readiness.hypervisor(node, domain, uri)
-    params = {"migration_transport": "ssh", "hypervisor": uri}
-    remote_uri = readiness.virtual_domain_remote_uri(params)
-    remote_uri = readiness.REMOTE_URI if "xml" in values else remote_uri
-    peers = [name for name in values.get("peers", "").split(",") if name not in ("", node.name)]
-    yield from readiness.migration(node, domain, uri, remote_uri, peers)
+        else:
+            try:
+                domain = readiness.read_domain(node, config)
+            except ValueError as error:
+                yield Unmet(f"{config} is not a valid guest definition ({error})")
+                return
+
+        yield from readiness.storage_and_network(node, domain)
+        yield from readiness.backing_chains(node, domain)
+        yield from readiness.hypervisor(node, domain, uri)
+
+        if "xml" in values:
+            remote_uri = readiness.REMOTE_URI
+        else:
+            params = {"migration_transport": "ssh", "hypervisor": uri}
+            remote_uri = readiness.virtual_domain_remote_uri(params)
+        peers = [name for name in values.get("peers", "").split(",") if name not in ("", node.name)]
+        yield from readiness.migration(node, domain, uri, remote_uri, peers)
 
 
 def _advice(values: Values) -> str:
@@ -105,9 +115,6 @@ RECIPE: Final = Recipe(
     "vm",
     "A virtual machine with live migration and failover",
     service_values(_VALUES),
-    _TEXT,
-    lines=_lines,
-    gathered=_gather,
-    needs=_needs,
+    parts=(_Guest(),),
     advice=_advice,
 )

@@ -9,7 +9,11 @@ from typing import Final
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, RED_HAT, SUSE, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.recipes.recipe import Recipe, Values, service_values
+from pcsx.services.recipes.common_parts import ResourceGroup
+from pcsx.services.recipes.part import RecipePart
+from pcsx.services.recipes.recipe import Recipe
+from pcsx.services.recipes.template import URL, Values, service_values
+from pcsx.services.virtual_ip.parts import PlainAddress
 from pcsx.services.web import readiness
 
 _CONFIGS: Final = {
@@ -27,32 +31,34 @@ _VALUES: Final = f"""ip: the virtual IP
 
 # Any HTTP status passes, because restarting the server does not fix an application behind it.
 _TEXT: Final = """
-primitive ${id}-ip ocf:pcsx:virtual-ip params ip=$ip op monitor interval=10s timeout=20s
 primitive ${id}-server ocf:heartbeat:apache params configfile=$configfile \\
 ?statusurl  statusurl=$statusurl \\
 ?port  meta pcsx-check-1="http://$host:$port/server-status interval=2s timeout=5s status=200-599" \\
   op start timeout=40s op stop timeout=60s op monitor interval=10s timeout=20s
-group $id ${id}-ip ${id}-server
 """
 
 
-def _defaults(values: Values, node: MachineFacts) -> Values:
-    config = values["configfile"]
-    if config == _CONFIGS[RED_HAT] and not node.kind(config):
-        config = _CONFIGS.get(node.distribution, config)
-    files = (config, *(f"{os.path.dirname(config)}/{name}" for name in _LISTEN_FILES))
-    ports = (
-        needs.port_at(values["ip"], listen.split()[0])
-        for file in files
-        for listen in node.settings(file, "Listen")
-        if listen
-    )
-    return {"configfile": config, "port": next(filter(None, ports), "")}
+class _Apache(RecipePart):
+    text = _TEXT
+    members = ("${id}-server",)
+    patterns = {"statusurl": URL}
 
+    def defaults(self, values: Values, node: MachineFacts) -> Values:
+        config = values["configfile"]
+        if config == _CONFIGS[RED_HAT] and not node.kind(config):
+            config = _CONFIGS.get(node.distribution, config)
+        files = (config, *(f"{os.path.dirname(config)}/{name}" for name in _LISTEN_FILES))
+        ports = (
+            needs.port_at(values["ip"], listen.split()[0])
+            for file in files
+            for listen in node.settings(file, "Listen")
+            if listen
+        )
+        return {"configfile": config, "port": next(filter(None, ports), "")}
 
-def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    yield from readiness.apache(node, values["configfile"])
-    yield from needs.left_to_cluster(node, *readiness.apache_units(node, values["configfile"]))
+    def needs(self, values: Values, node: MachineFacts) -> Iterator[Unmet]:
+        yield from readiness.apache(node, values["configfile"])
+        yield from needs.left_to_cluster(node, *readiness.apache_units(node, values["configfile"]))
 
 
 def _advice(values: Values) -> str:
@@ -67,8 +73,6 @@ RECIPE: Final = Recipe(
     "web",
     "The Apache web server behind a virtual IP",
     service_values(_VALUES),
-    _TEXT,
-    defaults=_defaults,
-    needs=_needs,
+    parts=(ResourceGroup(PlainAddress(), _Apache()),),
     advice=_advice,
 )

@@ -11,6 +11,7 @@ from pcsx.cib.document import Cib
 from pcsx.errors import Refused, Severity
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.recipes.catalog import RECIPES
+from pcsx.services.recipes.survey import NodeSurvey
 from tests.services.recipes.test_recipes import ADDRESSES, DEBIAN, surveyed
 
 NFS = "nfs ip=192.0.2.82 device=/dev/sdb directory=/srv/files"
@@ -79,7 +80,8 @@ def test_a_later_nfs_server_keeps_away_from_earlier_ones():
     cib = Cib.from_bytes(
         f"<cib><configuration><resources>{servers}</resources></configuration></cib>".encode()
     )
-    apart = [RECIPES["nfs"].from_cluster({"id": id}, cib)["apart"].count("-inf:") for id in "abc"]
+    survey = NodeSurvey(RECIPES["nfs"], [])
+    apart = [survey.gather({"id": id}, cib)[0]["apart"].count("-inf:") for id in "abc"]
     assert apart == [0, 1, 2]
 
 

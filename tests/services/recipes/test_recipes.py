@@ -12,7 +12,6 @@ from pcsx.protocol import RunAgent
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.services.recipes.catalog import RECIPES
 from pcsx.services.recipes.survey import NodeSurvey
-from pcsx.services.virtual_ip import recipe as virtual_ip
 from pcsx.shell.agents.machine_facts import local_facts
 from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.crm import read
@@ -306,6 +305,6 @@ def test_redis_keeps_the_stock_agent_until_the_user_switches(shell: Shell):
 def test_only_a_new_virtual_ip_gets_the_bundled_agent(existing, agent):
     cib = cluster(f'<primitive id="{existing}" class="ocf" provider="heartbeat" type="IPaddr2"/>')
     recipe = RECIPES["virtual-ip"]
-    text = recipe.render(recipe.with_defaults({"id": "vip", "ip": "192.0.2.9"}))
-    chosen = virtual_ip.choose_agents(text, cib)
-    assert chosen.startswith(f"primitive vip {agent} params ip=192.0.2.9")
+    values = recipe.with_defaults({"id": "vip", "ip": "192.0.2.9"})
+    values |= NodeSurvey(recipe, []).gather(values, cib)[0]
+    assert recipe.render(values).startswith(f"primitive vip {agent} params ip=192.0.2.9")

@@ -132,12 +132,15 @@ def test_galera_refuses_a_node_with_the_data_of_another_cluster(uuid: str, is_re
         machine(name, GALERA | SHOP | {"/var/lib/mysql/grastate.dat": f"uuid:    {own}"})
         for name, own in (("n1", "a1-b2"), ("n2", uuid))
     ]
-    assert any(RECIPES["galera"].conflicts({"data": "", "nodes": "n1,n2"}, nodes)) == is_refused
+    assert (
+        any(RECIPES["galera"].parts[0].conflicts({"data": "", "nodes": "n1,n2"}, nodes))
+        == is_refused
+    )
 
 
 def redis_needs(files: dict, **values: str) -> str:
     defaults = RECIPES["redis"].with_defaults({"id": "db", "ip": "192.0.2.9"})
-    unmet_needs = RECIPES["redis"].needs(defaults | values, machine("n1", REDIS | files))
+    unmet_needs = RECIPES["redis"].database.needs(defaults | values, machine("n1", REDIS | files))
     return " ".join(unmet.text for unmet in unmet_needs)
 
 

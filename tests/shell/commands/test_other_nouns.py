@@ -29,7 +29,9 @@ FILLED = {
 
 @pytest.mark.parametrize("name", sorted(name for name, recipe in RECIPES.items() if recipe.text))
 def test_a_recipe_s_page_is_read_and_makes_what_it_names(shell: Shell, name: str) -> None:
-    values = [f"{v.name}={FILLED[v.name]}" for v in RECIPES[name].values if v.default is None]
+    values = [
+        f"{v.name}={FILLED.get(v.name, 1)}" for v in RECIPES[name].values if v.default is None
+    ]
     shell.must(f"recipe run {name} {' '.join(values)} --force")
     assert shell("configure show x").status == 0
     again = shell(f"recipe run {name} {' '.join(values)} --force")
