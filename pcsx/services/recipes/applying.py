@@ -11,6 +11,7 @@ from pcsx.cib.editable import unseal
 from pcsx.errors import Failed, Finding, Refused, Severity
 from pcsx.readiness.check_results import PORT_IN_USE
 from pcsx.services.recipes.coming_up import ComingUp
+from pcsx.services.recipes.existing_servers import check_added_servers, find_existing_servers
 from pcsx.services.recipes.recipe import Recipe, defined_in
 from pcsx.services.recipes.renames import check_renamed_groups
 from pcsx.services.recipes.survey import NodeSurvey
@@ -22,7 +23,6 @@ from pcsx.shell.nodes.readiness import check_start_readiness
 
 if TYPE_CHECKING:
     from pcsx.services.databases.adoption import ExistingServers
-    from pcsx.services.databases.handover import AgentCaller
 
 _HEALTH_CHECK: Final = re.compile(r'(meta )?pcsx-check-\d+="[^"]*"(?=[\s\\]+op |$)', re.MULTILINE)
 
@@ -79,37 +79,14 @@ class RecipeRun:
         self._values |= gathered
         self._findings += findings
 
-        self._servers = self._find_servers()
+        self._servers = find_existing_servers(
+            self._run, self._recipe, self._survey, self._values, self._given
+        )
         if self._servers is not None:
             self._values |= self._servers.values
             self._findings += self._servers.findings(self._session.base)
 
         self._values = self._recipe.template_variables(self._values)
-
-    def _make_inspector(self) -> AgentCaller | None:
-        """Return a caller of the agent that looks for servers, if the recipe can adopt them."""
-        database = self._recipe.database
-        if database is None:
-            return None
-        parameters = database.inspection_parameters(self._values, self._given)
-        if not parameters:
-            return None
-
-        from pcsx.services.databases.handover import AgentCaller
-
-        return AgentCaller(database.agent, f"{self._values['id']}-server", parameters)
-
-    def _find_servers(self) -> ExistingServers | None:
-        if not self._run.is_live or (inspector := self._make_inspector()) is None:
-            return None
-
-        from pcsx.services.databases.adoption import find_servers
-
-        first = self._given.get("first", "")
-        servers = find_servers(inspector, self._survey.node_names, first, self._run.cib())
-        if servers and servers.primary:
-            servers.vip_holders = self._survey.find_holders(self._values["ip"])
-        return servers
 
     def _find_existing(self, names: list[str]) -> list[str]:
         """Return those of *names* that the configuration has; raise `Failed` unless allowed."""
@@ -164,18 +141,9 @@ class RecipeRun:
         serving = _restricted_nodes(self._run.cib(), self._values["id"])
         if self._session.changed and serving:
             self._findings += self._survey.findings(self._values, serving)
-            self._findings += self._check_added_nodes(serving)
-
-    def _check_added_nodes(self, serving: set[str]) -> list[Finding]:
-        """Return the errors for nodes that `nodes=` adds to a database, and that have their own."""
-        if not nodes_in(self._values) or (inspector := self._make_inspector()) is None:
-            return []
-
-        from pcsx.services.databases.adoption import check_added_nodes
-
-        present = {node.lower() for node in serving}
-        added = [node for node in self._survey.node_names if node.lower() not in present]
-        return list(check_added_nodes(inspector, added))
+            self._findings += check_added_servers(
+                self._recipe, self._survey, self._values, self._given, serving
+            )
 
     def _check_readiness(self, names: list[str]) -> None:
         """Have the nodes run the readiness checks of the resources *names*, as if they existed."""

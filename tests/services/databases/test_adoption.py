@@ -15,8 +15,8 @@ from pcsx.services.databases.adoption import DatabaseAdoption, ExistingServers, 
 from pcsx.services.databases.handover import AgentCaller, with_handover, without_database
 from pcsx.services.databases.release import DatabaseRelease, _read_result, find_tied_resources
 from pcsx.services.ocf.handover import no_server
+from pcsx.services.recipes.existing_servers import check_added_servers, find_existing_servers
 from pcsx.services.recipes.survey import NodeSurvey
-from pcsx.shell.commands import recipe as recipe_command
 from pcsx.shell.sources.live import LiveSource
 from tests.shell.support import Shell, shell
 
@@ -144,7 +144,7 @@ def test_recipe_finds_the_nodes_that_have_the_virtual_ip(monkeypatch):
     monkeypatch.setattr(adoption, "find_servers", MagicMock())
     survey = NodeSurvey(MagicMock(), [])
     values = {"id": "db", "ip": "192.0.2.9"}
-    servers = recipe_command._find_servers(MagicMock(), MagicMock(), survey, values, {})
+    servers = find_existing_servers(MagicMock(), MagicMock(), survey, values, {})
     assert servers.vip_holders == ["n2"]
 
 
@@ -183,7 +183,7 @@ def test_update_refuses_an_added_node_that_has_its_own_data(monkeypatch, added, 
     monkeypatch.setattr(adoption, "inspect_node", lambda _, node: {"n2": added}[node])
     survey = MagicMock(node_names=["n1", "n2"])
     values = {"id": "db", "nodes": "N1,n2"}
-    errors = recipe_command._check_added_nodes(MagicMock(), survey, values, {}, {"N1"})
+    errors = check_added_servers(MagicMock(), survey, values, {}, {"N1"})
     assert [error.force for error in errors] == forces
 
 
