@@ -102,6 +102,8 @@ ADAPTERS: Final = {agent.key: folder for agent, folder in _FOLDER_OF.items() if 
 BUNDLED_ADDRESS_AGENTS: Final = frozenset(
     agent.name for agent in AGENTS if agent.provides is Provides.ADDRESS and agent.program
 )
+(ANNOUNCING_AGENT,) = _select(lambda agent: agent.name in BUNDLED_ADDRESS_AGENTS)
+"""The agent whose action `announce` announces an address, whichever agent has added it."""
 GUEST_AGENTS: Final = _select(lambda agent: agent.is_guest)
 DATABASE_AGENTS: Final = _select(lambda agent: agent.is_database)
 AGENTS_WITH_PEERS: Final = _select(lambda agent: agent.connects_by_node_name)

@@ -17,7 +17,7 @@ from pcsx.daemon.ports.part import MemberPart, MessageHandler, NewsHandler, Stat
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import HistoryDeleted, OperationFinished
 from pcsx.ring import port
-from pcsx.services.catalog import ADDRESS_AGENTS, BUNDLED_ADDRESS_AGENTS
+from pcsx.services.catalog import ADDRESS_AGENTS, ANNOUNCING_AGENT
 from pcsx.values import Now
 
 
@@ -79,8 +79,8 @@ class KeptCopies(MemberPart):
             return []
 
         address = virtual_ip_in(dict(order.params))
-        (agent,) = BUNDLED_ADDRESS_AGENTS
-        call = Call(agent, "announce", resource, ((ADDRESS_AGENTS[agent[2]], address),))
+        params = ((ADDRESS_AGENTS[ANNOUNCING_AGENT[2]], address),)
+        call = Call(ANNOUNCING_AGENT, "announce", resource, params)
         invocation = invocation_of(call, executor.host)
         if not isinstance(invocation, Invocation):
             return []
