@@ -46,6 +46,24 @@ def test_forced_removal_and_calls_through_pcs_are_not_verified(site, monkeypatch
     assert ran.status == 0 and node_names(site) == site.others
 
 
+@pytest.mark.parametrize("is_lost_during_the_drain", [False, pytest.param(True, marks=slow)])
+def test_node_stays_if_a_lack_of_fencing_keeps_its_service_from_stopping(
+    site, monkeypatch, is_lost_during_the_drain
+):
+    def delete_device(*_, **__):
+        site.cluster.edit(lambda tree: tree.find(".//resources").remove(tree.find(".//primitive")))
+        site.cluster.run(1000)
+
+    if is_lost_during_the_drain:
+        monkeypatch.setattr(node_removal, "guard_departure", delete_device)
+    else:
+        delete_device()
+
+    ran = site.run(REMOVE)
+    assert ran.status == 1 and "cannot stop web, because no fence device exists" in ran.err, ran.err
+    assert "3 of 3 nodes online" in site.run("status").out
+
+
 @slow
 def test_pinned_service_only_warns(site, monkeypatch):
     add_check_that_fails_elsewhere(site, monkeypatch)

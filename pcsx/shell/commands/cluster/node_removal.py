@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 from collections.abc import Iterator
+from datetime import UTC, datetime
 
 from pcsx.change.intent import Intent
 from pcsx.cib.document import Cib
@@ -99,14 +100,10 @@ def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:
             )
         raise Refused([Finding.error("quorum-lost", name, text, hint=hint)])
 
-    cib = Cib.from_bytes(status["cib"].encode())
-    unmanaged = _unmanaged_on(cib, name)
-    if unmanaged:
-        run.judge([_cannot_stop(name, unmanaged)])
-        run.judge(_describe_leftovers(client, cib, name, unmanaged))
+    leftovers = _review_leftovers(run, client, status, name)
 
     # Without the node, the simulation would move what it leaves running.
-    guard_departure(run, [name], is_removed=not unmanaged)
+    guard_departure(run, [name], is_removed=not leftovers)
     if not run.acts(
         f"stop all resources on {name}, and delete the cluster configuration from that node"
     ):
@@ -116,6 +113,10 @@ def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:
     wait_s = run.wait_s or 600.0
     try:
         with interruptible(), leaving(run, [name], wait_s, verifies=not is_called("pcs", "crm")):
+            # Maintenance may have begun during the drain, or the last watchdog may have failed.
+            if not leftovers:
+                _review_leftovers(run, client, client.call(GetStatus()), name)
+
             # Remove its vote first, so that the remaining nodes keep quorum when it stops.
             if votes:
                 client.call(QuorumUpdate(((f"votes.{name}", "0"),)))
@@ -128,23 +129,35 @@ def _retire(run: Run, client: Client, status: StatusReply, name: str) -> None:
         raise
 
 
-def _unmanaged_on(cib: Cib, name: str) -> list[str]:
-    """Return the services that the node *name* would leave running if it stopped."""
+def _review_leftovers(run: Run, client: Client, status: StatusReply, name: str) -> list[str]:
+    """Return the services that the node *name* would leave running. Without --force, refuse."""
     from pcsx.cib.resources.left_alone import instances_of, left_alone, nodes_left_alone
+    from pcsx.pe.actions.fencing_orders import describe_missing_fencing
+    from pcsx.pe.read.working_set import working_set
     from pcsx.shell.output.running import running_on
 
-    running = running_on(cib, name)
-    if nodes_left_alone(cib, [name]):
-        return running
-    return sorted(instances_of(left_alone(cib), running))
+    cib = Cib.from_bytes(status["cib"].encode())
+    work = working_set(cib, datetime.now(UTC))
+    leftovers = running_on(cib, name)
 
+    # If fencing is required but impossible, the scheduler treats every resource as unmanaged.
+    if work.options.fencing_enabled and not work.fencing_available:
+        reason = f"because {describe_missing_fencing(work)}"
+        hint = "Repair fencing first. To see what is missing, run: pcsx status"
+    else:
+        reason = "which is unmanaged or in maintenance"
+        hint = (
+            "Turn off maintenance mode first. To see where it is enabled, run: "
+            "pcsx maintenance status"
+        )
+        if not nodes_left_alone(cib, [name]):
+            leftovers = sorted(instances_of(left_alone(cib), leftovers))
 
-def _cannot_stop(name: str, unmanaged: list[str]) -> Finding:
-    text = f"{name} cannot stop {', '.join(unmanaged)}, which is unmanaged or in maintenance"
-    hint = (
-        "Turn off maintenance mode first. To see where it is enabled, run: pcsx maintenance status"
-    )
-    return Finding.error("left-running", name, text, hint=hint, force="left-running")
+    if leftovers:
+        text = f"{name} cannot stop {', '.join(leftovers)}, {reason}"
+        run.judge([Finding.error("left-running", name, text, hint=hint, force="left-running")])
+        run.judge(_describe_leftovers(client, cib, name, leftovers))
+    return leftovers
 
 
 def _warn_about_offline_node(
