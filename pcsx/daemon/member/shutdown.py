@@ -41,7 +41,7 @@ from pcsx.daemon.state.node_states import WATCHDOG
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.ring import port
-from pcsx.ring.quorum import keep_ms
+from pcsx.ring.quorum import Voters, keep_ms
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Unconfigure
 from pcsx.values import Now, earlier, parse_bool
@@ -591,6 +591,11 @@ class Shutdown(MemberPart):
         return []
 
     def _on_watchdog_reported(self, value: str, now: Now) -> list[Effect]:
+        # A node that was just cut off delivers to itself, while the others rely on the old value.
+        state = self._cluster_state
+        if not Voters(state.config).have_quorum(state.members):
+            return []
+
         self.watchdog_policy.on_attribute_delivered(value)
         return self.update_watchdog(now) if self.watchdog_policy.is_withdrawn else []
 
