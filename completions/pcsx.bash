@@ -190,7 +190,7 @@ _pcsx_words() {
         'stonith test') printf '%s\n' 'node=' ;;
         'stonith update') printf '%s\n' 'op' 'meta' ;;
         'stonith update-scsi-devices') printf '%s\n' 'set' 'add' 'delete' 'remove' ;;
-        'stonith watchdog') printf '%s\n' 'disable' 'enable' 'status' ;;
+        'stonith watchdog') printf '%s\n' 'disable' 'enable' 'status' 'test' ;;
         'store') printf '%s\n' 'delete' 'get' 'list' 'set' 'watch' ;;
         'tag') printf '%s\n' 'config' 'create' 'delete' 'update' ;;
         'tag update') printf '%s\n' 'add' 'remove' 'delete' ;;
@@ -607,6 +607,7 @@ _pcsx_kinds() {
         'stonith test') printf '%s\n' 'device' ;;
         'stonith update') printf '%s\n' 'device' 'reply' ;;
         'stonith update-scsi-devices') printf '%s\n' 'device' ;;
+        'stonith watchdog test') printf '%s\n' 'node' ;;
         'tag') printf '%s\n' 'tag' ;;
         'tag config') printf '%s\n' 'tag' ;;
         'tag create') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
@@ -1097,6 +1098,7 @@ _pcsx_is() {
         'stonith watchdog disable') printf '%s\n' open ;;
         'stonith watchdog enable') printf '%s\n' open ;;
         'stonith watchdog status') printf '%s\n' open ;;
+        'stonith watchdog test') printf '%s\n' open ;;
         'store') printf '%s\n' closed ;;
         'store delete') printf '%s\n' open ;;
         'store get') printf '%s\n' open ;;

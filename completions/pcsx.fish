@@ -380,7 +380,7 @@ function __pcsx_words
         case 'stonith update-scsi-devices'
             printf '%s\n' 'set' 'add' 'delete' 'remove'
         case 'stonith watchdog'
-            printf '%s\n' 'disable	Stop using watchdogs for fencing, and disarm them.' 'enable	Find and arm the watchdog of each node, and use it for fencing.' 'status	Show each node\'s watchdog, and whether it is used for fencing.'
+            printf '%s\n' 'disable	Stop using watchdogs for fencing, and disarm them.' 'enable	Find and arm the watchdog of each node, and use it for fencing.' 'status	Show each node\'s watchdog, and whether it is used for fencing.' 'test	Drain a node, let its watchdog reset it, and record how long that took.'
         case 'store'
             printf '%s\n' 'delete	Remove a key.' 'get	Show the value of one key.' 'list	List keys with their types and values, optionally only those that begin with PREFIX.' 'set	Set a key.' 'watch	Show the keys that begin with PREFIX, and then follow changes until you press Ctrl-C.'
         case 'tag'
@@ -1203,6 +1203,8 @@ function __pcsx_kinds
             printf '%s\n' 'device' 'reply'
         case 'stonith update-scsi-devices'
             printf '%s\n' 'device'
+        case 'stonith watchdog test'
+            printf '%s\n' 'node'
         case 'tag'
             printf '%s\n' 'tag'
         case 'tag config'
@@ -2177,6 +2179,8 @@ function __pcsx_is
         case 'stonith watchdog enable'
             printf '%s\n' open
         case 'stonith watchdog status'
+            printf '%s\n' open
+        case 'stonith watchdog test'
             printf '%s\n' open
         case 'store'
             printf '%s\n' closed

@@ -46,6 +46,7 @@ if TYPE_CHECKING:
         SetupReply,
         ToolReply,
         TransportStats,
+        WatchdogTestReply,
     )
     from pcsx.status.model import CopySearchReply, IdleReply, StateReply, StatusReply
 
@@ -520,6 +521,20 @@ class GetHardware(Request["FencingHardware"], do="get-hardware", only_reads=True
     """What *node* (empty: this one) has for fencing. No device is opened."""
 
     node: str = ""
+
+
+class CheckWatchdog(Request["WatchdogTestReply"], do="check-watchdog", only_reads=True):
+    """The state of the test of the watchdog of *node*. *can_start* fails unless one can start."""
+
+    node: str
+    can_start: bool = False
+
+
+class TestWatchdog(Request["WatchdogTestReply"], do="test-watchdog"):
+    """Let the watchdog of *node* reset it, whatever is running there, or *cancel* that."""
+
+    node: str
+    cancel: bool = False
 
 
 class ProbeDevices(Request["ProbeReply"], do="probe-devices", only_reads=True):

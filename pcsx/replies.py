@@ -6,7 +6,7 @@ history have their types in their own packages.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NotRequired, TypedDict
+from typing import TYPE_CHECKING, Literal, NotRequired, TypedDict
 
 if TYPE_CHECKING:
     from pcsx.errors import FindingJson
@@ -88,6 +88,14 @@ class DeviceProbe(TypedDict):
 class ProbeReply(TypedDict):
     node: str
     asked: list[DeviceProbe]
+
+
+class WatchdogTestReply(TypedDict):
+    state: Literal["idle", "running", "survived"]
+    unfed_ms: int
+    """For how long the test has left the watchdog without a feed."""
+    timeout_ms: int
+    driver: str
 
 
 class ChangesReply(TypedDict):

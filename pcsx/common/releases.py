@@ -9,3 +9,6 @@ OLDEST_LEVEL: Final = 6
 
 CLAIMS_OF_REMOVED_NODES: Final = 7
 """From this level on, every DC keeps the claims of a node that was removed while running them."""
+
+WATCHDOG_TESTS: Final = 7
+"""From this level on, all nodes can test their watchdogs, and act on the recorded result."""

@@ -47,6 +47,7 @@ class Why(StrEnum):
     CHECK_PENDING = "check-pending"
     CHECK_FAILURES_WAIVED = "check-failures-waived"
     TRIED_LAST = "tried-last"
+    NO_WATCHDOG = "no-watchdog"
     STALE_COPY = "stale-copy"
     FURTHEST_AHEAD = "furthest-ahead"
     NOT_SERVING = "not-serving"
@@ -146,6 +147,7 @@ _SENTENCES: Final[dict[Why, str]] = {
         "The health checks of {rsc} have failed {0} times on {node}, but no other node can run "
         "the resource."
     ),
+    Why.NO_WATCHDOG: "{node} is tried last, because it has no working watchdog to fence it.",
     Why.TRIED_LAST: "{node} is tried last, because the readiness checks of {0} failed there.",
     Why.STALE_COPY: "{rsc} is not promoted on {node} until its copy there is up to date.",
     Why.FURTHEST_AHEAD: "{rsc} is promoted on {node}, because its copy there is furthest ahead.",

@@ -11,6 +11,7 @@ from pcsx.common.fencing_hardware import (
     WatchdogFault,
     WatchdogSearch,
 )
+from pcsx.common.watchdog_tests import LAST_TEST
 from pcsx.errors import Finding
 
 STATUS_COMMAND: Final = "pcsx stonith watchdog status"
@@ -34,6 +35,16 @@ _HOLDER_HINTS: Final = {
 def describe_device_fault(fault: str) -> str:
     """Return what is wrong with a watchdog that exists, or "" if *fault* is not about that."""
     return "" if fault == WatchdogFault.UNARMED else FAULT_TEXTS.get(fault, "")
+
+
+def advise_on_fault(node: str, fault: str) -> str:
+    """Return what to do about the *fault* of the watchdog of *node*."""
+    if fault == WatchdogFault.FAILED_TEST:
+        return (
+            f"Once it is repaired, run `pcsx stonith watchdog test {node}`. To trust it without a "
+            f"test, run `pcsx node attribute {node} {LAST_TEST}=`."
+        )
+    return f"For the reason, run this on {node}: journalctl -u pcsx -g watchdog"
 
 
 def uses_softdog(hardware: FencingHardware, search: WatchdogSearch) -> bool:

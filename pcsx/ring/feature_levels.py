@@ -32,6 +32,9 @@ WATCHDOG_TIMING: Final = 7
 counts from the last contact with its node.
 """
 
+WATCHDOG_PLACEMENT: Final = 7
+"""From this level on, all nodes can read a decision that avoids a node without a watchdog."""
+
 
 def speaks(features: Range, level: int) -> bool:
     """Return whether *level* is within the range *features*."""

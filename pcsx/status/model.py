@@ -225,7 +225,7 @@ class NodeDetails(TypedDict, total=False):
     """Why its agents cannot run `crm_attribute` and the other tools."""
     watchdog_ms: int
     watchdog_bites: bool
-    """Whether its watchdog resets it when it loses quorum."""
+    """Whether its watchdog can be relied on to reset it when it loses quorum."""
     watchdog_fault: NotRequired[str]
     """Why its watchdog is not relied on: `unarmed`, `failing`, `hanging` or `failed-test`."""
 
@@ -520,6 +520,12 @@ def leaves(resources: Iterable[StatusResource]) -> Iterator[StatusPrimitive]:
             yield from leaves(resource["children"])
         else:
             yield resource
+
+
+def resets_without_quorum(node: NodeDetails) -> bool:
+    """Return whether *node* might reset itself. A fault of its watchdog does not prevent that."""
+    has_faulty_device = node.get("watchdog_fault", "") not in ("", "unarmed")
+    return bool(node.get("watchdog_bites")) or has_faulty_device
 
 
 def node_named(status: Status, name: str) -> StatusNode | None:

@@ -59,6 +59,9 @@ HOLDS_QUORUM = "#holds-quorum"
 WATCHDOG_ONLY = "#watchdog-only"
 """A transient attribute of a node that has a failure, but can be fenced only once it is lost."""
 
+NO_WATCHDOG = "#no-watchdog"
+"""Only a watchdog could fence the node, and it has none: `true`, or `STILL_ARMING`."""
+STILL_ARMING = "arming"
 WILL_FAIL = "#will-fail"
 """A transient attribute with the ids of the primitives whose readiness checks failed on the node.
 

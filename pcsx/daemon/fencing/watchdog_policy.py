@@ -44,6 +44,8 @@ class WatchdogPolicy:
         self.last_test: WatchdogTest | None = None
         self.test_began_ms: int | None = None
         """When feeding stopped for the test that is running."""
+        self.survived_ms = 0
+        """For how long the last test went without a reset; 0 unless it ran to its end."""
         self._is_announced = False
         """Whether another node may still believe that the watchdog is armed."""
         self.stops_by_ms: int | None = None
@@ -76,17 +78,22 @@ class WatchdogPolicy:
             return WatchdogHealth(WatchdogFault.FAILED_TEST)
         return WatchdogHealth(tested_s=test.at_s if test.timeout_ms == self.timeout_ms else 0)
 
+    def start_test(self, now: Now) -> None:
+        """Stop feeding the watchdog, to see when it fires. A repeated request changes nothing."""
+        if self.test_began_ms is None:
+            self.test_began_ms = now.ms
+            self.survived_ms = 0
+
+    def cancel_test(self) -> None:
+        """Resume feeding, without a result."""
+        self.test_began_ms = None
+
     @property
     def test_ends_ms(self) -> int | None:
         """Return when feeding resumes, because the watchdog has not fired in its test."""
         if self.test_began_ms is None:
             return None
         return self.test_began_ms + TEST_DURATION * self.timeout_ms
-
-    @property
-    def _is_offered(self) -> bool:
-        """Return whether other nodes may count on a reset by the watchdog."""
-        return bool(self.timeout_ms) and not self.is_withdrawn and not self.health.fault
 
     @property
     def is_withdrawn(self) -> bool:
@@ -105,7 +112,10 @@ class WatchdogPolicy:
         cluster never relies on it: if the link failed, both nodes would reset themselves.
         """
         is_long_enough = wanted_ms < 0 or wanted_ms > self.timeout_ms
-        self._is_relied_on = bool(wanted_ms) and not pair and self._is_offered and is_long_enough
+        is_offered = bool(self.timeout_ms) and not self.is_withdrawn
+
+        # A fault does not end the reset on loss of quorum. Some node may have missed the news.
+        self._is_relied_on = bool(wanted_ms) and not pair and is_offered and is_long_enough
 
     def on_attribute_sent(self, value: str) -> None:
         """Record that *value* is being sent as this node's attribute.
@@ -123,7 +133,7 @@ class WatchdogPolicy:
     @property
     def attribute(self) -> tuple[str, str]:
         """Return the node attribute for the others; its value is empty unless a watchdog works."""
-        if not self._is_offered:
+        if not self.timeout_ms or self.is_withdrawn or self.health.fault:
             return WATCHDOG, ""
         suffix = QUORUM_SUFFIX if self._is_relied_on else ""
         return WATCHDOG, f"{self.timeout_ms}{suffix}"
@@ -155,14 +165,20 @@ class WatchdogPolicy:
             self.timeout_ms = 0
             return self._command(Watch.DISARM)
 
-        # The command that started a test may have been killed, so the node ends it.
-        if self.test_ends_ms is not None:
-            if now.ms < self.test_ends_ms and not self.device_fault:
-                return self._command(Watch.TEST)
-            self.test_began_ms = None
+        self._end_test_if_due(now)
+        if self.test_began_ms is not None:
+            return self._command(Watch.TEST)
 
         was_testing = self._last_command is not None and self._last_command.watch is Watch.TEST
         return self._command(Watch.PET) if quorate or was_testing else []
+
+    def _end_test_if_due(self, now: Now) -> None:
+        """End the test here, because the command that started it may have been killed."""
+        if self.device_fault:
+            self.cancel_test()
+        elif self.test_ends_ms is not None and now.ms >= self.test_ends_ms:
+            self.test_began_ms = None
+            self.survived_ms = TEST_DURATION * self.timeout_ms
 
     def expect_stops(self, by_ms: int) -> None:
         """Stop feeding the watchdog at *by_ms*, unless all resources have stopped by then."""
@@ -191,7 +207,7 @@ class WatchdogPolicy:
 
     def _command(self, watch: Watch) -> list[Guard]:
         if watch is not Watch.TEST:
-            self.test_began_ms = None
+            self.cancel_test()
 
         command = Guard(watch, self.search, self._requested_timeout_s)
         if command == self._last_command:

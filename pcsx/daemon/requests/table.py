@@ -30,6 +30,7 @@ from pcsx.daemon.requests import (
     services,
     tickets,
     tools,
+    watchdog,
     witness,
 )
 from pcsx.daemon.requests.context import Handler
@@ -103,6 +104,8 @@ TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
     ask.SearchCopies: (copy_search.search, WRITE),
     ask.TestAlert: (agents.test_alert, WRITE),
     ask.GetHardware: (fencing.hardware, READ),
+    ask.CheckWatchdog: (watchdog.check, READ),
+    ask.TestWatchdog: (watchdog.test, WRITE),
     ask.ProbeDevices: (fencing.probe, WRITE),
     ask.RemoteAdd: (remotes.add, WRITE),
     ask.RemoteRecord: (remotes.record, WRITE),

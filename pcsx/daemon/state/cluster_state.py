@@ -41,7 +41,9 @@ from pcsx.cib.resources.duplicable import Declarations, read_declarations
 from pcsx.cib.state.status import (
     HELD,
     HOLDS_QUORUM,
+    NO_WATCHDOG,
     NOT_CONNECTED,
+    STILL_ARMING,
     UNREACHABLE,
     UNSEEN,
     WATCHDOG_ONLY,
@@ -52,6 +54,7 @@ from pcsx.cib.state.status import (
 )
 from pcsx.cib.state.tickets import State
 from pcsx.cib.state.uncommitted_tickets import UncommittedChange, apply_changes, changes_in
+from pcsx.common.fencing_hardware import WATCHDOG_HEALTH, WatchdogHealth
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.duplicates import copy_attributes
 from pcsx.daemon.state.fence_limits import (
@@ -74,7 +77,7 @@ from pcsx.daemon.state.ring_nodes import with_ring_nodes
 from pcsx.daemon.state.solo_status import SoloStatus
 from pcsx.readiness.known_faults import KnownFaults, with_known_faults
 from pcsx.ring.config import Address, RingConfig
-from pcsx.ring.feature_levels import KEPT_COPIES
+from pcsx.ring.feature_levels import KEPT_COPIES, WATCHDOG_PLACEMENT
 from pcsx.ring.port import PeerReach, Quorum, View
 from pcsx.ring.transport.frames import Boot, Reach, ReachReason
 from pcsx.values import NodeName
@@ -563,7 +566,28 @@ class ClusterState:
             ids = {node.id for node in self.config.nodes} | {remote.id for remote in self.remotes}
             causes |= kept_out(self.ledger, ids, self.name_of)
 
-        return tuple(with_limits(state, causes | self._reasons_to_spare(state)) for state in states)
+        return tuple(
+            with_limits(
+                state, causes | self._reasons_to_spare(state) | self._watchdog_rating(state)
+            )
+            for state in states
+        )
+
+    def _watchdog_rating(self, state: NodeStateRecord) -> dict[str, str]:
+        """Return the attribute that makes services avoid a node that could not be fenced."""
+        if state.remote or not self.fencing or not self.options.watchdog_timeout_ms:
+            return {}
+
+        attributes = dict(state.attributes)
+        if WATCHDOG in attributes or self.config.level < WATCHDOG_PLACEMENT:
+            return {}
+
+        devices = devices_of(self.ledger.replica.cib)
+        if devices.devices or not devices.watchdog_ms(state.uname):
+            return {}
+
+        has_fault = WatchdogHealth.decode(attributes.get(WATCHDOG_HEALTH, "")).fault
+        return {NO_WATCHDOG: "true" if has_fault else STILL_ARMING}
 
     def _reasons_to_spare(self, state: NodeStateRecord) -> dict[str, str]:
         """Return the attributes that keep a resource failure from getting this node fenced."""

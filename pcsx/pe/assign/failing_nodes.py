@@ -1,5 +1,8 @@
 """Try a node last if its readiness checks show that a service will fail there (`WILL_FAIL`).
 
+Next to last comes a node that cannot be fenced (`NO_WATCHDOG`): a service could not fail over from
+there.
+
 The rating only chooses among the nodes that the constraints have left. It is not a score, because a
 score could move a running service, lose against a larger score, or rule out the only node.
 """
@@ -8,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from pcsx.cib.state.status import WILL_FAIL
+from pcsx.cib.state.status import NO_WATCHDOG, STILL_ARMING, WILL_FAIL
 from pcsx.pe.assign.colocated import attribute_of, with_this
 from pcsx.pe.assign.network_checks import can_take
 from pcsx.pe.assign.nodes import is_usable, rank_nodes
@@ -23,7 +26,7 @@ from pcsx.pe.scores import INFINITY, NEVER
 def avoid_failing_node(work: WorkingSet, rsc: Primitive, best: Node) -> Node:
     """Return the node for *rsc*: *best*, or the next one if its service will fail there."""
     table = rsc.allowed
-    if WILL_FAIL not in best.attrs or not is_usable(best, table[best]):
+    if not _is_rated(best) or not is_usable(best, table[best]):
         return best
     nodes = [node for node in rank_nodes(work, table, None) if is_usable(node, table[node])]
     nodes.sort(key=lambda node: (node is not best, -table[node], node not in rsc.active))
@@ -38,7 +41,7 @@ def promote_failing_last(work: WorkingSet, clone: Clone) -> None:
         for instance in instances[rank:]:
             if instance.promotion_priority >= 0 and (node := single_node(instance)) is not None:
                 candidates.setdefault(node, instance)
-        if candidates and WILL_FAIL in next(iter(candidates)).attrs:
+        if candidates and _is_rated(next(iter(candidates))):
             scores = {node: instance.promotion_priority for node, instance in candidates.items()}
             chosen = candidates[_choose(work, (clone, True), scores)]
             instances.insert(rank, instances.pop(instances.index(chosen)))
@@ -51,20 +54,42 @@ def _choose(work: WorkingSet, first: Need, scores: ScoreTable) -> Node:
     others = [node for node in others if scores[node] >= INFINITY or scores[best] < INFINITY]
     if not others or _is_on(first, best):
         return best
+
     needs = needs_of(first, _should_run)
     failing = _failing_resources(work, needs, best)
+    has_drawback = failing or _lacks_watchdog(best, needs)
     # Otherwise a new rating, or one stopped member, would move the resources that are running.
-    if not failing or any(_is_on(need, best) for need in needs):
+    if not has_drawback or any(_is_on(need, best) for need in needs):
         return best
+
     chosen = best
     for node in others:
         failing_there = _failing_resources(work, needs, node)
-        if failing_there < failing and _can_replace(work, needs, node, best):
-            for rsc in (rsc for rsc, promoted in needs if promoted or not rsc.children):
+        is_safer = _lacks_watchdog(chosen, needs) and not _lacks_watchdog(node, needs)
+        is_better = failing_there < failing or (failing_there == failing and is_safer)
+        if not is_better or not _can_replace(work, needs, node, best):
+            continue
+
+        for rsc in (rsc for rsc, promoted in needs if promoted or not rsc.children):
+            if failing_there < failing:
                 note(work, Why.TRIED_LAST, rsc, chosen, min(failing - failing_there))
-            chosen = node
-            failing = failing_there
+            else:
+                note(work, Why.NO_WATCHDOG, rsc, chosen)
+        chosen = node
+        failing = failing_there
     return chosen
+
+
+def _is_rated(node: Node) -> bool:
+    return WILL_FAIL in node.attrs or NO_WATCHDOG in node.attrs
+
+
+def _lacks_watchdog(node: Node, needs: Iterable[Need]) -> bool:
+    # A running service waits for the result before it fails back. A stopped one ignores it, or all
+    # services of a starting cluster would go to the node that happens to arm its watchdog first.
+    if node.attrs.get(NO_WATCHDOG) == STILL_ARMING:
+        return any(present_nodes(need) for need in needs)
+    return NO_WATCHDOG in node.attrs
 
 
 def _should_run(need: Need) -> bool:

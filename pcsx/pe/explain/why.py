@@ -72,6 +72,7 @@ _CHANGE_REASONS: Final = (
     Why.NO_HOST_WITH_MEMORY,
     Why.KEPT_FOR,
     Why.TRIED_LAST,
+    Why.NO_WATCHDOG,
     Why.STALE_COPY,
     Why.FURTHEST_AHEAD,
     Why.NOT_SERVING,

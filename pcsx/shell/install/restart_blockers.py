@@ -19,6 +19,7 @@ from pcsx.readiness.decoding import NO_FAULTS, decode_facts
 from pcsx.readiness.model import MemberFaults
 from pcsx.shell.agents.runs import run_without_daemon
 from pcsx.shell.sources.live import LiveSource
+from pcsx.status.model import resets_without_quorum
 from pcsx.text.listing import listed
 
 RETRY = "pcsx install-unit --restart"
@@ -84,7 +85,7 @@ def read_outlook(source: LiveSource, me: str) -> QuorumOutlook:
             votes,
             can_vote=is_up and not (fault["disk"] or fault["slow"]),
             reaches_witness=not fault["witness"],
-            resets_without_quorum=bool(node and node.get("watchdog_bites")),
+            resets_without_quorum=bool(node and resets_without_quorum(node)),
         )
 
     witness = quorum["witness"]

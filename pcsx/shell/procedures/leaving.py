@@ -138,8 +138,9 @@ def staying(status: StatusReply, names: Collection[str]) -> list[str]:
 def _consequence(run: Run, status: StatusReply, remaining: list[str]) -> str:
     """Describe what watchdogs or `no-quorum-policy` would do on the *remaining* nodes."""
     from pcsx.shell.output.running import running_on
+    from pcsx.status.model import resets_without_quorum
 
-    watched = {node["name"] for node in status["nodes"] if node.get("watchdog_bites")}
+    watched = {node["name"] for node in status["nodes"] if resets_without_quorum(node)}
     if reset := [name for name in remaining if name in watched]:
         return f"watchdog fencing would reset {' and '.join(reset)}"
 

@@ -22,11 +22,12 @@ from pcsx.common.fencing_hardware import (
     ENABLE_COMMAND,
     SOFTDOG_LIMITS,
     FencingHardware,
+    WatchdogFault,
     WatchdogSearch,
 )
 from pcsx.errors import Failed, Finding, PcsxError
 from pcsx.protocol import GetHardware, GetStatus
-from pcsx.readiness.watchdogs import check_watchdog, uses_softdog
+from pcsx.readiness.watchdogs import advise_on_fault, check_watchdog, uses_softdog
 from pcsx.shell.change.temporary import commit_step, interruptible, retry
 from pcsx.text.listing import listed
 
@@ -213,9 +214,18 @@ def _await_nodes(run: Run, is_done: Callable[[DaemonNode], bool], failure: str) 
     deadline = time.monotonic() + _REPORT_TIMEOUT_S
     while True:
         nodes = retry(lambda: run.source.call(GetStatus()))["nodes"]
-        if not (late := [node["name"] for node in nodes if not is_done(node)]):
+        late = [node for node in nodes if not is_done(node)]
+        if not late:
             return
-        if time.monotonic() > deadline:
-            hint = f"For the reason, run this on {late[0]}: journalctl -u pcsx -g watchdog"
-            raise Failed(f"{listed(late)} {failure}", hint)
+
+        # No amount of waiting ends the distrust after a failed test.
+        untrusted = [
+            node for node in late if node.get("watchdog_fault") == WatchdogFault.FAILED_TEST
+        ]
+        if untrusted or time.monotonic() > deadline:
+            first = (untrusted or late)[0]
+            names = listed([node["name"] for node in untrusted or late])
+            why = ", because of a failed test" if untrusted else ""
+            hint = advise_on_fault(first["name"], first.get("watchdog_fault", ""))
+            raise Failed(f"{names} {failure}{why}", hint)
         time.sleep(_POLL_S)

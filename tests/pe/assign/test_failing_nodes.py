@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.state.status import WILL_FAIL
+from pcsx.cib.state.status import NO_WATCHDOG, STILL_ARMING, WILL_FAIL
 from pcsx.pe.explain.why import Explainer
 from pcsx.pe.incremental.replan import Replanner
 from pcsx.pe.read.working_set import working_set
@@ -263,3 +263,22 @@ def test_incremental_scheduling_gives_the_same_transition():
     replan({"b": "web"}, "")
     assert replan({"b": "web"}, started("web"))
     assert not replan({}, started("web"))
+
+
+@pytest.mark.parametrize(
+    ("rating", "faults", "histories", "actions"),
+    [
+        ("true", {}, {}, ["start web c"]),
+        ("true", {"c": "web"}, {}, ["start web b"]),
+        ("true", {}, {"b": started("web")}, []),
+        ("true", {}, {"c": started("web")}, []),
+        (STILL_ARMING, {}, {"c": started("web")}, []),
+        (STILL_ARMING, {}, {}, ["start web b"]),
+    ],
+)
+def test_preferred_node_without_a_watchdog_is_tried_next_to_last(
+    rating, faults, histories, actions
+):
+    cib = rated(WEB, faults, location("web", "b", 100), histories=histories)
+    events = InjectedEvents(attributes=(f"{NO_WATCHDOG}={rating}@b",))
+    assert [*decided(inject_events(cib, events, NOON, start_is_fatal=True).cib)] == actions

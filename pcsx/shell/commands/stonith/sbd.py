@@ -49,7 +49,8 @@ def register(level: CommandGroup) -> None:
         {
             "test": (
                 "testing the watchdog would reset this machine",
-                "To test it manually, run systemctl stop pcsx, and then: wdctl; echo 1 > "
+                "On another node, run: pcsx stonith watchdog test NODE\n"
+                "With SBD disks, test it manually: systemctl stop pcsx pcsx-sbd; echo 1 > "
                 "/dev/watchdog",
             )
         },
