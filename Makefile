@@ -23,7 +23,7 @@ CLUSTERS := tests/loopback tests/sim
 NOT_QUICK := $(if $(filter all,$(LEVEL)),,$(addprefix --ignore=,$(CLUSTERS) tests/live))
 LIVE := live$(if $(filter gate,$(LEVEL)), and gate)
 IN_GATE := $(filter gate,$(LEVEL))
-EMULATOR := busybox-static cpio qemu-system-x86
+EMULATOR := busybox-static cpio kmod qemu-system-x86
 # Without KVM, its three machines need two cores, so no other file runs beside it.
 EMULATED_CLUSTER := tests/machines/test_watchdog_fencing.py
 

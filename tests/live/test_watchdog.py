@@ -1,6 +1,6 @@
 """Machines that nothing but their watchdogs can end: pipes, with a reader who counts, are those.
 
-The last test has a kernel's own watchdog, in an emulated machine.
+`test_watchdog_drivers.py` has the kernel's own watchdogs.
 """
 
 from __future__ import annotations
@@ -9,22 +9,16 @@ import contextlib
 import json
 import os
 import select
-import shutil
 import subprocess
-import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from pathlib import Path
 
 import pytest
 
-from pcsx.system import watchdog
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.daemon_support import brain_of
 from tests.live.lab import Lab, Machine, until
-from tests.machines.images import kernel
-from tests.rigs import RIGS
 
 pytestmark = pytest.mark.live
 
@@ -159,89 +153,3 @@ def test_setup_finds_and_arms_all_watchdogs_or_creates_no_cluster():
         time.sleep(TIMEOUT_S + 2)
         assert cluster.pcsx("stonith watchdog status").out.count("has not armed") == 3
         assert not any(dog.bitten for dog in dogs)
-
-
-EMULATOR = RIGS / "watchdog/wd-vm.sh"
-NEEDED = ("qemu-system-x86_64", "busybox", "cpio")
-MISSING = [name for name in NEEDED if shutil.which(name) is None]
-HOLDER = """import time
-from watchdog import Watchdog
-
-dog = Watchdog("/dev/watchdog", 5)
-print("WD armed for", dog.arm(), dog.refused, flush=True)
-dog.disarm()
-time.sleep(8)
-print("WD disarmed and alive", flush=True)
-dog.arm()
-for _ in range(8):
-    time.sleep(1)
-    dog.pet()
-print("WD petted and alive", flush=True)
-"""
-PROGRAM = """#!/bin/busybox sh
-/usr/bin/python3 -I -S -c 'import sys; sys.path += ["/lib/python", "/test.d"]; import holder'
-"""
-
-
-def _with_python(root: Path) -> None:
-    """Put this interpreter, what it is linked with and the modules that are needed into *root*."""
-    binary = os.path.realpath(sys.executable)
-    (root / "usr/bin").mkdir(parents=True)
-    shutil.copy(binary, root / "usr/bin/python3")
-    source = Path(os.__file__).parent
-    extensions = [
-        file
-        for name in ("_ctypes", "_struct", "fcntl")
-        for file in source.glob(f"lib-dynload/{name}.*")
-    ]
-    linked = set()
-    for file in (Path(binary), *extensions):
-        output = subprocess.run(["ldd", str(file)], capture_output=True, text=True).stdout
-        linked |= {word for word in output.split() if word.startswith("/")}
-    for library in linked:
-        (root / library[1:]).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(library, root / library[1:])
-    modules = root / f"usr/lib/{source.name}"
-    shutil.copytree(
-        source,
-        modules,
-        ignore=shutil.ignore_patterns(
-            "test",
-            "tests",
-            "site-packages",
-            "dist-packages",
-            "__pycache__",
-            "idlelib",
-            "lib2to3",
-            "ensurepip",
-            "config-*",
-            "tkinter",
-            "*.so",
-        ),
-    )
-    (modules / "lib-dynload").mkdir(exist_ok=True)
-    for file in extensions:
-        shutil.copy(file, modules / "lib-dynload")
-    own = root / "test.d"
-    own.mkdir()
-    shutil.copy(str(watchdog.__file__), own / "watchdog.py")
-    (own / "holder.py").write_text(HOLDER)
-
-
-@pytest.mark.skipif(bool(MISSING), reason=f"needs {', '.join(MISSING)}: make test-live")
-def test_a_kernels_watchdog_is_timed_petted_disarmed_and_bites_when_its_holder_ends(
-    tmp_path: Path, figure: Callable[..., None]
-):
-    _with_python(tmp_path / "root")
-    program = tmp_path / "program"
-    program.write_text(PROGRAM)
-    program.chmod(0o755)
-    began = time.time()
-    ran = subprocess.run(
-        ["sh", EMULATOR, *kernel(), tmp_path, program], capture_output=True, text=True, timeout=1000
-    )
-    output = ran.stdout + ran.stderr
-    assert "WD armed for 5000" in output, output
-    assert "WD disarmed and alive" in output and "WD petted and alive" in output, output
-    assert ran.returncode == 0, "the machine was reset once nobody petted it"
-    figure("an emulated machine's own watchdog", "armed, disarmed, bitten", time.time() - began)

@@ -1,0 +1,1 @@
+"""An emulated machine with the watchdog drivers of Linux."""
