@@ -139,9 +139,11 @@ class CommandContext:
         self._last_progress = ("", "")
         self._line: WaitingLine | None = None
 
-    def begin(self, argv: Iterable[str]) -> None:
+    def begin(self, argv: Iterable[str], *, is_from_crm: bool = False) -> None:
         """Reset the arguments to *argv*, with no options parsed yet."""
         self.argv = list(argv)
+        self.is_from_crm = is_from_crm
+        """Whether the arguments have been translated from words that only crm knows."""
         self.words: list[str] = []
         """The arguments from the name of the command on."""
         self.intent = Intent.NONE

@@ -7,11 +7,11 @@ from typing import Final
 
 from lxml import etree
 
-from pcsx.cib.document import Cib
+from pcsx.cib.document import Cib, Version
 from pcsx.cib.state.status import AS_PACEMAKER
 from pcsx.errors import Failed
 from pcsx.text.redact import redacted, without_values
-from pcsx.values import count_of
+from pcsx.values import count_of, parse_bool
 
 NO_STATUS: Final = "this CIB has no status section, so the state of the cluster is unknown"
 NO_STATUS_HINT: Final = "To save a CIB with its status, run on a node: cibadmin -Q > FILE"
@@ -38,6 +38,11 @@ def pacemaker_version(cib: Cib) -> str:
 def has_status(cib: Cib) -> bool:
     """Return whether *cib* records the state of any node. Pacemaker's cib.xml does not."""
     return cib.tree.find("status/node_state") is not None
+
+
+def rank_copy(cib: Cib) -> tuple[bool, bool, Version]:
+    """Rank one of several copies. That of a node that was cut off or has rebooted knows least."""
+    return has_status(cib), bool(parse_bool(cib.tree.get("have-quorum", ""))), cib.version
 
 
 def require_status(cib: Cib) -> None:

@@ -1,4 +1,4 @@
-"""Recognise and read compressed files and tar archives, without trusting their size."""
+"""Recognise compressed files and archives, and decompress them without trusting their size."""
 
 from __future__ import annotations
 
@@ -8,13 +8,25 @@ import os
 import re
 from collections.abc import Iterator
 from importlib import import_module
-from typing import BinaryIO, Final
+from typing import IO, TYPE_CHECKING, Final
 
 from pcsx.errors import Failed
 
-HEAD_BYTES: Final = 512
-"""How much of a file is needed to recognise it."""
-_MODULES: Final = {rb"BZh\d1AY&SY": "bz2", rb"\x1f\x8b": "gzip", rb"\xfd7zXZ": "lzma"}
+if TYPE_CHECKING:
+    from _typeshed import WriteableBuffer
+
+HEAD_BYTES: Final = 32 << 10
+"""How much of a file is needed to recognise it. A mail's headers can be long."""
+_CHUNK_BYTES: Final = 1 << 16
+_ZSTD: Final = "zstd"
+_MODULES: Final = {
+    rb"BZh\d1AY&SY": "bz2",
+    rb"\x1f\x8b": "gzip",
+    rb"\xfd7zXZ": "lzma",
+    rb"\x28\xb5\x2f\xfd|\x50\x2a\x4d\x18": _ZSTD,  # pzstd begins with a frame that is skipped
+}
+_MAIL_START: Final = rb"From \S+ |[A-Za-z][\w-]*: "
+_MIME_HEADER: Final = rb"(?im)^content-(?:type|transfer-encoding):"
 
 
 def is_tar(head: bytes) -> bool:
@@ -22,16 +34,38 @@ def is_tar(head: bytes) -> bool:
     return head[257:265].startswith((b"ustar\0", b"ustar  \0"))
 
 
+def is_zip(head: bytes) -> bool:
+    """Return whether *head* is the start of a zip archive."""
+    return head.startswith((b"PK\x03\x04", b"PK\x05\x06"))
+
+
+def is_mail(head: bytes) -> bool:
+    """Return whether *head* is the start of a saved mail, whose parts may be encoded."""
+    if not re.match(_MAIL_START, head):
+        return False
+    headers = re.split(rb"\r?\n\r?\n", head[:HEAD_BYTES], maxsplit=1)[0]
+    return re.search(_MIME_HEADER, headers) is not None
+
+
+def is_supportconfig(head: bytes) -> bool:
+    """Return whether *head* is the start of a file of SUSE's supportconfig, such as ha.txt."""
+    return head[:HEAD_BYTES].lstrip().startswith(b"#==[ ")
+
+
 def is_packed(head: bytes) -> bool:
-    """Return whether *head* is the start of a tar archive, or of a bzip2, gzip or xz file."""
-    return bool(_module_for(head)) or is_tar(head)
+    """Return whether *head* is the start of a tar or zip archive, or of a compressed file."""
+    return bool(_module_for(head)) or is_tar(head) or is_zip(head)
 
 
 def is_directory_or_packed(path: str) -> bool:
-    """Return whether *path* is one of those. A pipe is not read, since that would drain it."""
+    """Return whether *path* is one of those, or a text that contains several files.
+
+    A pipe is not read, since that would drain it.
+    """
     if os.path.isfile(path):
         with contextlib.suppress(OSError), open(path, "rb") as file:
-            return is_packed(file.read(HEAD_BYTES))
+            head = file.read(HEAD_BYTES)
+            return is_packed(head) or is_mail(head) or is_supportconfig(head)
     return os.path.isdir(path)
 
 
@@ -39,19 +73,85 @@ def _module_for(head: bytes) -> str:
     return next((name for start, name in _MODULES.items() if re.match(start, head)), "")
 
 
+class _Replay(io.RawIOBase):
+    """Reads *head*, and then the *rest* of the stream that it was taken from."""
+
+    def __init__(self, head: bytes, rest: IO[bytes]) -> None:
+        self._head = io.BytesIO(head)
+        self._rest = rest
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: WriteableBuffer, /) -> int:
+        view = memoryview(buffer)
+        data = self._head.read(len(view)) or self._rest.read(len(view))
+        view[: len(data)] = data
+        return len(data)
+
+
+def peek(stream: IO[bytes]) -> tuple[bytes, IO[bytes]]:
+    """Return the head of *stream*, which need not be seekable, and a stream of all its data."""
+    head = stream.read(HEAD_BYTES)
+    return head, io.BufferedReader(_Replay(head, stream), _CHUNK_BYTES)
+
+
 @contextlib.contextmanager
-def decompressing(file: BinaryIO, name: str) -> Iterator[BinaryIO]:
-    """Yield the content of the seekable *file*, compressed or not; raise `Failed` if damaged."""
+def decompressing(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
+    """Yield the content of *file*, compressed or not; raise `Failed` if it is damaged."""
     from lzma import LZMAError
     from zlib import error as zlib_error
 
     try:
-        module = _module_for(file.read(HEAD_BYTES))
-        file.seek(0)
-        with import_module(module).open(file) if module else file as content:
-            yield content
+        head, file = peek(file)
+        module = _module_for(head)
+        if module == _ZSTD:
+            with _running_zstd(file, name) as content:
+                yield content
+        else:
+            with import_module(module).open(file) if module else file as content:
+                yield content
     except (OSError, EOFError, LZMAError, zlib_error) as error:
         raise Failed(f"{name} is damaged or incomplete ({error})") from error
+
+
+@contextlib.contextmanager
+def _running_zstd(file: IO[bytes], name: str) -> Iterator[IO[bytes]]:
+    """Yield the output of the program zstd for *file*. Python has a module for it only in 3.14."""
+    import shutil
+    import threading
+    from subprocess import DEVNULL, PIPE, Popen
+
+    program = shutil.which(_ZSTD)
+    if program is None:
+        hint = "Install zstd, or ask for a file that is compressed with gzip or xz."
+        raise Failed(f"{name} is compressed with zstd, which is not installed", hint)
+
+    errors: list[Exception] = []
+
+    def feed(pipe: IO[bytes]) -> None:
+        try:
+            with contextlib.suppress(BrokenPipeError), pipe:
+                shutil.copyfileobj(file, pipe)
+        except Exception as error:  # an enclosing archive is damaged; this is raised again below
+            errors.append(error)
+
+    with Popen([program, "-dcq"], stdin=PIPE, stdout=PIPE, stderr=DEVNULL) as process:
+        assert process.stdin is not None and process.stdout is not None
+        feeder = threading.Thread(target=feed, args=(process.stdin,))
+        feeder.start()
+        try:
+            yield process.stdout
+            has_failed = not process.stdout.read(1) and process.wait() != 0
+        finally:
+            # The caller may have read only a part, and goes on to read what follows *file*.
+            process.kill()
+            feeder.join()
+
+    if errors:
+        raise errors[0]
+    if has_failed:
+        raise EOFError("zstd cannot decompress it")
 
 
 def decompressed(data: bytes, name: str, size_max: int) -> bytes:

@@ -38,6 +38,8 @@ def _refuse_foreign(data: bytes, path: str) -> None:
     refuse_keepalived_conf(data, name)
     if is_packed(data):
         hint = f"To restore a backup: pcsx config restore {path}"
+        if path == "-":
+            hint = "Specify the name of the file, because archives cannot be read from a pipe."
         raise Failed(f"{name} is an archive, not a text file", hint)
 
 

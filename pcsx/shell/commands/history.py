@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from pcsx.change.intent import Intent
+from pcsx.cib.pacemaker.of_pacemaker import pacemaker_version
 from pcsx.errors import Failed
 from pcsx.shell.core.words import top_level_command
 from pcsx.shell.history.changes import format_record, history_of, option_names, to_json
@@ -32,6 +33,11 @@ def list_changes(run: Run, words: list[str]) -> None:
 
     # Scripts that read the history expect only configuration changes.
     is_for_script = run.as_json or not sys.stdout.isatty()
+    if not run.is_live and not history.newest(1):
+        # This also reports a file that cannot be read. Pacemaker's records no changes of its own.
+        is_of_pacemaker = bool(pacemaker_version(run.cib()))
+        is_for_script = run.as_json or (is_for_script and not is_of_pacemaker)
+
     if run.flag("changes") or (is_for_script and not (since or word or run.flag("all"))):
         _show_changes(run, history)
     else:

@@ -10,7 +10,6 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, read
 from pcsx.cib.objects.document import Document
 from pcsx.errors import Failed, FailureCause
-from pcsx.shell.base.called import is_called
 from pcsx.shell.commands.resource.update import require_numbers, utilization_text
 from pcsx.shell.context import WAIT_S
 from pcsx.shell.core import args
@@ -19,6 +18,7 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.guests import migrations
 from pcsx.shell.nodes.transient import clear_overrides
+from pcsx.shell.pacemaker.dialect import acts_as_crm
 from pcsx.shell.procedures import rolling_commands
 from pcsx.text.released_texts import FAILURES
 
@@ -146,9 +146,12 @@ def _print_text(
 
 def _make_state_command(name: str, *, on: bool) -> Callable[[Run, list[str]], None]:
     def set_state(run: Run, words: list[str]) -> None:
+        # The lifetime of crm's standby makes no difference to the actions.
+        if words[-1:] in (["reboot"], ["forever"]) and run.is_read_only:
+            words = words[:-1]
         names = _selected_nodes(run, words)
         value = "on" if on else ""
-        if is_called("crm") and name == "maintenance":  # crm's values, for scripts
+        if acts_as_crm(run) and name == "maintenance":  # crm's values, for scripts
             value = "true" if on else "off"
         run.change(lambda base: nodes.set_on_all(base, names, {name: value}))
         clear_overrides(run, names, name, on=on)

@@ -7,6 +7,7 @@ Without an input option it reads the configuration and state of the running clus
 from __future__ import annotations
 
 import gc
+import os
 import re
 import sys
 from collections.abc import Callable
@@ -28,10 +29,11 @@ from pcsx.pe.output.emit import graph_xml
 from pcsx.pe.output.transcript import ReplayPlan, ReplayResult, play
 from pcsx.pe.simulation.injections import InjectedEvents
 from pcsx.shell.base.compression import is_directory_or_packed
-from pcsx.shell.base.files import read_bytes, xml_of
+from pcsx.shell.base.files import read_bytes
 from pcsx.shell.core.run import Run
 from pcsx.shell.invocation.result import finish
 from pcsx.shell.output.actions import action_json
+from pcsx.shell.sources.cib_file import parse_cib_file
 
 INTENT = Intent.READS
 
@@ -166,6 +168,11 @@ def command(**options: Any) -> None:
     ):
         raise Usage("--in-place needs an uncompressed CIB file; use --save-output FILE instead")
 
+    if options["in_place"]:
+        _refuse_pasted_file(
+            options["xml_file"] or (None if options["xml_pipe"] else invocation.file)
+        )
+
     cib = _read_cib(invocation, options)
     # A saved CIB keeps its secrets, and what is only printed does not.
     is_saved = options["save_input"] or options["save_output"] or options["in_place"]
@@ -214,13 +221,22 @@ def _refuse_unsupported(options: dict[str, Any]) -> None:
         )
 
 
+def _refuse_pasted_file(name: str | None) -> None:
+    """Raise `Usage` if overwriting the file *name* would lose the text around its CIB."""
+    # A pipe can be read only once, and has nothing to lose.
+    if name is None or not os.path.isfile(name):
+        return
+    if parse_cib_file(read_bytes(name, MAX_BYTES + 1), name).is_embedded:
+        raise Usage("--in-place needs a file with only a CIB; use --save-output FILE instead")
+
+
 def _read_cib(run: Run, options: dict[str, Any]) -> Cib:
     if options["live_check"]:
         return run.cib()
     name = "-" if options["xml_pipe"] else options["xml_file"]
     if name is None:
         return run.cib()
-    return Cib.from_bytes(xml_of(read_bytes(name, MAX_BYTES + 1), name))
+    return parse_cib_file(read_bytes(name, MAX_BYTES + 1), name).cib
 
 
 def plan_of(cib: Cib, options: dict[str, Any], *, is_file: bool) -> ReplayPlan:

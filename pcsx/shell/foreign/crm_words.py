@@ -339,8 +339,13 @@ def _with_options(words: list[str]) -> list[str]:
     """Convert the trailing lifetime and `force` of a resource command to pcsx's options."""
     if words[:1] not in (["resource"], ["rsc"]) or len(words) < 3 or words[1] not in _FORCEABLE:
         return words
-    rest = [f"lifetime={word}" if _LIFETIME.fullmatch(word) else word for word in words[3:]]
-    return [*words[:3], *("--force" if word == "force" else word for word in rest)]
+    return [*words[:3], *translate_move_arguments(words[3:])]
+
+
+def translate_move_arguments(words: Sequence[str]) -> list[str]:
+    """Return crm's *words* after the resource with a lifetime and `force` as pcsx spells them."""
+    rest = [f"lifetime={word}" if _LIFETIME.fullmatch(word) else word for word in words]
+    return ["--force" if word == "force" else word for word in rest]
 
 
 def _status_option(word: str) -> str:
@@ -360,6 +365,9 @@ def translate_crm_command(words: Sequence[str]) -> list[str] | None:
     rest = split_leading(words)[1]
     global_options = list(words[: len(words) - len(rest)])
     translated = _translate(_with_options(rest), _SHARED_RULES)
+    has_lifetime = translated != rest and any(word.startswith("lifetime=") for word in translated)
+    if has_lifetime and translated[:2] == ["resource", "move"]:
+        translated[1] = "move-with-constraint"
     if translated != rest and translated[0] in summaries():
         return [*global_options, *translated]
     for names, (reason, advice) in _UNSUPPORTED.items():

@@ -85,10 +85,11 @@ def _translate_foreign_command(run: Run, refused: Refused | click.UsageError) ->
     from pcsx.shell.foreign.crm_words import translate_crm_command
     from pcsx.shell.foreign.pcs_words import translate_pcs_command
 
-    words = translate_pcs_command(run.argv) or translate_crm_command(run.argv)
+    pcs_words = translate_pcs_command(run.argv)
+    words = pcs_words or translate_crm_command(run.argv)
     if words is None:
         raise refused
-    run.begin(words)
+    run.begin(words, is_from_crm=not pcs_words)
     run.note(
         f"The equivalent pcsx command is: pcsx {' '.join(split_leading(words)[1] or words[-1:])}"
     )

@@ -243,6 +243,11 @@ def _problem_lines(
         yield f"  {omitted} more: pcsx status --full"
 
 
+def _has_unknown_state(value: Status) -> bool:
+    """Return whether *value* is from a Pacemaker configuration, whose resources may be running."""
+    return "manager" in value and not value["observed"]
+
+
 def _placement(value: Status) -> Iterator[tuple[str, list[str]]]:
     """Yield each node with its resources, then clones, fence devices, and stopped resources."""
     by_node: dict[str, list[str]] = {node["name"]: [] for node in value["nodes"]}
@@ -257,11 +262,16 @@ def _placement(value: Status) -> Iterator[tuple[str, list[str]]]:
         nodes = list(dict.fromkeys(node for leaf in leaves for node in leaf["nodes"]))
         name = top["id"]
         members = [*_stopped_members(leaves)] if nodes and top["kind"] != "bundle" else []
-        inactive = unknown if any("unknown_on" in leaf for leaf in leaves) else stopped
+        is_unknown = _has_unknown_state(value) or any("unknown_on" in leaf for leaf in leaves)
+        inactive = unknown if is_unknown else stopped
         inactive += members
 
         if any(leaf["agent"].startswith("stonith:") for leaf in leaves):
-            devices.append(name if nodes or top["disabled"] else f"{name} (stopped)")
+            devices.append(
+                name
+                if nodes or top["disabled"] or _has_unknown_state(value)
+                else f"{name} (stopped)"
+            )
         elif not nodes:
             inactive.append(f"{name} (disabled)" if top["disabled"] else name)
         elif top["kind"] in ("clone", "promotable"):
@@ -342,6 +352,8 @@ def status_lines(
             lines += [f"    {line}" for line in problem["next"].splitlines()]
 
     lines += ["", "Nodes:", *_node_lines(value, full=full)]
+    if _has_unknown_state(value):
+        running = [f"  {resource['id']}: unknown" for resource in value["resources"]]
     lines += ["", "Resources:", *(running or ["  none"])]
     if health := [*_health_lines(value)]:
         lines += ["", "Health:", *(f"  {line}" for line in health)]

@@ -35,6 +35,11 @@ _COMMANDS: Final = (
     ("quorum (?:status|explain)", "pcs quorum status", "crm corosync status quorum"),
     ("resource (cleanup|refresh) @ node=@", "", r"crm resource \1 \2 \3"),
     ("resource (ban|cleanup|refresh|clear|manage|status)", "", r"crm resource \1"),
+    (
+        "resource move @ @ --keep-constraint",
+        r"pcs resource move-with-constraint \1 \2",
+        r"crm resource move \1 \2",
+    ),
     ("resource disable", "", "crm resource stop"),
     ("(?:resource|stonith) enable", "", "crm resource start"),
     ("resource meta @ @=@", "", r"crm resource meta \1 set \2 \3"),

@@ -12,9 +12,9 @@ from pcsx.readiness.pacemaker.fencing import FenceFailure
 
 _CONFIRMED_MANUALLY: Final = "a human"
 """The delegate of a fencing that an administrator has confirmed."""
-_STATUS_TITLE: Final = re.compile(r"^\s*Current DC:", re.MULTILINE)
+_STATUS_TITLE: Final = re.compile(r"^[ *]*Current DC:", re.MULTILINE)
 _FAILURE_LINE: Final = re.compile(
-    r"^\s*\* (?:reboot|off|turning off) of (\S+) (?:by \S+ )?(?:for \S+ )?failed\b(.*)$",
+    r"^ *\* (?:reboot|off|turning off) of (\S+) (?:by \S+ )?(?:for \S+ )?failed\b(.*)$",
     re.MULTILINE,
 )
 _FAILURE_TIME: Final = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d")

@@ -21,6 +21,7 @@ from pcsx.errors import PcsxError
 from pcsx.shell.base.compression import decompressed
 from pcsx.shell.base.files import xml_of
 from pcsx.shell.pacemaker.evidence import StoredFile
+from pcsx.shell.sources.cib_file import parse_cib_file
 
 INPUT_NAME: Final = re.compile(r"(pe-(?:input|warn|error))-(\d{1,9})(?:\.(?:bz2|raw|xml))?")
 _NUMBERS: Final = re.compile(rb"""\s([\w-]+)=["'](\d{1,10})["']""")
@@ -63,7 +64,7 @@ class SchedulerInput:
 
     def parse(self) -> Cib:
         """Return the CIB, with its time as `execution-date`; raise `PcsxError`."""
-        cib = upgrade_if_old(Cib.from_bytes(_read_xml(self.file)))
+        cib = upgrade_if_old(parse_cib_file(_read_xml(self.file), self.file.path).cib)
         if cib.tree.get("execution-date") == (time_s := str(self.position[0])):
             return cib
         return cib.edited(lambda root: root.set("execution-date", time_s))

@@ -16,7 +16,7 @@ from pcsx.sbd.settings import FILES as SBD_CONFIGS
 from pcsx.shell.pacemaker import tools
 from pcsx.shell.pacemaker.evidence import Evidence, StoredFile
 from pcsx.shell.pacemaker.fence_history import FenceEvent, parse_history
-from pcsx.shell.pacemaker.reports import list_directory
+from pcsx.shell.pacemaker.report_files import file_on_disk, has_known_name, walk_directory
 
 INPUTS: Final = "/var/lib/pacemaker/pengine"
 _RIGHTS_HINT: Final = "Run the command as root, or as a member of the group haclient."
@@ -56,7 +56,8 @@ def _first_text(*paths: str | Path) -> str:
 
 def _list_inputs() -> list[StoredFile]:
     try:
-        return list_directory(INPUTS) if os.path.lexists(INPUTS) else []
+        paths = sorted(walk_directory(INPUTS)) if os.path.lexists(INPUTS) else []
+        return [file_on_disk(path) for path in paths if has_known_name(path)]
     except OSError as error:
         raise Failed(f"cannot read {INPUTS}: {error.strerror}", _RIGHTS_HINT) from error
 

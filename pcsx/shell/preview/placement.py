@@ -50,10 +50,14 @@ def check_move(
 ) -> None:
     """Raise an error if the move would not reach *node*, or would not last without its constraint.
 
-    *there* adds the constraint that moves the resource, *back* removes it.
+    *there* adds the constraint that moves the resource, *back* removes it. An empty *node* means
+    any other node.
     """
     moved = settled(there(cib), wall)
     nodes = nodes_of(moved, id)
+    if not (node or nodes):
+        raise Failed(f"'{id}' would not run on any other node", f"pcsx why {id}")
+    node = node or nodes[0]
     if node not in nodes:
         # The resource may follow a primary, whose move is what the scheduler refuses.
         reasons = schedule(moved, wall).reasons

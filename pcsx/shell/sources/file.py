@@ -20,6 +20,7 @@ from pcsx.errors import Conflict, Failed, NoCluster
 from pcsx.shell.base.called import is_called
 from pcsx.shell.base.compression import is_packed
 from pcsx.shell.base.files import read_bytes, xml_of
+from pcsx.shell.sources.cib_file import parse_cib_file
 from pcsx.shell.sources.journal import Journal
 
 if TYPE_CHECKING:
@@ -49,6 +50,7 @@ class FileSource:
         self._is_stdin = path == "-"
         self.path = Path(path)
         self._text_as_read: bytes | None = None
+        self._is_embedded = False
         self._journal: Journal | None = None
 
     def cib(self) -> Cib:
@@ -78,7 +80,7 @@ class FileSource:
                 f"{self.path} is empty",
                 f"Create an empty configuration: pcsx cluster cib {self.path}",
             )
-        cib = Cib.from_bytes(xml_of(text, str(self.path)))
+        cib, self._is_embedded = parse_cib_file(text, str(self.path))
         if cib.tree.find("configuration") is None:
             from pcsx.cib.edit.tree import edited
 
@@ -109,6 +111,11 @@ class FileSource:
             )
         if is_packed(self._text_as_read or b""):
             raise Failed(f"{self.path} is compressed, and cannot be changed")
+        if self._is_embedded:
+            raise Failed(
+                f"{self.path} has other text besides the CIB, and cannot be changed",
+                f"To save only the CIB: pcsx -f {self.path} cluster cib FILE",
+            )
         if confirm_s is not None:
             raise Failed(
                 "Cannot use '-f' together with '--confirmed': changes to a file cannot be rolled "

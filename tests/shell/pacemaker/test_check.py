@@ -292,6 +292,27 @@ def test_advice_against_a_split_ends_the_problem(shell, kind, parts):
     assert kind not in kinds
 
 
+def test_resources_without_a_status_are_not_called_stopped(shell):
+    shell.path.write_bytes(stored().to_bytes())
+    assert "web: unknown" in shell("status").out
+
+
+def test_verify_does_not_describe_the_quorum_rules_of_pcsx(shell):
+    text = stored(options="no-quorum-policy=ignore").to_bytes()
+    shell.path.write_bytes(text)
+    assert "unsafe-two-node" not in shell("cluster verify").err
+    shell.path.write_bytes(text.replace(b'name="dc-version"', b'name="cluster-name"'))
+    assert "unsafe-two-node" in shell("cluster verify").err
+
+
+def test_piped_history_reads_the_file(shell):
+    missing = shell.bare("-f", str(shell.path.with_name("missing.xml")), "history")
+    assert missing.status == 1 and "cannot read" in missing.err
+
+    shell.path.write_bytes(replay(running(), operations=("web_monitor_1000@n3=7",))[0].to_bytes())
+    assert "web" in shell("history").out
+
+
 def test_ok_names_what_was_not_tested(shell):
     shell.path.write_bytes(running().to_bytes())
     ran = shell("status --check")

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from pcsx.shell.pacemaker import reports
+from pcsx.shell.pacemaker import archives, report_files
 from tests.shell.pacemaker.cibs import (
     DATABASE,
     NODES,
@@ -137,7 +137,7 @@ def test_packed_report_is_read_and_never_written(shell, mode):
 def test_report_past_a_limit_is_refused(shell, monkeypatch, limit):
     record(shell)
     pack(shell)
-    monkeypatch.setattr(reports, limit, 2)
+    monkeypatch.setattr(report_files if limit == "FILES_MAX" else archives, limit, 2)
     assert "has more than" in shell("status").err
 
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
+from typing import Final
 
 from pcsx.change.intent import Intent, Origin
 from pcsx.cib import sections
 from pcsx.cib.changes import patch
 from pcsx.cib.document import MAX_BYTES, SECTIONS, Cib
 from pcsx.cib.pacemaker import upgrade
+from pcsx.cib.pacemaker.of_pacemaker import pacemaker_version
 from pcsx.cib.validation.change_check import check_cib
 from pcsx.errors import Failed
 from pcsx.shell.base import editor
@@ -22,6 +24,8 @@ from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.sources.file import FileSource
 
 SCOPES = ("configuration", *SECTIONS)
+_CODES_OF_PCSX_ONLY: Final = ("needs-corosync", "option-no-effect", "option-rule")
+"""These findings describe how pcsx differs from Pacemaker, so they do not apply to its CIB."""
 
 
 def register(level: CommandGroup) -> None:
@@ -197,6 +201,8 @@ def verify(run: Run, words: list[str]) -> None:
     """
     document = FileSource(words[0]).cib() if words else run.cib()
     findings = check_cib(document)
+    if (run.is_read_only and not words) or pacemaker_version(document):
+        findings = [finding for finding in findings if finding.code not in _CODES_OF_PCSX_ONLY]
     if run.flag("full"):
         from pcsx.change.rules.advice import check_agents
         from pcsx.shell.agents.lookup import Agents

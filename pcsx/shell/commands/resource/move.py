@@ -12,6 +12,7 @@ from pcsx.cib.changes.written_settings import reverted, temporary_settings
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read
 from pcsx.errors import Failed, unknown
+from pcsx.shell.base.called import is_called
 from pcsx.shell.change.temporary import temporary_change
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
@@ -19,6 +20,7 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.wanted import Expectation
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.guests import migrations
+from pcsx.shell.pacemaker.dialect import has_old_pcs, previewed_tool
 from pcsx.text.released_texts import move_remark
 
 
@@ -83,7 +85,11 @@ def move(run: Run, words: list[str]) -> None:
     from pcsx.shell.change.waiting import require_members
     from pcsx.shell.procedures.rollback import verified
 
-    if run.flag("keep-constraint"):
+    tool = previewed_tool(run)
+    if crm_words := _read_crm_preview(run, words):
+        _move_like_crm(run, crm_words)
+        return
+    if run.flag("keep-constraint") or (tool and has_old_pcs(run.cib())):
         move_with_constraint(run, words)
         return
 
@@ -108,7 +114,9 @@ def move(run: Run, words: list[str]) -> None:
     def remove_constraint(base: Cib) -> Cib:
         return reverted(base, temporary_settings(before, add_constraint(before)))
 
-    if node and not run.force and read.require_resource(run.cib(), id) in ("primitive", "group"):
+    # pcs also refuses a move to any other node if the resource would come back.
+    is_checked = (node or tool) and not run.force
+    if is_checked and read.require_resource(run.cib(), id) in ("primitive", "group"):
         from pcsx.shell.preview.placement import check_move
 
         check_move(
@@ -123,7 +131,9 @@ def move(run: Run, words: list[str]) -> None:
 
     if run.flag("dry-run"):
         run.change(add_constraint, guarded=False)
-        if not until:
+        if tool:
+            run.note("pcs 0.11 and later remove the constraint after the move. Others leave it.")
+        elif not until:
             run.note("The constraint is temporary, and would be removed after the move.")
         return
 
@@ -165,11 +175,78 @@ def move_with_constraint(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource move-with-constraint web n2 lifetime=PT2H
     """
-    from pcsx.shell.procedures.rollback import verified
+    if is_called("crm") or (run.is_from_crm and previewed_tool(run)):
+        _move_like_crm(run, words)
+        return
 
     id, node, until = _parse_arguments(run, words, lifetime=True)
     edit = _make_move_edit(run, id, node, until)
     _expect(run, id, on=node, off="" if node else _single_node(run, id))
+    _commit_lasting_move(run, id, node, edit)
+
+
+def _read_crm_preview(run: Run, words: list[str]) -> list[str] | None:
+    """Return *words* in pcsx's form if they are a dry run of a command of crm, or else None."""
+    tool = previewed_tool(run)
+    if tool is None:
+        return None
+    from pcsx.shell.foreign.crm_words import translate_move_arguments
+
+    # Words that only one of the tools knows outweigh the guess at the cluster's tool.
+    rest = translate_move_arguments(words[1:])
+    has_pcs_words = _role(run) == "Promoted" or run.flag("strict") or run.flag("keep-constraint")
+    if has_pcs_words or (rest == words[1:] and tool != "crm"):
+        return None
+
+    if "--force" in rest:
+        run.take({"force": True})
+    return [*words[:1], *(word for word in rest if word != "--force")]
+
+
+def _move_like_crm(run: Run, words: list[str]) -> None:
+    """Move a resource with constraints that remain. With `force`, ban it from its present node."""
+    id, node, until = _parse_arguments(run, words, lifetime=True)
+    if not (node or run.force):
+        raise Failed(
+            "specify a destination node, or the keyword force",
+            "With force, the resource is banned from the node where it is currently running.",
+        )
+
+    role = _role(run)
+    sources = _crm_sources(run, id)
+    if sources == [node] and previewed_tool(run) and not run.force:
+        raise Failed(f"crm would refuse this move, because '{id}' is already running on {node}")
+
+    if not node:
+        banned = _only_node(id, sources)
+    elif run.force and len(sources) == 1 and sources != [node]:
+        banned = sources[0]
+    else:
+        banned = ""
+
+    def edit(base: Cib) -> Cib:
+        if node:
+            base = moves.prefer(base, id, node, role=role, until=until)
+        return moves.ban(base, id, banned, role=role, until=until) if banned else base
+
+    _expect(run, id, on=node, off=banned)
+    _commit_lasting_move(run, id, node, edit)
+    if run.flag("dry-run"):
+        end = f"until {until}" if until else f"in place until you run crm resource clear {id}"
+        run.note(f"crm would leave the constraint {end}.")
+
+
+def _crm_sources(run: Run, id: str) -> list[str]:
+    """Return the nodes that crm moves *id* from: where it is promoted, or else is running."""
+    from pcsx.shell.output.running import promoted_on
+
+    nodes = _current_nodes(run, id)
+    return promoted_on(run.cib(), id) or nodes
+
+
+def _commit_lasting_move(run: Run, id: str, node: str, edit: Callable[[Cib], Cib]) -> None:
+    from pcsx.shell.procedures.rollback import verified
+
     _guard_move(run, edit, node)
     with verified(run) if run.wait_s else nullcontext():
         run.change(edit, guarded=False)
@@ -189,8 +266,12 @@ def ban(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource ban web n1
     """
-    id, node, until = _parse_arguments(run, words, lifetime=True)
-    node = node or _single_node(run, id)
+    crm_words = _read_crm_preview(run, words)
+    id, node, until = _parse_arguments(run, crm_words or words, lifetime=True)
+    if not node:
+        is_crm = crm_words or is_called("crm")
+        node = _only_node(id, _crm_sources(run, id) if is_crm else _current_nodes(run, id))
+
     role = _role(run)
     _expect(run, id, off=node)
     run.change(lambda base: moves.ban(base, id, node, role=role, until=until))
@@ -313,7 +394,10 @@ def _require_finished(run: Run, id: str) -> None:
 
 
 def _single_node(run: Run, id: str) -> str:
-    nodes = _current_nodes(run, id)
+    return _only_node(id, _current_nodes(run, id))
+
+
+def _only_node(id: str, nodes: list[str]) -> str:
     if not nodes:
         raise Failed("You must specify a node when moving/banning a stopped resource")
     if len(nodes) > 1:

@@ -6,11 +6,11 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.cib.properties.attributes import is_promotable, outermost
 from pcsx.errors import Finding, Refused
-from pcsx.shell.base.called import is_called
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.wanted import Expectation
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.pacemaker.dialect import acts_as_crm
 
 
 def register(level: CommandGroup) -> None:
@@ -48,7 +48,7 @@ def _set_target_role(run: Run, words: list[str], role: str) -> None:
     if not _is_in_promotable_clone(cib, words[0], id):
         text = f"'{words[0]}' cannot be promoted, because it is not in a promotable clone"
         raise Refused([Finding.error("not-promotable", words[0], text)])
-    if is_called("crm"):  # a member's own target-role would override that of the clone
+    if acts_as_crm(run):  # a member's own target-role would override that of the clone
         run.change(lambda base: resources.set_state(base, [id], "target-role", role))
     else:
         run.change(lambda base: resources.set_meta(base, id, {"target-role": role}))

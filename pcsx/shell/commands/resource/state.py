@@ -9,11 +9,11 @@ from pcsx.change.intent import Intent
 from pcsx.cib.edit import read, resources
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed, Finding, Refused, unknown
-from pcsx.shell.base.called import is_called
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
+from pcsx.shell.pacemaker.dialect import acts_as_crm
 from pcsx.shell.preview.change import PlanStep, plan
 
 if TYPE_CHECKING:
@@ -87,7 +87,7 @@ def enable(run: Run, words: list[str]) -> None:
     """
     if not words:
         raise wrong_words("You must specify resource(s) to enable")
-    if is_called("crm"):
+    if acts_as_crm(run):
         run.change(lambda base: resources.set_state(base, words, "target-role", "Started"))
     else:
         run.change(lambda base: resources.enable(base, words))
@@ -120,7 +120,7 @@ def disable(run: Run, words: list[str]) -> None:
             raise Refused([_side_effect_error(step.resource, step.sentence) for step in others])
         _require_no_later_outage(run, words)
 
-    if is_called("crm"):
+    if acts_as_crm(run):
         run.change(lambda base: resources.set_state(base, words, "target-role", "Stopped"))
     else:
         run.change(lambda base: resources.disable(base, words))
@@ -205,7 +205,7 @@ def manage(run: Run, words: list[str]) -> None:
     if not words:
         raise wrong_words("You must specify resource(s) to manage")
     monitors = run.flag("monitor")
-    if is_called("crm"):
+    if acts_as_crm(run):
         run.change(
             lambda base: resources.set_state(base, words, "is-managed", "true", force=run.force)
         )
@@ -230,7 +230,7 @@ def unmanage(run: Run, words: list[str]) -> None:
     if not words:
         raise wrong_words("You must specify resource(s) to unmanage")
     monitors = run.flag("monitor")
-    if is_called("crm"):
+    if acts_as_crm(run):
         run.change(
             lambda base: resources.set_state(base, words, "is-managed", "false", force=run.force)
         )

@@ -12,13 +12,13 @@ from pcsx.cib.edit import read, resources
 from pcsx.cib.properties.attributes import with_attribute
 from pcsx.errors import Finding, Refused
 from pcsx.shell.agents.lookup import Agents
-from pcsx.shell.base.called import is_called
 from pcsx.shell.commands.resource.create import refuse_guest_meta, validate_with_agent
 from pcsx.shell.commands.resource.groups import check_promotable
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.pacemaker.dialect import acts_as_crm
 from pcsx.values import parse_bool
 
 
@@ -73,7 +73,7 @@ def change(run: Run, words: list[str], *, kind: str) -> None:
     ops = args.operations(args.flat(parts.get("op")))
 
     cib = run.cib()
-    if is_called("crm") and read.kind_of(cib, id) in ("clone", "master", "group"):
+    if acts_as_crm(run) and read.kind_of(cib, id) in ("clone", "master", "group"):
         # pcs would set meta attributes of a clone; `crm resource param` means parameters.
         run.change(lambda base: _with_inherited_parameters(base, id, params, meta_pairs))
         return
@@ -150,7 +150,7 @@ def meta(run: Run, words: list[str]) -> None:
         pcsx resource meta web resource-stickiness=100 migration-threshold=
     """
     values = args.pairs(words[1:])
-    if is_called("crm") and values.keys() == {"maintenance"}:  # crm resource maintenance
+    if acts_as_crm(run) and values.keys() == {"maintenance"}:  # crm resource maintenance
         state = values["maintenance"]
         run.change(
             lambda base: resources.set_state(base, words[:1], "maintenance", state, force=run.force)
