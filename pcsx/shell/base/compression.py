@@ -8,16 +8,12 @@ import os
 import re
 from collections.abc import Iterator
 from importlib import import_module
-from typing import IO, TYPE_CHECKING, Final
+from typing import IO, Final
 
 from pcsx.errors import Failed
 
-if TYPE_CHECKING:
-    from _typeshed import WriteableBuffer
-
 HEAD_BYTES: Final = 32 << 10
 """How much of a file is needed to recognise it. A mail's headers can be long."""
-_CHUNK_BYTES: Final = 1 << 16
 _ZSTD: Final = "zstd"
 _MODULES: Final = {
     rb"BZh\d1AY&SY": "bz2",
@@ -73,27 +69,24 @@ def _module_for(head: bytes) -> str:
     return next((name for start, name in _MODULES.items() if re.match(start, head)), "")
 
 
-class _Replay(io.RawIOBase):
-    """Reads *head*, and then the *rest* of the stream that it was taken from."""
+class _Replay(io.BytesIO):
+    """Reads *head*, and then the *rest* of the stream that it came from. It has only `read`."""
 
     def __init__(self, head: bytes, rest: IO[bytes]) -> None:
-        self._head = io.BytesIO(head)
+        super().__init__(head)
         self._rest = rest
 
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: WriteableBuffer, /) -> int:
-        view = memoryview(buffer)
-        data = self._head.read(len(view)) or self._rest.read(len(view))
-        view[: len(data)] = data
-        return len(data)
+    def read(self, size: int | None = -1, /) -> bytes:
+        data = super().read(size)
+        if size is None or size < 0:
+            return data + self._rest.read()
+        return data + self._rest.read(size - len(data))
 
 
 def peek(stream: IO[bytes]) -> tuple[bytes, IO[bytes]]:
     """Return the head of *stream*, which need not be seekable, and a stream of all its data."""
     head = stream.read(HEAD_BYTES)
-    return head, io.BufferedReader(_Replay(head, stream), _CHUNK_BYTES)
+    return head, _Replay(head, stream)
 
 
 @contextlib.contextmanager
