@@ -130,16 +130,19 @@ class ExistingServers:
             )
             lines += (f"  {text} (on {nodes})" for text, nodes in sorted(changes.items()))
             yield Finding.info("note", id, "\n".join(lines))
+
         for node, report in self.reports.items():
             if report["is_running"] and not report["role"]:
                 text = f"the empty server on {node} is not adopted. Stop it, or it gets restarted"
                 yield Finding.warning("start-risk", id, text)
+
         for text, nodes in self._group(lambda report: report["leftovers"]).items():
             yield Finding.warning("start-risk", id, f"on {nodes}, {text}")
         for text, nodes in self._group(lambda report: report["errors"]).items():
             yield Finding.error("cannot-start", id, f"on {nodes}, {text}", force="cannot-start")
         for text in self._find_conflicts(cib):
             yield Finding.error("cannot-start", id, text)
+
         stored = [node for node, report in self.reports.items() if report["has_unloaded_data"]]
         if len(stored) > 1 and not self.primary:
             text = (
@@ -147,6 +150,7 @@ class ExistingServers:
                 "rest. Move the data files aside on all but the node with the data to keep"
             )
             yield Finding.error("cannot-start", id, text, force="cannot-start")
+
         if self._outdated and not self.primary:
             text = f"pcsx on {listed(self._outdated)} is too old to look for an existing server"
             yield Finding.warning("not-checked", id, text)
@@ -162,6 +166,7 @@ class ExistingServers:
                 )
             elif node != self.primary:
                 yield from _find_data_at_risk(node, report, counts_files=bool(self.primary))
+
         # The cluster would take it away, and an undo would not bring it back.
         if others := [node for node in self.vip_holders if node != self.primary]:
             yield (
@@ -170,6 +175,7 @@ class ExistingServers:
             )
         if self.primary and self._outdated:
             yield f"an adoption needs pcsx 0.6 on {listed(self._outdated)}"
+
         # The agent would take the server for one that was started behind the cluster's back.
         if self.primary and (records := _find_records(self.caller.id, cib)):
             yield (
@@ -292,12 +298,15 @@ class DatabaseAdoption:
         server = self._caller.id
         review = edits.review()
         run.judge([*edits.findings, *review.findings])
+
+        # Until the trial is confirmed, only the primary's node may run the database.
         base = review.change.base
         new = review.change.new
         alone = with_handover(new, self._values["id"], server, self._node, has_replicas=False)
         alone = self._with_mode(alone, "sync")
         before = self._session.status()
         trial = alone if self._vip in self._ids else delete(alone, self._vip).cib
+
         self._caller.require("adopt-begin", self._node)
         self._session.report(f"Adopting the primary on {self._node} ...")
         with interruptible():
@@ -316,6 +325,7 @@ class DatabaseAdoption:
                     run.warn(outcome)
                     raise
                 raise Failed(f"the adoption has failed, because {error}", outcome) from None
+
         with outliving_terminal():
             if self._vip not in self._ids:
                 commit_step(run, lambda present: patch.merge(trial, alone, present), force=("*",))

@@ -39,6 +39,7 @@ def observe(instance: ObservedInstance) -> AgentHealth:
     default = "/etc/redis.conf" if os.path.isfile("/etc/redis.conf") else "/etc/redis/redis.conf"
     settings = read_settings(config := params.get("config", default))
     path = f"{params.get('rundir', '/var/run/redis')}/{params.get('socket_name', 'redis.sock')}"
+
     # Without the socket, which systemd may have deleted, the agent cannot control the server.
     try:
         info = (client := LocalClient(settings, "", path)).info()
@@ -47,13 +48,16 @@ def observe(instance: ObservedInstance) -> AgentHealth:
         # Such a server is alive, so the agent's failing monitor must not get it stopped.
         is_alive = isinstance(error, Rejected) and error.kind != "BUSY"
         return describe_error(error, config).with_replica({"serves": is_alive})
+
     if (info["role"] == "master") != instance.is_promoted:
         return health.with_replica({"serves": False, "is_current": False})
     # A link through a firewall that drops packets stays up for a minute, but the pings stop.
     ping_s = int(value_of(settings, "repl-ping-replica-period", "10"))
+
     if int(info.get("master_last_io_seconds_ago", 0)) > ping_s + 2:
         health = health.plus(warning("receives nothing from its primary"))
         health = health.with_replica({"is_current": False})
+
     # After a restart from its AOF, a server has no offset.
     offset = int(info["master_repl_offset"])
     return health.with_replica({"position": [offset] if offset else None})
@@ -171,12 +175,14 @@ def _describe_present(info: Info, settings: Settings, faults: list[str]) -> Agen
     is_loading = info["loading"] == "1"
     is_syncing = info.get("master_sync_in_progress") == "1"
     is_too_small = not is_primary and _memory_share(info) > _MEMORY_MARGIN
+
     role = AgentHealth("primary" if is_primary else "replica")
     if not (is_primary or is_linked or is_loading):
         link = "is synchronizing with" if is_syncing else "is not connected to"
         role = role.plus(warning(f"{link} its primary"))
     if is_too_small:
         role = role.plus(warning("has far more data than its maxmemory allows as the primary"))
+
     return role.plus(warning(*faults)).with_replica(
         {
             # A replica's memory is full whenever the primary's is, and it must still take over.

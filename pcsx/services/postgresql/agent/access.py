@@ -87,16 +87,22 @@ def judge_access(row: Sequence[str], settings: Mapping[str, str]) -> ClientLocko
         database_rows, role_rows, rule_rows, overrides = json.loads(row[0])
     except ValueError:
         raise ActionFailed("the server's databases and roles cannot be read") from None
+
     rules = [*map(_Rule._make, rule_rows)]
     roles = [*map(_Role._make, role_rows)]
     if not all(rule.kind for rule in rules):  # the server keeps its former rules, which are unknown
         rules = [_Rule("host", ["all"], ["all"], "all", "md5")]
     rules = [rule for rule in rules if _is_remote(rule)]
+
+    # ALTER DATABASE and ALTER ROLE override the server's default.
     read_only = {(_ANY, _ANY): settings.get(READ_ONLY, "off")}
     read_only |= {(database, role): value for database, role, value in overrides}
+
+    # The database postgres counts only if there is no other.
     databases = [*map(_Database._make, database_rows)]
     databases = [database for database in databases if database.name != "postgres"] or databases
     ignored = re.split(r"\s*,\s*", get_parameter("ignore_databases").strip())
+
     reasons = {}
     is_total = True
     for database in (database for database in databases if database.name not in ignored):
@@ -112,6 +118,7 @@ def judge_access(row: Sequence[str], settings: Mapping[str, str]) -> ClientLocko
             ]
             reason = _explain_database(database, owners, rules, read_only)
         reasons[database.name] = reason
+
     if not (closed := [name for name in reasons if reasons[name]]):
         return ClientLockout()
     more = f" and {len(closed) - 1} more" if closed[1:] else ""
@@ -132,6 +139,7 @@ def _explain_database(
         needs_password = methods.issubset(_PASSWORD_METHODS)
         if needs_password and not role.has_password:
             continue
+
         scopes = ((database.oid, role.oid), (_ANY, role.oid), (database.oid, _ANY), (_ANY, _ANY))
         default = next(read_only[scope] for scope in scopes if scope in read_only)
         has_grant = database.grantees is None or role.name in database.grantees
@@ -145,6 +153,7 @@ def _explain_database(
             and not role.is_superuser,
             f"{READ_ONLY} is on": default.lower().startswith(("on", "t", "y", "1")),
         }
+
         if not any(refusals.values()):
             return ""
         reasons.append((not methods, next(text for text in refusals if refusals[text])))

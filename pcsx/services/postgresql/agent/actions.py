@@ -103,19 +103,24 @@ class Agent:
         server = self.server
         parameters = self.parameters
         parameters.check()
+
         if awaits_adoption(server, self.cluster):
             stop_for_adoption(server, self.cluster)
         if self._is_primary():
             raise ActionFailed("a primary is already running here")
+
         if not server.postmaster() and not self.rebuild.is_running():
             record = self.cluster.record()
             server.unmark("damaged")  # an administrator may have repaired it
             check_node(server, self.cluster, record)
             server.prepare()
             self.restart.take_request()  # this start satisfies a pending restart request
+
+            # A crash may have left processes behind, and only stopped data can be inspected.
             self.rebuild.end()
             server.stop(OPEN_S)
             self.evidence.inspect(record)
+
             if record is None and parameters.node == parameters.first:
                 create_first_database(server, self.cluster)
             if server.has_data():
@@ -128,6 +133,7 @@ class Agent:
                     is_locked = server.is_open() and server.is_marked(LOCKED)
                     if not is_locked and not self.replica.mark_if_corrupt(is_starting=True):
                         raise
+
         self.cluster.report(*self._check_with_retry(self.replica.check, FAILED))
         return OK
 
@@ -171,6 +177,7 @@ class Agent:
         server = self.server
         if is_probe and awaits_adoption(server, self.cluster):
             return NOT_RUNNING
+
         if not server.postmaster() and not self.rebuild.is_running():
             if server.processes():
                 raise ActionFailed(
@@ -180,6 +187,7 @@ class Agent:
             if not (self.cluster.is_started() and self._needs_base_backup()):
                 # A rebuild may have just finished and started the server.
                 return OK if server.postmaster() else NOT_RUNNING
+
         if not is_probe and not self.rebuild.is_running():
             with contextlib.suppress(OSError):  # first, because pg_hba.conf may lock the agent out
                 server.refresh_configuration()
@@ -190,6 +198,7 @@ class Agent:
             if server.is_replica() and server.postmaster() and not server.has_own_options():
                 # It does not read the agent's settings, so it would never follow the primary.
                 raise ActionFailed("this replica was started outside of the cluster")
+
         if self.rebuild.is_running() or not self._is_primary():
             score, health = self._check_with_retry(
                 lambda: self.replica.check(may_act=not is_probe), FAILED
@@ -199,6 +208,7 @@ class Agent:
                 health = health.plus(fault)
             self._report(score, health, is_probe=is_probe)
             return OK
+
         score, health = self._check_with_retry(
             lambda: self.primary.check(may_act=not is_probe), FAILED_PROMOTED
         )
@@ -264,12 +274,15 @@ class Agent:
             # raises if the cluster did not promote it
             self.cluster.report(*self.primary.check(may_act=False))
             return OK
+
         if self.rebuild.is_running() or not wait(self.server.is_open, OPEN_S):
             self.cluster.report(None, self.rebuild.progress("is replaying its WAL"))
             raise ActionFailed("this replica is not ready")
+
         if self.replica.is_replay_pending():
             self.restart.repair_paused_replica()
             self.replica.unblock_replay()
+
         self.inspection.discard_result()  # it describes a replica
         previous_record = self.cluster.record() if self.restart.has_raised_limits() else None
         try:
@@ -278,6 +291,7 @@ class Agent:
         except (ActionFailed, OSError):
             self.replica.note_failed_promotion()
             raise
+
         # If the same node is promoted again, restart it to apply a lowered max_connections, as a
         # standalone server would. After a failover, the clients need the higher limit and no
         # further delay.
@@ -293,6 +307,7 @@ class Agent:
         if not self._is_primary():  # its promotion has failed, or was killed at its timeout
             self.replica.note_failed_promotion()
             return OK
+
         seconds = self.parameters.timeout_s - OPEN_S
         successors = self._successors()
         is_switchover = successors and self._is_responsive_primary()
@@ -301,20 +316,24 @@ class Agent:
             refuse_moved_addresses(self.cluster, self.parameters.port)
             shut_down_for_switchover(self.server, seconds, successors)
         self.server.stop(seconds)
+
         with contextlib.suppress(ActionFailed):
             if record := self.cluster.record():
                 # someone may have restarted it since the last monitor
                 self.evidence.inspect(record)
                 self.primary.note_shutdown(record.system)
                 self.primary.protect_last_commits(record, successors)
+
         if self.evidence.is_unordered():
             self.server.mark_as_standby()
             return OK  # it has failed, so a stop follows
+
         self.server.configure()
         if _is_stopping_everywhere():
             # pg_upgrade refuses a server that was last shut down in recovery.
             self.server.mark_as_standby()
             return OK
+
         self.server.start(0)  # the next promotion need not wait until it accepts connections
         is_excluded = self.parameters.node in read_policy().nofailover
         # A new score would abort the switchover's transition. The next monitor lowers it.
@@ -471,10 +490,12 @@ def main(action: str) -> int:
     try:
         if action not in (*_ACTIONS, *HANDOVER_ACTIONS):
             raise ActionFailed(f"no such action: '{action}'", UNKNOWN_ACTION)
+
         parameters = Parameters()
         parameters.drop_privileges()
         agent = Agent(parameters)
         marker = HandoverMarker(f"{parameters.state_dir}/handover")
+
         phase = "" if action in ("validate-all", *HANDOVER_ACTIONS) else marker.read_phase()
         if phase or action in HANDOVER_ACTIONS:
             return _hand_over(agent, marker, action, phase)

@@ -46,11 +46,13 @@ def adoption_error(server: LocalServer) -> str:
             f"{data} contains a standby. Adopt the primary with first=NODE, or promote this "
             "standby first"
         )
+
     for name in ("recovery.signal", "recovery.conf", "backup_label"):
         if os.path.exists(f"{data}/{name}") and not server.postmaster():
             return (
                 f"{data} contains the file {name}. Start the server and wait for recovery to finish"
             )
+
     lines = configuration.current_lines()
     for line in lines:
         name, value = parse_line(line.text) or ("", "")
@@ -60,6 +62,7 @@ def adoption_error(server: LocalServer) -> str:
                 f"remove {name} from {line.origin}. If you need this setting, add it again after "
                 "the database has been adopted"
             )
+
     if oids := sorted(server.unlogged.databases_with_gist()):
         return (
             f"the database with OID {oids[0]} has a GiST index on an unlogged table, so adopting "

@@ -57,9 +57,12 @@ class BaseBackup:
         locations = {oid: os.fsdecode(bytes.fromhex(location)) for oid, location, _ in rows}
         self._tablespaces = {oid: path for oid, path in locations.items() if os.path.isabs(path)}
         self._waldir = self._choose_waldir(primary)
+
         for path in self._tablespaces.values():
             self._prepare_tablespace(path)
         self._remove_stages()
+
+        # The old data stays, so each disk needs room for its whole part of the backup.
         parent = os.path.dirname(self._server.data)
         parts = [(self._tablespaces.get(oid, parent), int(size)) for oid, _, size in rows]
         for path in self._tablespaces.values():
@@ -74,12 +77,11 @@ class BaseBackup:
 
     def take(self, primary: str, connection: str) -> None:
         """Replace the data directory of the stopped server. It stays marked as `rewinding`."""
-        tablespaces = self._tablespaces
-        waldir = self._waldir
-        options = [f"--waldir={waldir}/{_STAGE}"] if waldir else []
-        for path in tablespaces.values():
+        options = [f"--waldir={self._waldir}/{_STAGE}"] if self._waldir else []
+        for path in self._tablespaces.values():
             escaped = path.replace("=", "\\=")
             options.append(f"--tablespace-mapping={escaped}={escaped}/{_STAGE}")
+
         try:
             self._run(primary, connection, options)
             # Otherwise a power failure could leave a corrupt backup in place of the old data.
@@ -87,7 +89,8 @@ class BaseBackup:
         except ActionFailed:
             self._remove_stages()
             raise
-        self._swap_in(tablespaces, waldir)
+
+        self._swap_in()
 
     def _prepare_tablespace(self, path: str) -> None:
         if (path + "/").startswith(self._server.data + "/"):
@@ -103,10 +106,13 @@ class BaseBackup:
         """Return this node's previous WAL directory, or else the primary's; empty for `pg_wal`."""
         server = self._server
         link = f"{self._server.data}/pg_wal"
+
+        # Noted, because the link goes with the old data directory.
         if os.path.islink(link):
             server.mark("waldir", os.path.realpath(link))
         state = self._peers.read_file(primary, STATE_FILE).decode(errors="replace")
         waldir = read(f"{server.state_dir}/waldir") or parse_state(primary, state).get("waldir", "")
+
         server.unmark("waldir-missing")
         if not waldir or (waldir + "/").startswith(server.data + "/"):
             return ""
@@ -119,6 +125,8 @@ class BaseBackup:
         needed: Counter[int] = Counter()
         for path, size in parts:
             needed[os.stat(path).st_dev] += size
+
+        # Several parts may share a disk.
         for path, _ in parts:
             size = needed[os.stat(path).st_dev]
             free = shutil.disk_usage(path).free
@@ -141,8 +149,11 @@ class BaseBackup:
             "--no-sync",
             *options,
         )
+
         assert process.stderr is not None
         errors = ""
+
+        # pg_basebackup prints its progress and its errors to the same stream.
         for line in process.stderr:
             if progress := re.search(r"kB \((\d+)%\)", line):
                 write(self._progress, f"copying from {primary}, {progress[1]} %")
@@ -151,32 +162,45 @@ class BaseBackup:
         if process.wait():
             raise ActionFailed(reason_in(errors))
 
-    def _swap_in(self, tablespaces: dict[str, str], waldir: str) -> None:
+    def _swap_in(self) -> None:
+        """Move the old data aside, and the staged directories into its place."""
         data = self._server.data
+
         # After a crash from here on, neither directory is started, and the backup is repeated.
         self._server.mark("rewinding")
         old = timestamped_path(f"{data}.old")
         if not self._server.is_blank():
             copy_own_files(data, self._copy)
             os.rename(data, old)
-        for oid, path in tablespaces.items():
-            # The old content must leave the tablespace, or the next pg_rewind would remove it.
-            has_sibling = _can_have_sibling(path)
-            retired_dir = (
-                path + old.removeprefix(data) if has_sibling else f"{old}/tablespace-{oid}"
-            )
-            for name in os.listdir(f"{path}/{_STAGE}"):
-                if os.path.lexists(f"{path}/{name}"):
-                    os.makedirs(retired_dir, 0o700, exist_ok=True)
-                    _move(f"{path}/{name}", retired_dir)
-                    if os.path.islink(f"{old}/pg_tblspc/{oid}"):
-                        _relink(f"{old}/pg_tblspc/{oid}", retired_dir)
+
+        for oid, path in self._tablespaces.items():
+            self._retire_tablespace(oid, path, old)
             _unstage(path, f"{self._copy}/pg_tblspc/{oid}")
-        if waldir:
-            _retire_wal(waldir, f"{old}/pg_wal")
-            _unstage(waldir, f"{self._copy}/pg_wal")
+        if self._waldir:
+            _retire_wal(self._waldir, f"{old}/pg_wal")
+            _unstage(self._waldir, f"{self._copy}/pg_wal")
+
+        # Last, so that a data directory never points to a tablespace with the old content.
         os.rename(self._copy, data)
         sync(os.path.dirname(data))
+
+    def _retire_tablespace(self, oid: str, path: str, old: str) -> None:
+        """Move the old content out of *path*, where the next pg_rewind would remove it.
+
+        The *old* data directory gets a link to it, so that it can still be started.
+        """
+        if _can_have_sibling(path):
+            retired_dir = path + old.removeprefix(self._server.data)  # with the same timestamp
+        else:
+            retired_dir = f"{old}/tablespace-{oid}"
+
+        # Only what the backup replaces. Other major versions may share the directory.
+        for name in os.listdir(f"{path}/{_STAGE}"):
+            if os.path.lexists(f"{path}/{name}"):
+                os.makedirs(retired_dir, 0o700, exist_ok=True)
+                _move(f"{path}/{name}", retired_dir)
+                if os.path.islink(f"{old}/pg_tblspc/{oid}"):
+                    _relink(f"{old}/pg_tblspc/{oid}", retired_dir)
 
 
 def _make_writable(path: str) -> bool:
@@ -236,6 +260,7 @@ def _retire_wal(waldir: str, target: str) -> None:
         for name in os.listdir(waldir)
         if re.match(r"[0-9A-F]{8}([0-9A-F]{16}|\.history)|archive_status$|summaries$", name)
     ]
+
     if not names:
         return
     if os.path.islink(target):

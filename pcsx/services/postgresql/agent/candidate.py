@@ -66,7 +66,9 @@ class PromotionCandidate:
         assessment = election.assess(record, survey, self._me)
         if assessment.basis or not assessment.source:
             return Candidacy(survey, assessment)
+
         target = survey.seen[assessment.source].position
+
         # A replica that this node cannot reach still publishes its WAL position in the cluster.
         unreachable = {
             node
@@ -82,12 +84,14 @@ class PromotionCandidate:
             target,
             assessment.abandoned | unreachable,
         )
+
         forces = {
             node: value
             for (node, request), value in self._cluster.requests().items()
             if request == FORCE and election.is_force_set(value)
         }
         is_forced = election.is_force_valid(forces.get(self._me, ""), preview)
+
         if assessment.newest and not forces:
             advice = self._advise_newest(assessment.newest, survey)
         else:
@@ -163,6 +167,7 @@ class PromotionCandidate:
         unordered = [node for node, wal in survey.seen.items() if wal.is_unordered]
         if not unordered and len({wal.timeline for wal in survey.seen.values()}) < 2:
             return survey
+
         seen = {}
         replaying = dict(survey.replaying)
         conflicting = NO_NODES
@@ -171,6 +176,8 @@ class PromotionCandidate:
                 seen[node] = self._peers.with_forks(node, wal)
             except ActionFailed:
                 continue  # it is no longer responding, so it counts as absent
+
+        # A server that was promoted manually may have other WAL at the same positions.
         for node in set(unordered) & set(seen):
             for other in set(seen) - set(unordered):
                 pair = {node: seen[node], other: seen[other]}

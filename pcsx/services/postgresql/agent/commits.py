@@ -188,6 +188,7 @@ class CommitWatch:
                 faults.append(f"a commit has been waiting for a replica for {_rounded(waited_s)}")
         elif hanging_s and not self._age_of("stall"):
             stall = "unknown"
+
         stalled_s = self._age_of("stall", stall)
         idle_s = self._age_of("flush", activity.flushed if activity else None)
         disk = self.disk_fault(hanging_s)
@@ -195,6 +196,7 @@ class CommitWatch:
             faults.append(self._judge_stall(stalled_s))
         else:
             self._cluster.note_hang(is_hung=False)
+
         if faults or (disk and idle_s >= BOUND_S):
             return critical(*filter(None, (disk, *faults))).with_replica({"serves": False})
         # A disk that is merely saturated still flushes WAL.

@@ -53,9 +53,11 @@ def expand_includes(path: str, depth: int = 0) -> Iterator[ConfigLine]:
     if not os.path.isfile(path) or not os.access(path, os.R_OK):
         yield ConfigLine(f"include {quoted(path)}", path)
         return
+
     for number, line in enumerate(read_exactly(path).split("\n"), 1):
         if line.lstrip()[:1] in ("", "#"):
             continue
+
         directive, name = parse_line(line) or ("", "")
         target = os.path.normpath(os.path.join(os.path.dirname(path), name))
         if directive not in INCLUDES or not name.strip():

@@ -121,14 +121,17 @@ class ServerConfiguration:
         """
         os.makedirs(self._accepted_dir, mode=0o700, exist_ok=True)
         self.errors = []
+
         current = self._current_sources()
         try:
             current[CLUSTER] = _cluster_lines()
         except ValueError as error:
             self.errors.append(str(error))
+
         rejected = self._accept(current)
         # Without a fallback, PostgreSQL must see the broken file and report the error.
         falls_back = {source for source in rejected if self.has_accepted(source)}
+
         syncs_slots = self._syncs_slots(is_starting=is_starting)
         changes = (
             self._write_auto_file(keep, is_rejected=ALTER_SYSTEM in falls_back),
@@ -137,6 +140,7 @@ class ServerConfiguration:
             ),
             self._apply_hba(),
         )
+
         replace_durably(f"{self._accepted_dir}/{_PROCESSED_CHECKSUM}", self.given_checksum)
         return any(changes)
 
@@ -270,16 +274,19 @@ class ServerConfiguration:
             get_parameter("settings") or get_parameter("hba")
         ):
             return ""
+
         try:
             cluster = _cluster_lines()
         except ValueError as error:
             return str(error)
+
         sources = self._accepted_sources() if self.has_accepted(FILES) else self._current_sources()
         before = _join_sources(sources)
         after = _join_sources(sources | {CLUSTER: cluster})
         # An error that exists without this change is reported by status, and must not block it.
         if (reason := self.startup_error(after)) and reason != self.startup_error(before):
             return reason
+
         path = self.hba_path(_parse(after))
         current = read_exactly(path)
         wanted, reason = self._checked_hba(path, current)

@@ -67,22 +67,26 @@ def assess(record: DatabaseRecord | None, survey: ServerSurvey, me: str) -> Prom
         )
     if me not in seen:
         return PromotionVerdict(obstacle="has not replayed its WAL yet")
+
     ordered = find_unrecorded_timeline(record, survey)
     # Against an outdated record, the servers with the newest commits would look as if they had
     # been promoted manually, and a former primary would win.
     history = record._replace(timeline=ordered) if record and ordered else record
     trusted = {node: seen[node] for node in seen if _is_trusted(node, history, survey)}
     source = _choose_source(seen, trusted, me)
+
     absent = sorted(survey.unverified - set(seen))
     # An outdated record does not say which servers have all commits, and a restored one may be
     # outdated without any of the responding servers knowing it.
     basis = "" if ordered or absent else _find_basis(record, survey, trusted)
+
     for node, progress in sorted(survey.replaying.items()):
         is_ahead = progress is not None and progress.position > seen[source].position
         # Its WAL may hold commits that would be lost needlessly, so a forced promotion waits too.
         if not basis or (is_ahead and basis != SYNCHRONOUS):
             hint = f"To continue without that node: pcsx node standby {node}"
             return PromotionVerdict(obstacle=f"is waiting for {node} to replay its WAL. {hint}")
+
     if record is None:
         obstacle = "cannot be promoted, because the cluster has no record of this database"
     elif ordered:
@@ -108,6 +112,8 @@ def assess(record: DatabaseRecord | None, survey: ServerSurvey, me: str) -> Prom
         )
     else:
         return PromotionVerdict(basis, source=source)
+
+    # What a forced promotion would give up, for its preview.
     abandoned = frozenset(node for node in trusted if _has_extra_wal(seen[node], seen[source]))
     newest = rules.most_advanced_node(trusted, "") if ordered and trusted else ""
     return PromotionVerdict(obstacle=obstacle, source=source, abandoned=abandoned, newest=newest)

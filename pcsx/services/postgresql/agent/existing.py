@@ -44,9 +44,11 @@ def describe_existing(server: LocalServer) -> ExistingServer:
         if report["settings"]:
             report["changes"].append(f"listen_addresses: {files['listen_addresses']} -> *")
         return report
+
     report["role"] = "replica" if server.is_replica() else "primary"
     report["is_running"] = bool(server.postmaster())
     report["identity"] = read_system(server.data).hex()
+
     before = dict(files)
     if report["is_running"]:
         if error := manager_error(server):
@@ -58,6 +60,7 @@ def describe_existing(server: LocalServer) -> ExistingServer:
         except ActionFailed as error:
             report["errors"].append(str(error))
             return report
+
     _open_virtual_ip(files, report)
     report["changes"] += _list_changes(server, before, files | report["settings"])
     return report
@@ -68,6 +71,7 @@ def _ask_running_server(
 ) -> dict[str, str]:
     """Add to *report*, and return the running values. Raise if the agent could not manage it."""
     _check_programs(server)
+
     try:
         # Only a superuser can read these, and the agent needs replication sessions too.
         rows = [row for row in server.sql(_RUNNING_VALUES) if len(row) == 4]
@@ -79,6 +83,7 @@ def _ask_running_server(
             f"the agent cannot log in as the superuser {name} through the local socket ({error}). "
             f"That role must exist, and pg_hba.conf must begin with: local postgres {name} peer"
         ) from None
+
     running = {name: value for name, source, _, value in rows if source != "client"}
     if os.path.realpath(config := running["config_file"]) != os.path.realpath(
         server.parameters.config
@@ -86,6 +91,8 @@ def _ask_running_server(
         raise ActionFailed(f"the server uses another configuration file; add config={config}")
     if not get_parameter("port") and running["port"] != server.parameters.port:
         raise ActionFailed(f"the server uses another port; add port={running['port']}")
+
+    # The adoption restarts the server from its files, without its command line.
     for name, source, raw, value in rows:
         is_in_file = files.get(name) in (raw, value)
         if source == "command line" and name not in RESERVED and not is_in_file:
@@ -95,6 +102,7 @@ def _ask_running_server(
         if name in files and name not in (*RESERVED, "listen_addresses"):
             values = f"{running.get(name) or 'none'} -> {files[name] or 'none'}"
             report["changes"].append(f"{name}: {values}, which was waiting for a restart")
+
     report["leftovers"] += _list_leftovers(server, running)
     configured = {**files, **report["settings"]}
     report["errors"] += _check_way_back(server, running, configured)

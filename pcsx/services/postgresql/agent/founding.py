@@ -35,6 +35,7 @@ def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | N
     version = re.search(r"\d+", server.run("postgres", "--version"))
     if version is None or int(version[0]) < VERSION_MIN:
         raise ActionFailed(f"PostgreSQL {VERSION_MIN} or later is required", NOT_INSTALLED)
+
     parent = os.path.dirname(data)
     if not os.access(parent, os.W_OK) or os.path.ismount(data):
         raise ActionFailed(
@@ -42,6 +43,7 @@ def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | N
             f"{parameters.account.pw_name}, because base backups are created in that directory",
             NOT_INSTALLED,
         )
+
     # A running server is asked too, before a change of its port restarts it.
     own_port = read(f"{data}/postmaster.pid").split("\n")[3:4] if server.postmaster() else []
     port = int(parameters.port)
@@ -51,10 +53,12 @@ def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | N
             "server, run: systemctl disable --now postgresql",
             NOT_INSTALLED,
         )
+
     # A rewind moves the file aside for a while.
     has_fallback = bool(parameters.version) and server.configuration.has_accepted(FILES)
     if get_parameter("config") and not os.path.exists(parameters.config) and not has_fallback:
         raise ActionFailed(f"{parameters.config} does not exist", NOT_INSTALLED)
+
     if not server.is_blank() and not server.is_marked("rewinding"):
         _check_data(server, cluster, record)
     if record is None:
@@ -124,6 +128,7 @@ def _check_data(server: LocalServer, cluster: Cluster, record: DatabaseRecord | 
             if is_kept
             else (f"contains a database, but the cluster's database is on {parameters.first}")
         )
+
     if fault:
         stop = "stop its server, and " if server.postmaster() else ""
         fix = f"To clone the cluster's database instead, {stop}run: mv {data} {data}.old"
@@ -174,12 +179,15 @@ def _run_initdb(server: LocalServer) -> None:
         "--auth-host=scram-sha-256",
         "--no-sync",
     )
+
     with open(f"{new}/pg_hba.conf", "a") as file:
         file.write(
             "\n".join(
                 ["", "# Added by pcsx when it created the database.", *ACCESS, _CLIENT_RULE, ""]
             )
         )
+
+    # Only a complete database gets the data directory's name.
     server.flush_new_data(new)
     os.rename(new, server.data)
     sync(os.path.dirname(server.data))

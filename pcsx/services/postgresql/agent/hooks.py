@@ -79,10 +79,13 @@ def deferred_recovery_end(server: LocalServer) -> Iterator[None]:
     if not command or "--recovery_end_command=" not in read(server.parameters.options_file):
         yield
         return
+
     values = {"%r": server.control()["Latest checkpoint's REDO WAL file"], "%%": "%"}
     line = re.sub("%[r%]", lambda match: values[match[0]], command)
     environment = {key: value for key, value in server.environment.items() if key[:2] != "PG"}
+
     yield
+
     with contextlib.suppress(OSError), open(f"{server.state_dir}/recovery-end.log", "w") as log:
         subprocess.Popen(
             line,

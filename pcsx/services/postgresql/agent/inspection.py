@@ -155,6 +155,7 @@ class Inspection:
         errors = [
             f"is ignoring an invalid configuration ({error})" for error in configuration.errors
         ]
+
         fallback_error = ""
         if server.is_marked(FALLBACK):
             error = read(f"{server.state_dir}/{FALLBACK}")
@@ -165,12 +166,15 @@ class Inspection:
                     errors.append(f"would fail to restart ({error})")
                 elif not pending:
                     server.previous_values.remember(running)
+
+        # What the cluster sets is the same everywhere, so only the node's own files are compared.
         overridden = {*RESERVED, *parse_file(configuration.accepted(CLUSTER))}
         own_rules = hba.without_block(read_exactly(configuration.hba_path(values)))
         files = file_checksums(
             {name: value for name, value in values.items() if name not in overridden},
             hba.rules_in(own_rules),
         )
+
         applied = configuration.given_checksum
         restarted = self._restart.last_request()
         return ServerReport(applied, restarted, pending, errors, files, fallback_error)
@@ -240,6 +244,7 @@ class Inspection:
         if report.pending and not report.errors:  # this alone is not a problem
             names = _format_names(report.pending)
             health = AgentHealth(f"pending restart for {names} (run `pcsx postgresql restart`)")
+
         if not server.is_replica():
             try:
                 repair_role(server)
@@ -257,5 +262,6 @@ class Inspection:
         ):
             warnings.append(f"would not serve as the primary, because {reason}")
             health = health.with_replica({"serves": False})
+
         slots = self._slots.maintain()
         return health.plus(warning(*warnings), slots, warning(*self._slots.find_idle()))

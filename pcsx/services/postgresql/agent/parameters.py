@@ -35,12 +35,14 @@ class Parameters:
         self.log_max = get_parameter("log_max", "10GB")
         timeout_ms = get_parameter("CRM_meta_timeout", "20000")
         self.timeout_s = int(timeout_ms) / 1000 if timeout_ms.isdigit() else 20.0
+
         user = get_parameter("user", "postgres")
         try:
             self.account = pwd.getpwnam(user)
         except KeyError:
             text = f"the account {user} does not exist; install the postgresql package"
             raise ActionFailed(text, NOT_INSTALLED) from None
+
         data = get_parameter("data", f"~/{self.resource}")
         self.data = os.path.realpath(re.sub("^~(?=/)", lambda _: self.account.pw_dir, data))
         self.config = get_parameter("config", f"{self.data}/postgresql.conf")
@@ -64,6 +66,7 @@ class Parameters:
         is_single = promoted_max == "1" == get_parameter("CRM_meta_clone_node_max", "1")
         is_notified = get_parameter("CRM_meta_notify").lower() in ("true", "yes", "on", "y", "1")
         is_clone = bool(get_parameter("CRM_meta_clone_max"))
+
         faults = {
             f"mode must be one of {', '.join(MODES)}": self.mode not in MODES,
             "port must be a number no greater than 65535": not (
@@ -78,6 +81,7 @@ class Parameters:
             "the clone requires promotable=true, promoted-max=1 and notify=true": is_clone
             and not (is_single and is_notified),
         }
+
         for text, is_wrong in faults.items():
             if is_wrong:
                 raise ActionFailed(text, NOT_CONFIGURED)

@@ -53,6 +53,7 @@ class Preflight:
                 os.symlink(f"{directory}/{sibling}", f"{scratch}/hba/{sibling}")
             _write(f"{scratch}/hba/{name}", text)
             _write(f"{scratch}/postgresql.conf", "")
+
             errors = self._run(
                 scratch,
                 f"--hba-file={scratch}/hba/{name}",
@@ -62,10 +63,12 @@ class Preflight:
                 "--max-connections=10",
                 "--log-line-prefix=",
             )
+
         if "startup process" in errors:
             return ""
         if not re.search("FATAL: +could not load", errors):  # it failed before it read the file
             raise OSError(f"postgres could not check {path} ({errors.strip().splitlines()[-1]})")
+
         # Without the real server's TLS settings, each hostssl rule logs a harmless message.
         located = r"LOG: ++(?!hostssl record cannot match)(.+)\n(?:HINT.*\n)?CONTEXT: +(line \d+)"
         if match := re.search(located, errors):
@@ -99,6 +102,7 @@ class Preflight:
             "--log-error-verbosity=default",
             "--log-min-messages=warning",
         ]
+
         try:
             result = subprocess.run(
                 argv,
@@ -114,6 +118,7 @@ class Preflight:
             raise TimeoutError(
                 f"postgres did not finish checking its files within {TIMEOUT_S} s"
             ) from None
+
         if not 0 <= result.returncode <= 2:  # a crash says nothing about the configuration
             raise OSError(
                 f"postgres could not check its files, and exited with status {result.returncode}"

@@ -128,18 +128,22 @@ class PrimaryRole:
         # any other, that would block the clients until the end of `RECONNECT_GRACE_S`.
         if server.is_marked(CREATED):
             followers |= self._cluster.running_nodes()
+
         setting = self._choose_standbys(followers, NO_NODES, is_new=False)
         server.configure(replicas=setting.nodes, quorum=setting.quorum)
         server.unmark("password-set", CREATED)
+
         with contextlib.suppress(ActionFailed, OSError):  # the monitor reports what is unarchived
             former_primary = previous.primary if previous else ""
             self._archive.prepare_promotion(source.replay_position, former_primary)
+
         # Slots retain WAL for the former primary and replicas, which may be down for a long time.
         known = {*seen, *((previous.primary, *previous.replicas) if previous else ())} - {self._me}
         # If slots are short, the running replicas come first. The others create theirs later.
         nodes = sorted(known, key=lambda node: (node not in followers, node))
         slots = "".join(_CREATE_SLOT.format(literal(rules.slot_of(node))) for node in nodes)
         request = f"\\set ON_ERROR_STOP off\n{slots}\\set ON_ERROR_STOP on\n{_PROMOTE}"
+
         server.skip_timelines(skipped)
         with tolerating_exit(server):
             server.sql(request)
@@ -274,11 +278,14 @@ class PrimaryRole:
             was_promoted=self._evidence.promoted_to(system) == timeline,
             is_rolled_back=(timeline, senders.flushed) < self._evidence.point(REACHED, system),
         )
+
+        # This node's copy of the record may be stale, so only the newest one can reject it.
         record = self._cluster.record()
         if election.judge_primary(record, primary) != election.ACCEPT:
             with contextlib.suppress(ActionFailed):  # without quorum, this node's copy decides
                 record = self._cluster.newest_record()
         verdict = election.judge_primary(record, primary)
+
         if verdict == election.REJECT:
             if record is not None and record.system == system and timeline > record.timeline:
                 # Otherwise a failover while this server is down would reuse its timeline number.
@@ -289,10 +296,12 @@ class PrimaryRole:
                 f"is running as a primary on timeline {timeline} without being promoted by the "
                 "cluster"
             )
+
         is_async = self._parameters.mode == "async"
         if record is None or verdict == election.REPAIR or record.is_async != is_async:
             record = DatabaseRecord(system, self._me, NO_NODES, is_async, timeline)
             self._cluster.store(record)
+
         if not primary.was_promoted:  # by release 0.3, or as the initial primary
             self._evidence.note_promotion(system, timeline)
             self._evidence.publish(system)
@@ -302,9 +311,11 @@ class PrimaryRole:
         """Do the primary's recurring work; return the record."""
         if not self._server.is_marked("password-set"):
             self.set_password()  # it may have changed while no primary was running
+
         # Do this before changing the standbys: no force request may remain once this node can have
         # the only copy of a commit.
         self._expire_requests(record.timeline)
+
         self._evidence.advance(
             REACHED, record.system, WalPoint(record.timeline, senders.record_end)
         )
@@ -313,6 +324,7 @@ class PrimaryRole:
         else:
             acknowledged = WalPoint(record.timeline, senders.acknowledged)
             self._evidence.advance(ACKNOWLEDGED, record.system, acknowledged)
+
         is_new = age_of(f"{self._server.state_dir}/promoted") < RECONNECT_GRACE_S
         wanted = self._choose_standbys(
             frozenset(senders.ends), senders.setting.nodes, is_new=is_new
@@ -342,11 +354,13 @@ class PrimaryRole:
         count = self._policy.synchronous_count
         streaming = frozenset(senders.ends)
         synchronous = NO_NODES if mode == "async" else streaming - self._policy.nosync
+
         if mode == "strict" and len(synchronous) < count and not senders.impostors:
             shortfall = f"only {len(synchronous)} of {count} synchronous replicas are streaming"
             reason = shortfall if synchronous else "no synchronous replica is streaming"
             blocked = critical(summary, f"writes are blocked, because {reason}")
             return blocked.with_replica({"serves": False})
+
         if synchronous and record.replicas:
             summary += f", synchronous to {', '.join(sorted(synchronous))}"
             summary += f" (any {min(count, len(synchronous))})" if count > 1 else ""
@@ -354,6 +368,7 @@ class PrimaryRole:
             summary += f", asynchronous to {', '.join(sorted(streaming)) or 'no replica'}"
         elif streaming - synchronous:
             summary += f"; not waiting for {', '.join(sorted(streaming - synchronous))}"
+
         warnings = list(self._find_risks(record, senders, synchronous))
         warnings += check_peers(self._server, self._peers, streaming)
         if may_act:

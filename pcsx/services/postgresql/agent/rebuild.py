@@ -203,6 +203,7 @@ class Rebuild:
         own = rewind.own
         if rewind.common is None or own.end != own.replayed:
             return None
+
         commits = 0
         for timeline, start, end in split_by_timeline(rewind.common, own.position, own.forks):
             try:
@@ -218,6 +219,7 @@ class Rebuild:
                 return None
             if not re.search("^Total ", table, re.M):
                 return None
+
             # A prepared transaction is a promise to its coordinator, as a commit is to a client.
             counts = re.findall(r"^Transaction/(?:COMMIT\w*|PREPARE) +(\d+)", table, re.M)
             commits += sum(map(int, counts))
@@ -228,6 +230,7 @@ class Rebuild:
     ) -> None:
         server = self._server
         put_back(server)
+
         if rewind is not None:
             if not (obstacle := self._find_rewind_obstacle(rewind, source)):
                 self._stop(connection)
@@ -241,6 +244,7 @@ class Rebuild:
             server.mark(_NOT_REWOUND, obstacle)
         elif not server.is_marked("rewinding"):
             server.unmark(_NOT_REWOUND)
+
         # If the last base backup never accepted connections, another would only fill the disk.
         if server.has_data() and server.is_marked("copied"):
             self._stop(connection)
@@ -300,9 +304,11 @@ class Rebuild:
     def _rewind(self, primary: str, connection: str, source: WalPosition, rewind: Rewind) -> None:
         server = self._server
         write(self._progress, f"rewinding to follow {primary}")
+
         # Even after a synchronous failover, a client may have seen a commit in this WAL succeed,
         # because any session can lower `synchronous_commit`.
         self._save_wal(rewind, timestamped_path(f"{server.data}.wal"))
+
         # Before PostgreSQL 16, pg_rewind sees a new timeline only after a checkpoint.
         server.run("psql", "-Xw", "--command=CHECKPOINT", f"{connection} dbname=postgres")
         server.mark("rewound", str(source.timeline))
@@ -311,6 +317,8 @@ class Rebuild:
             f"--source-server={connection} dbname=postgres",
             f"--config-file={server.settings}",
         )
+
+        # An interrupted pg_rewind leaves a directory that must not be started.
         server.mark("rewinding")
         try:
             set_aside(server)
@@ -326,6 +334,7 @@ class Rebuild:
         own = rewind.own
         wal = f"{self._server.data}/pg_wal"
         first = rewind.common.lsn - rewind.common.lsn % own.segment_bytes
+
         starts = {
             name: parse_segment(name[:24], own.segment_bytes)
             for name in os.listdir(wal)
@@ -336,12 +345,16 @@ class Rebuild:
             for name, start in starts.items()
             if start.timeline >= rewind.common.timeline and first <= start.lsn < own.end
         ]
+
+        # A partial copy would look like all of the diverged commits, and the rewind removes the
+        # rest.
         if not {starts[name].lsn for name in names} >= set(
             range(first, own.end, own.segment_bytes)
         ):
             raise FileNotFoundError(
                 f"{wal} no longer contains all WAL written since the timelines diverged"
             )
+
         os.mkdir(target, 0o700)
         try:
             for name in names + [name for name in os.listdir(wal) if name.endswith(".history")]:

@@ -145,6 +145,7 @@ class ReplicaRole:
             return None, self._rebuild.progress()
         if self._server.is_open():
             self._server.unmark("copied")
+
         record = self._cluster.record()
         if record is not None and record.primary != self._me:
             if may_act and self._server.is_marked(LOCKED):
@@ -158,6 +159,8 @@ class ReplicaRole:
                 return self._describe(record, receiver, may_act=may_act)
             if may_act and (report := self.follow(record, request)):
                 return report
+
+        # Without a server, only say what it is waiting for.
         if not self._server.postmaster() and record is not None and record.primary == self._me:
             return None, warning(
                 "was the primary, but its data directory is empty. If no node has the "
@@ -177,6 +180,7 @@ class ReplicaRole:
             )
         if not self._server.postmaster():
             return None, self._rebuild.progress("empty, waiting for a primary to clone")
+
         if self._server.is_open():
             try:
                 return self._check_without_primary(record)
@@ -186,6 +190,7 @@ class ReplicaRole:
                     raise
         elif not self._recovery.is_waiting_for_snapshot():
             return None, _REPLAYING
+
         if may_act and self._is_last_primary(record):
             # Otherwise no server might ever accept connections after all nodes have lost power.
             self._rebuild.begin_crash_recovery()
@@ -253,10 +258,12 @@ class ReplicaRole:
     def _describe(self, record: DatabaseRecord, receiver: _Receiver, *, may_act: bool) -> Report:
         position = WalPoint(receiver.timeline, receiver.replayed)
         reached = self._read_reached(record)
+
         # A timeline that is not recorded may come from a manual promotion. If it counted as
         # reached, the next election would take it as proof that the record is out of date.
         if record.timeline == 0 or receiver.timeline <= record.timeline:
             self._evidence.advance(REACHED, record.system, position)
+
         lag = rules.describe_lag(
             receiver.behind_bytes,
             receiver.behind_s,
@@ -266,6 +273,8 @@ class ReplicaRole:
         warnings = []
         score: int | None = SCORE_LAGGING if receiver.behind_bytes > LAGGING_BYTES else SCORE
         self._track_replay(receiver)
+
+        # Each of these conditions lowers the score further than the one before.
         if receiver.is_paused:
             score = SCORE_PAUSED
             replay = warning("WAL replay is paused")
@@ -278,6 +287,7 @@ class ReplicaRole:
         if is_beyond_limit(self._server, self._cluster, record, position):
             score = None
             replay = replay.plus(_BEYOND_LIMIT)
+
         if position < reached:
             with contextlib.suppress(OSError):
                 self._evidence.publish(record.system)
@@ -285,6 +295,7 @@ class ReplicaRole:
                 "this replica is behind a WAL position that it had already reached, so it cannot "
                 "be relied on for a failover yet"
             )
+
         standbys = record.replicas & set(self._cluster.addresses)
         warnings += check_peers(self._server, self._peers, standbys)
         if may_act:
@@ -293,6 +304,7 @@ class ReplicaRole:
                 receiver.archive_mode, record.primary, record.system, receiver.timeline
             )
             self._evidence.note_following(record.system)
+
         summary = f"{Condition.FOLLOWING.phrase} {receiver.timeline}, {lag}"
         if refusal := self._rebuild.refusal():
             return score, refusal.plus(warning(summary), replay, warning(*warnings))
@@ -454,8 +466,10 @@ class ReplicaRole:
             # Timelines identify the WAL only if the cluster promoted every server that wrote it.
             later = (p for p in self._cluster.promotions(own.system) if p.timeline > own.timeline)
             is_same = not (is_unordered or is_assumed or any(p.basis == MANUAL for p in later))
+
         if common == own.replay_position and is_same:
             return None
+
         # Positions mean nothing if the WAL before them differs, and a primary that is behind its
         # replica on their common timeline has lost WAL.
         is_fork = common != own.replay_position and (own.timeline, own.forks) != (
@@ -487,8 +501,10 @@ class ReplicaRole:
             # A promotion compares positions, and would mistake this WAL for the most recent.
             self._evidence.note_unordered()
             self._evidence.publish(own.system)
+
         if own.timeline > source.timeline:
             self._cluster.note_stray_timeline(own.system, own.timeline)
+
         promotions = self._cluster.promotions(own.system)
         verdict = SAVE if is_accepted else judge_divergence(divergence, promotions)
         rewind = Rewind(own, divergence.common, verdict)
@@ -501,6 +517,7 @@ class ReplicaRole:
                 f"has {extra} that the primary {primary} {verb} not have, so {preserved.phrase}. "
                 f"To save its WAL and rewind it, run: {self._cluster.command('rejoin')}"
             ).having(preserved)
+
         self._rebuild.begin(primary, source, rewind, is_requested=is_accepted)
         return None, self._rebuild.progress("is comparing its WAL with the primary's")
 
@@ -513,11 +530,13 @@ class ReplicaRole:
         primary = candidacy.survey.seen.get(record.primary) if record else None
         if record is not None and primary is not None and primary.is_primary:
             return None, warning(f"is not replicating from {record.primary} yet")
+
         self._preview = candidacy.preview.text() if candidacy.preview else ""
         if candidacy.is_forced:
             return SCORE_FORCED, warning("a forced promotion is pending")
         if not candidacy.basis:
             return None, warning(candidacy.reason)
+
         assert record is not None
         seen = candidacy.survey.seen
         demoted = {node for node, wal in seen.items() if wal.promoted_to == wal.timeline}
@@ -526,20 +545,24 @@ class ReplicaRole:
             record.primary
         )
         doubt = _CUT_OFF if is_cut_off else AgentHealth()
+
         if self._is_barred():
             # No score is low enough to outweigh the constraint of a switchover.
             can_resume = demoted - {self._me} - read_policy().nofailover
             return None if can_resume else SCORE_PAUSED, _BARRED.plus(doubt)
+
         if record.primary == self._me:
             if election.is_rolled_back(record, self._me, candidacy.survey.seen[self._me]):
                 return SCORE_LAGGING, warning("was the primary, but has less WAL than before")
             return SCORE_OF_LAST_PRIMARY, AgentHealth("replica, ready to be promoted")
+
         own = candidacy.survey.seen[self._me]
         # A promotion replays all WAL first, so any other replica is ready sooner.
         is_stalled = own.replayed < own.end and self._is_stalled(own.replayed)
         score = SCORE_PAUSED if is_stalled else SCORE
         if self._me in demoted and candidacy.assessment.source == self._me:
             score = SCORE_OF_DEMOTED
+
         health = warning(
             f"is not replicating, because no primary is responding on {record.primary}"
         )

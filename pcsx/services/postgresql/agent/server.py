@@ -132,11 +132,13 @@ class LocalServer:
         self.data = parameters.data
         self.state_dir = parameters.state_dir
         self.settings = f"{self.state_dir}/postgresql.conf"
+
         self.plain_environment = {
             "PATH": os.environ.get("PATH", os.defpath),
             "HOME": parameters.account.pw_dir,
             "LC_MESSAGES": "C",
         }
+
         # Older versions reject the name of this limit.
         newer = ("transaction_timeout=0",) if parameters.version >= 17 else ()
         self._superuser_settings = (*_SUPERUSER_SETTINGS, *newer)
@@ -146,6 +148,7 @@ class LocalServer:
             "PGPASSFILE": f"{self.state_dir}/password",
             "PGOPTIONS": _options((*SESSION_SETTINGS, *newer)),
         }
+
         self.configuration = ServerConfiguration(parameters, self.plain_environment)
         self.previous_values = PreviousValues(parameters, self.configuration)
         self.unlogged = UnloggedTables(parameters)
@@ -350,6 +353,7 @@ class LocalServer:
             source += (
                 f" dbname=postgres application_name={quoted(parameters.node)} passfile={passfile}"
             )
+
         values = {
             "hba": f"{config_dir}/pg_hba.conf",
             "ident": f"{config_dir}/pg_ident.conf",
@@ -478,6 +482,7 @@ class LocalServer:
             self.mark_as_standby()
             remove(self.configuration.slots_file)
             self._forget_unused_timelines()
+
         self._apply_configuration(is_starting=True)
         self.unmark(FALLBACK, NOT_STREAMING)
         error = unmet_requirement(self.configuration.values())
@@ -490,6 +495,8 @@ class LocalServer:
                 error = self.last_error()
                 if not previous:
                     raise
+
+        # The new settings have failed, so start with the last ones that worked.
         self.mark(FALLBACK, error)
         # TLS can be enabled by a reload, and an unrelated error must not switch it off again.
         unrelated = {name: value for name, value in previous.items() if not name.startswith("ssl")}
@@ -505,10 +512,12 @@ class LocalServer:
             options["hba_file"] = self.configuration.fallback_hba
         if not self.is_replica():
             return self._launch(options, seconds)
+
         if self.parameters.version >= 17 and values.get("wal_level", "").lower() != "logical":
             options["sync_replication_slots"] = "off"  # a standby of 17.0 to 17.5 would exit
         if self.is_marked("copied") and _has_reliable_syncfs():
             options["recovery_init_sync_method"] = "syncfs"  # or it would fsync each file again
+
         control = self.readable_control()
         # The administrator's own command runs after the promotion (see `hooks.py`).
         options["recovery_end_command"] = self.unlogged.save(control)
@@ -533,6 +542,7 @@ class LocalServer:
         if not self.processes():  # after a reboot, another process may have the old PID
             remove(f"{self.data}/postmaster.pid")
             remove(f"{self.data}/.s.PGSQL.{self.parameters.port}.lock")  # a base backup copies it
+
         arguments = ["-D", self.data, f"--config-file={self.settings}"]
         arguments += [f"--{name}={value}" for name, value in options.items()]
         environment = self.plain_environment | {TIMELINE_MAX: str(self._timeline_max)}
@@ -547,6 +557,7 @@ class LocalServer:
                 stdout=log,
                 stderr=log,
             )
+
         wait(lambda: child.poll() is not None or self.postmaster(), self.parameters.timeout_s)
         wait(lambda: child.poll() is not None or self.is_open(), seconds)
         if child.poll() is not None:

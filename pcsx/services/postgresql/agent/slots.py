@@ -89,6 +89,7 @@ def replica_statements(primary: Slots, local: Slots, mirrored: set[str]) -> list
         is_in_the_way = source and source.is_failover and slot.is_logical and not slot.is_synced
         if (is_dropped or is_in_the_way) and not slot.is_active:
             statements.append(f"SELECT pg_drop_replication_slot({literal(name)})")
+
     for name, source in primary.items():
         copy = local.get(name)
         if source.is_logical or not source.restart_lsn or (copy and copy.is_logical):

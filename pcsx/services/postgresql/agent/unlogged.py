@@ -58,6 +58,7 @@ class UnloggedTables:
         checkpoint = control.get("Latest checkpoint location", "")
         state = control.get("Database cluster state", "")
         header = UNLOGGED_SCRIPT_HEADER.format(lsn=checkpoint)
+
         if state == "shut down":
             self.discard()
             if self._link_files():
@@ -73,6 +74,7 @@ class UnloggedTables:
             not read(self._script).startswith(header)
         ):
             self.discard()  # a primary has run since, and may have changed the linked files
+
         if not os.path.exists(self._script):
             return ""
         script = shlex.quote(self._script).replace("%", "%%")

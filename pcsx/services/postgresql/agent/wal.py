@@ -57,6 +57,8 @@ def find_common_point(
     may the cluster's own promotion. So the fork points are compared too.
     """
     common = ORIGIN
+
+    # Each history is a list of timelines with their ends, of which the last is the point itself.
     paths = ([*sorted(first_forks.items()), first], [*sorted(second_forks.items()), second])
     for (timeline, end), (other_timeline, other_end) in zip(*paths, strict=False):
         if timeline != other_timeline:
@@ -89,6 +91,8 @@ def locate_segment(lsn: int, timeline: int, forks: Forks, segment_bytes: int) ->
     A promotion copies its last segment to the new timeline, and may rename the original.
     """
     segment_end = lsn - lsn % segment_bytes + segment_bytes
+
+    # The oldest timeline that completed the segment. Otherwise it is the server's own.
     owner = min((old for old, end in forks.items() if end >= segment_end), default=timeline)
     return format_segment(owner, lsn, segment_bytes)
 
@@ -99,9 +103,11 @@ def streamed_segment(start: WalPoint, timeline: int, forks: Forks, segment_bytes
     Where a timeline ends, it reads the copy of the very next one. If that ends in the same segment
     too, the promotion may have renamed this copy, and the server cannot send WAL that it has.
     """
-    timelines = sorted(each for each in (*forks, timeline) if each >= start.timeline)
-    ends_here = forks.get(start.timeline, -1) // segment_bytes == start.lsn // segment_bytes
-    return format_segment(timelines[1] if ends_here else start.timeline, start.lsn, segment_bytes)
+    timelines = sorted(number for number in (*forks, timeline) if number >= start.timeline)
+    fork = forks.get(start.timeline, -1)
+    ends_in_segment = fork // segment_bytes == start.lsn // segment_bytes
+    source = timelines[1] if ends_in_segment else start.timeline
+    return format_segment(source, start.lsn, segment_bytes)
 
 
 def is_segment(name: str) -> bool:
@@ -122,9 +128,12 @@ def select_inherited_files(
 
     PostgreSQL archives only what a server wrote itself, so after a failover they would be missed.
     """
+
+    # The timeline that the archive has reached. It has the history files up to this one.
     first_timeline = min(
         (old for old, end in forks.items() if end >= archived_to), default=timeline
     )
+
     selected = []
     for name in sorted(files):
         if is_segment(name):

@@ -153,6 +153,7 @@ def describe_losses(
         f"The database will continue from LSN {format_lsn(target.lsn)} of timeline "
         f"{target.timeline}."
     )
+
     recorded = {record.primary, *record.replicas} if record else set()
     if unknown_nodes := sorted(recorded - set(positions)):
         yield (
@@ -164,6 +165,7 @@ def describe_losses(
         is_ahead = position.timeline == target.timeline and position.lsn > target.lsn
         amount = f"{format_size(position.lsn - target.lsn)} of WAL" if is_ahead else "the WAL"
         yield f"Lost: {amount} on {name} that {node} cannot fetch."
+
     yield (
         "Before a node with additional commits rejoins, it will either save its diverged WAL or "
         "keep its data unchanged."

@@ -53,15 +53,18 @@ def restart(run: Run, words: list[str]) -> None:
     database = find_database(run.cib(), *words)
     if run.is_live and not run.flag("dry-run"):
         run.settle()  # the order depends on the roles, which a running transition may change
+
     servers = read_servers(run, database)
     order = [server.node for server in sorted(servers, key=lambda server: server.is_primary)]
     if only := run.option("node"):
         order = [node for node in order if node == only]
     if not order:
         raise Failed(f"{database.id} is not running" + (f" on {only}" if only else ""))
+
     _require_ready(run, database, order)
     if not run.acts(f"restart PostgreSQL on {', then '.join(order)}"):
         return
+
     restarter = Restarter(run, database)
     restarter.clear_request()
     with temporary_change(run, restarter.prepare, 2 * len(order) * restarter.limit_s):
@@ -69,6 +72,7 @@ def restart(run: Run, words: list[str]) -> None:
             restarter.restart(node)
         for node in restarter.still_pending(order[:-1]):
             restarter.restart(node)
+
     run.settle()
     run.give({"id": database.id, "restarted": restarter.restarted})
 

@@ -54,8 +54,10 @@ def show(run: Run, words: list[str]) -> None:
             name: masked(name if "." in name else "", value) for name, value in settings.items()
         }
         rules = [masked("", rule) for rule in rules]
+
     servers = list(_servers(run, database)) if run.is_live else []
     run.give({"id": database.id, "settings": settings, "hba": rules, "servers": servers})
+
     sections = {
         "Parameters": [f"{name} = {quoted(value)}" for name, value in sorted(settings.items())],
         "pg_hba rules": rules,

@@ -183,16 +183,20 @@ class RedisAgent:
                 if self.node in self._find_primaries():  # it was demoted by hand
                     self.cluster.withdraw()
                 return ocf.OK  # it may be a stray server, for which an election must not wait
+
             if not is_probe:
                 self._keep_data_on_disk()
             score, health = self._check_primary(is_probe) if is_primary else self._check_replica()
+
             if lockout := find_lockout(self.info, self.client):
                 fault = critical(lockout) if is_primary else warning(lockout)
                 health = health.plus(fault).with_replica({"serves": False})
             if score and not is_primary and (lockout or self.history.lacking_users):
                 score = 1  # a failover prefers any other replica that has the same data
+
             if not is_probe:
                 health = health.plus(self._prevent_other_starts())
+
             self.history.write_note(self.server, self.info)
             self.cluster.report(score, health)
         except (NoAnswer, Rejected) as error:
@@ -200,6 +204,7 @@ class RedisAgent:
         except ActionFailed as error:
             if error.code == ocf.FAILED_PROMOTED:  # otherwise only the daemon does not answer
                 raise
+
         return ocf.PROMOTED if self.history.copy.phase == "primary" else ocf.OK
 
     def _prevent_other_starts(self) -> AgentHealth:
@@ -270,20 +275,24 @@ class RedisAgent:
     def _check_primary(self, is_probe: bool) -> tuple[int | None, AgentHealth]:
         record, _ = self.cluster.read_record()
         copy = self.history.copy
+
         # Without a record of our own, this is the primary that the stock agent has left running.
         is_recorded = record.primary == self.node and (copy.is_live or not record.term)
         is_record_lost = copy.phase == "primary" and copy.term > record.term
         is_known = is_recorded or is_record_lost or (self.phase == "adopting" and not record.term)
+
         if not (is_known or (is_probe and self._is_manual_successor())):
             # Its writes are not in the cluster's history, so its offset must not win an election.
             forget_note(self.server)
             self._publish(DataCopy(replid=copy.replid, keys=copy.keys))
             self.cluster.report(None, AgentHealth())
             raise ActionFailed("the cluster has not promoted this primary", ocf.FAILED_PROMOTED)
+
         term = max(copy.term, record.term + (not is_known), 1)
         self.history.copy = copy._replace(phase="primary", term=term, is_live=True, is_current=True)
         self.history.lacking_users = self.history.extra_users = ()
         self.cluster.remember(self.history.text())
+
         if not is_probe:  # a probe's result may be ignored, so no replica may act on it
             self._publish(self.history.copy)
             self._store_record(record, term)
@@ -316,8 +325,10 @@ class RedisAgent:
         primaries = [node for node, copy in copies.items() if copy.phase == "primary"]
         # The primary's daemon may only be restarting. If its node is lost, a notification follows.
         is_fed = info["master_link_status"] == "up" and history.source not in ("", *copies)
+
         if primaries and _is_recurring():  # never while clients wait for a promotion
             compare_users(history, info, self.client)
+
         if info["loading"] == "1":
             self._publish(history.copy._replace(phase="loading", is_current=False))
         elif primaries:
@@ -329,6 +340,7 @@ class RedisAgent:
             # Replicas that are about to detach are awaited only before the promotion.
             result = self._elect(waited_min_s=PEER_WAIT_S)
             return score if result.is_allowed else None, self._explain(result)
+
         health = describe_server(self.info, self.client)
         copy = history.copy
         if not copy.is_current:
@@ -448,6 +460,7 @@ class RedisAgent:
         """Reject writes from now on. The replicas stay connected, and receive the last ones."""
         if not self.is_running:
             return self.stop()  # a failure would hide the crash, which the monitor reports
+
         try:
             wait(lambda: self._is_hung() or self._is_responding(), self.timeout_s / 5)
             drops_replicas = self.info.get("redis_version", "").startswith("6.")
@@ -459,6 +472,7 @@ class RedisAgent:
             self.timeout_s /= 2
             self.stop()  # a shutdown needs no login, and also waits for the replicas
             return ocf.OK if _is_listed("stop", self.node) else self.start()
+
         with contextlib.suppress(ActionFailed):  # it is read-only, whatever else fails
             self._detach()
             for kind in ("normal", "pubsub"):  # so that they reconnect, to the next primary
@@ -533,6 +547,7 @@ def _spare_independent_data(agent: RedisAgent, action: str) -> int | None:
     history = agent.history
     if is_claimed(server) or not (agent.is_running or action == "start"):
         return None
+
     is_managed = agent.is_running and history.run_id and history.process == server.identity
     try:
         is_spared = not is_managed and is_independent(
@@ -542,10 +557,12 @@ def _spare_independent_data(agent: RedisAgent, action: str) -> int | None:
         if action != "stop":
             raise
         return None  # a failed stop would get the node fenced, and the next start checks again
+
     if not is_spared:
         if action != "monitor" or _is_recurring():  # a probe changes nothing
             claim_data(server)
         return None
+
     if action in ("start", "promote"):
         raise ActionFailed(
             f"{server.data} has data that is not the cluster's. To make this node a replica, stop "
@@ -585,12 +602,15 @@ def main(action: str) -> int:
     if action == "meta-data":
         print(files.read(f"{os.path.dirname(__file__)}/metadata.xml"), end="")
         return ocf.OK
+
     try:
         if action not in (*_ACTIONS, *HANDOVER_ACTIONS):
             raise ActionFailed(f"no such action: '{action}'", ocf.UNKNOWN_ACTION)
+
         agent = RedisAgent()
         if action not in ("validate-all", *HANDOVER_ACTIONS):
             agent.phase = agent.marker.read_phase()
+
         code = None
         if agent.phase or action in HANDOVER_ACTIONS:
             code = _hand_over(agent, action)
@@ -598,6 +618,7 @@ def main(action: str) -> int:
             code = _spare_independent_data(agent, action)
         if code is not None:
             return code
+
         return int(getattr(agent, action.removesuffix("-all"))())
     except (ActionFailed, OSError) as error:
         print_exit_reason(error)

@@ -52,6 +52,7 @@ def describe_existing(server: ServerProcess, client: LocalClient) -> ExistingSer
         return report
     if value_of(server.settings, "tls-replication").lower() == "yes":
         report["errors"].append("tls-replication is set, but the cluster replicates without TLS")
+
     configured: Mapping[str, str] = {}
     try:
         with _scratch_server(server) as scratch:
@@ -61,6 +62,7 @@ def describe_existing(server: ServerProcess, client: LocalClient) -> ExistingSer
         report["errors"].append(_describe_login(server, error))
     except (NoAnswer, OSError) as error:
         report["leftovers"].append(f"{server.config} could not be tried out ({error})")
+
     try:
         _ask_running_server(server, client, configured, report)
     except Rejected as error:
@@ -98,6 +100,7 @@ def _ask_running_server(
             "Stop it, or specify its file with config= and give that an absolute dir"
         )
         return
+
     is_primary = info["role"] == "master"
     report["is_running"] = True
     if is_primary and not has_keys(info) and info["connected_slaves"] == "0":
@@ -107,6 +110,7 @@ def _ask_running_server(
             report["identity"] = info["master_replid"]
             report["changes"] = trial["changes"]
         return
+
     report["role"] = "primary" if is_primary else "replica"
     report["identity"] = info["master_replid"]
     _check_adoption(server, client, info, configured, report)
@@ -127,6 +131,8 @@ def _check_adoption(
         errors.append(
             f"the server is running as {owner}, but the cluster would start it as {server.user}"
         )
+
+    # The cluster restarts the server from its file, so what only the running one has would be lost.
     running = _read_configuration(client)
     names = sorted(running.keys() & configured.keys() - {*_NOT_COMPARED})
     if changed := [name for name in names if running[name] != configured[name]]:
@@ -140,6 +146,7 @@ def _check_adoption(
             "without CONFIG, the server cannot be compared with its file. A masterauth that was "
             "added after its start takes effect only with a restart"
         )
+
     _check_sentinel(client, report)
     _check_other_starts(server, report)
     if info["role"] != "master":
@@ -221,6 +228,7 @@ def _scratch_server(server: ServerProcess) -> Iterator[LocalClient]:
         }
         if "tls-port" in server.settings:
             options["tls-port"] = "0"
+
         words = [word for name, value in options.items() for word in (f"--{name}", value)]
         with subprocess.Popen(
             (server.program, server.config, *words, "--replicaof", *NOBODY),

@@ -73,10 +73,13 @@ class CopyHistory:
         self.progress_s = now_s
         if info["loading"] == "1":
             return
+
         replid = info["master_replid"]
         offset = int(info["master_repl_offset"])
         offset = min(offset, int(info.get("slave_repl_offset", offset)))
         keys = count_keys(info)
+
+        # The term survives only as long as the data is known to continue the same history.
         copy = self.copy
         if info["run_id"] != self.run_id:
             copy = _recall(info, offset, keys, server)
@@ -85,10 +88,12 @@ class CopyHistory:
             copy = DataCopy(copy.phase, self.source_term, is_live=True, is_current=copy.is_current)
         elif copy.is_live and replid == self.seen_replid and offset < copy.offset:
             copy = DataCopy()  # a full synchronization has failed after deleting the data
+
         if now_s - self.seen_s > _UNWATCHED_S and info.get("master_link_status") == "down":
             copy = copy._replace(is_current=False)  # nobody knows what it has missed since
         if copy.is_live:
             copy = copy._replace(offset=offset, replid=replid, is_intact=True)
+
         self.run_id = info["run_id"]
         self.seen_replid = replid
         self.seen_s = now_s
@@ -125,9 +130,12 @@ class CopyHistory:
         old = _read_note(server)
         is_aof = info["aof_enabled"] == "1"
         generation, size = _measure_files(server, is_aof)
+
         note = _Note(
             self.run_id, copy.term, copy.offset, copy.replid, is_aof, generation, size, True
         )
+
+        # A snapshot has the position only if it is new, and all writes only after an exit.
         if not is_aof:
             is_saved = generation != old.generation
             note = note if is_saved else old._replace(run_id=self.run_id)
@@ -139,6 +147,7 @@ class CopyHistory:
             and "1" in (info["aof_rewrite_in_progress"], info["aof_rewrite_scheduled"])
         ):
             return
+
         if copy.is_live and note != old and info["loading"] == "0":
             with contextlib.suppress(OSError):  # an older note only understates the position
                 _store_note(server, note, old)

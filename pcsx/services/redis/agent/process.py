@@ -60,6 +60,7 @@ class ServerProcess:
         self.config = get_parameter("config", "/etc/redis/redis.conf")
         self.program = get_parameter("bin", "/usr/bin/redis-server")
         self.user = get_parameter("user", "redis")
+
         self._account = None
         with contextlib.suppress(KeyError):
             self._account = pwd.getpwnam(self.user)
@@ -67,6 +68,7 @@ class ServerProcess:
             os.initgroups(self.user, self._account.pw_gid)
             os.setresgid(*[self._account.pw_gid] * 3)
             os.setresuid(self._account.pw_uid, self._account.pw_uid, 0)
+
         self.settings = read_settings(self.config)
         self.uses_aof = value_of(self.settings, "appendonly").lower() == "yes"
         self.data = os.path.realpath(os.path.join("/var/lib/redis", value_of(self.settings, "dir")))
@@ -200,6 +202,7 @@ class ServerProcess:
     def start(self, is_ready: Callable[[], bool], seconds: float, *, is_aof: bool) -> None:
         """Start the server as a replica of nobody, and wait until it *is_ready* or has exited."""
         self.guard_other_starts()
+
         for name in ("pidfile", "unixsocket"):  # the unit would have created their directory
             directory = os.path.dirname(value_of(self.settings, name))
             if self._account and re.fullmatch(r"(/var)?/run/\w[^/]*", directory):
@@ -208,6 +211,7 @@ class ServerProcess:
                     os.chown(directory, self._account.pw_uid, self._account.pw_gid)
                     # Without its label, SELinux would deny the server a socket there.
                     subprocess.run(("restorecon", directory), capture_output=True, check=False)
+
         options = ("--daemonize", "no", "--dir", self.data, "--port", self.port)
         state = ("--appendonly", YES_NO[is_aof], "--replicaof", *NOBODY)
         child = subprocess.Popen(
@@ -220,8 +224,10 @@ class ServerProcess:
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
         )
+
         self._remember(str(child.pid))
         wait(lambda: child.poll() is not None or is_ready(), seconds)
+
         if child.poll() is not None:
             # The server quotes an invalid line, which may contain the password.
             if line := re.search(rb"at line (\d+)", child.communicate()[1]):

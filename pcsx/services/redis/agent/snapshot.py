@@ -67,12 +67,14 @@ def copy_to_aof(server: ServerProcess, seconds: float) -> None:
                 os.fsync(target.fileno())
                 if time.monotonic() > deadline_s:
                     raise TimeoutError
+
         # Redis would prefer the outdated AOF. Other servers may share the directory.
         name = os.path.basename(server.aof)
         if os.path.isdir(server.aof_directory):
             for part in os.listdir(server.aof_directory):
                 if part == name or part.startswith(f"{name}."):
                     os.unlink(f"{server.aof_directory}/{part}")
+
         os.rename(partial, server.aof)
         directory = os.open(server.data, os.O_RDONLY)
         os.fsync(directory)

@@ -33,6 +33,7 @@ def compare_users(history: CopyHistory, info: Info, client: LocalClient) -> None
     now_s = time.monotonic()
     if not is_following or info["master_link_status"] != "up" or now_s < history.users_due_s:
         return
+
     history.users_due_s = now_s + _INTERVAL_S
     try:
         own_list = client.call("ACL", "LIST")
@@ -41,6 +42,7 @@ def compare_users(history: CopyHistory, info: Info, client: LocalClient) -> None
             history.users_due_s = now_s + _FORBIDDEN_INTERVAL_S
             history.lacking_users = history.extra_users = ()
         return
+
     if answer := _ask_primary(info, client):
         version, primary_list = answer
         own, primary = (

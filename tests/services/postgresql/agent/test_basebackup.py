@@ -34,7 +34,10 @@ def test_copy_keeps_the_old_tablespace_and_wal(tmp_path, monkeypatch, is_mount_p
     create_database(tmp_path / "db.copy", space / "pcsx.copy", wal / "pcsx.copy", "new")
     local = SimpleNamespace(data=str(data), mark=lambda _: None, is_blank=lambda: False)
 
-    basebackup.BaseBackup(local, None, "")._swap_in({"9": str(space)}, str(wal))
+    backup = basebackup.BaseBackup(local, None, "")
+    backup._tablespaces = {"9": str(space)}
+    backup._waldir = str(wal)
+    backup._swap_in()
 
     (old,) = tmp_path.glob("db.old-*")
     assert (contents(data), contents(old)) == ({"new"}, {"old"})
