@@ -150,6 +150,12 @@ def test_adoption_refuses_a_server_that_would_not_work(
     assert_reason("".join(report["errors"]), reason)
 
 
+@pytest.mark.parametrize(("limit", "warning"), [("4", "need 5"), ("5", "")])
+def test_preview_warns_if_no_walsenders_are_left_for_a_base_backup(limit, warning):
+    server = stub_server({"pg_replication_slots": [["cdc", "logical", ""]]})
+    assert_reason("".join(existing._check_senders(server, {"max_wal_senders": limit}, 2)), warning)
+
+
 def test_node_without_data_gets_to_listen_on_the_virtual_ip():
     server = stub_server({}, has_data=False)
     server.configuration.current_lines = lambda: [Mock(text="listen_addresses = localhost")]

@@ -327,3 +327,12 @@ def test_pinned_or_paused_standby_is_refused(node):
     assert "recovery_target_timeline" in pinned
     node.sql("SELECT pg_wal_replay_pause()")
     assert "WAL replay is paused" in inspect(node)["errors"][1]
+
+
+@slow
+def test_preview_does_not_promise_that_a_logical_slot_survives(node):
+    node.create_database("wal_level = logical", "max_wal_senders = 2")
+    node.pg_ctl("start")
+    node.sql("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')")
+    slot, senders = inspect(node)["leftovers"]
+    assert "a failover drops it" in slot and "max_wal_senders is 2" in senders

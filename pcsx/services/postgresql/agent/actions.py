@@ -56,7 +56,7 @@ from .replica import SCORE, SCORE_LAGGING, SCORE_OF_LAST_PRIMARY, SCORE_PAUSED, 
 from .restart import InPlaceRestart
 from .server import LOCKED, OPEN_S, LocalServer, wait
 from .slots import UserSlots
-from .switchover import prepare_shutdown, shut_down_for_switchover
+from .switchover import SWITCHOVER_ARCHIVE_S, prepare_shutdown, shut_down_for_switchover
 from .trial import try_settings
 
 HUNG_DISK_S: Final = 30
@@ -367,7 +367,7 @@ class Agent:
         elif self._is_responsive_primary():
             seconds = self.parameters.timeout_s * 0.8
             if self._successors():
-                prepare_shutdown(self.server, seconds)
+                prepare_shutdown(self.server, seconds, SWITCHOVER_ARCHIVE_S)
             else:  # nobody would archive the rest, so the archiver must keep working
                 self.server.sql(f"SET statement_timeout = {seconds * 1000:.0f}; CHECKPOINT")
         return OK
@@ -459,7 +459,7 @@ def _hand_over(agent: Agent, marker: HandoverMarker, action: str, phase: Handove
     release = ServerRelease(agent.server, marker)
     match action, phase:
         case "inspect", _:
-            print(json.dumps(describe_existing(agent.server)))
+            print(json.dumps(describe_existing(agent.server, len(agent.cluster.addresses))))
         case "adopt-begin", _:
             release.begin_adoption()
         case "adopt-end", _:

@@ -22,6 +22,7 @@ _RUNNING_VALUES: Final = (
     "SELECT lower(name), source, setting, current_setting(name) FROM pg_settings"
 )
 _SENDERS: Final = "SELECT pid FROM pg_stat_replication"
+_BACKUP_SENDERS: Final = 2
 _SLOTS: Final = """
 SELECT slot_name, slot_type, to_jsonb(slot) ->> 'failover' FROM pg_replication_slots AS slot
 WHERE NOT temporary AND slot_name NOT LIKE 'pcsx\\_%' ORDER BY 1"""
@@ -35,7 +36,7 @@ _REPLICATION: Final = ("primary_conninfo", "primary_slot_name", "synchronous_sta
 _TOOL_VARIABLES: Final = r"(?:^|\0)((?:AWS_|AZURE_|GOOGLE_|WAL[EG]_|PGBACKREST_|LD_|KRB5)\w*)="
 
 
-def describe_existing(server: LocalServer) -> ExistingServer:
+def describe_existing(server: LocalServer, peer_count: int = 0) -> ExistingServer:
     """Return what the data directory and its server are. `validate-all` checks the files."""
     report = no_server()
     files = parse_file("\n".join(line.text for line in server.configuration.current_lines()))
@@ -60,6 +61,8 @@ def describe_existing(server: LocalServer) -> ExistingServer:
         except ActionFailed as error:
             report["errors"].append(str(error))
             return report
+        if not server.is_replica():
+            report["leftovers"] += _check_senders(server, before | files, peer_count)
 
     _open_virtual_ip(files, report)
     report["changes"] += _list_changes(server, before, files | report["settings"])
@@ -146,6 +149,19 @@ def _check_way_back(
         yield (
             f"the adoption's restart would raise {', '.join(raised)}, which halts each standby "
             "that has less. Restart the standbys with the new value first, and then this server"
+        )
+
+
+def _check_senders(
+    server: LocalServer, configured: Mapping[str, str], peer_count: int
+) -> Iterator[str]:
+    """Warn if a replica on each other node would leave no walsenders for `pg_basebackup`."""
+    consumer_count = sum(kind == "logical" for _, kind, _ in server.sql(_SLOTS))
+    needed = peer_count + consumer_count + _BACKUP_SENDERS
+    if (limit := limit_in(configured, "max_wal_senders")) < needed:
+        yield (
+            f"max_wal_senders is {limit}, but the replicas, the logical slots and a base backup "
+            f"need {needed}. Raise it with pcsx postgresql set"
         )
 
 

@@ -207,11 +207,14 @@ class UserSlots:
         copies = read_exactly(self._mirrored_file).split() if self._server.is_replica() else []
         names = os.listdir(f"{self._server.data}/pg_replslot")
         suspects = {name for name in names if not _is_own(name) and name not in copies}
+        if not suspects:
+            return []
+
         return [
             f"the inactive slot {name} "
             f"{'holds back vacuum' if has_xmin == 't' else 'retains over 1 GB of WAL'} "
             f"(if it is abandoned, run SELECT pg_drop_replication_slot('{name}'))"
-            for name, has_xmin in (self._server.sql(_IDLE_SLOTS) if suspects else ())
+            for name, has_xmin in self._server.sql(_IDLE_SLOTS)
             if name in suspects
         ]
 

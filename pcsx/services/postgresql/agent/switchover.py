@@ -7,6 +7,7 @@ has finished, and each refused connection has closed.
 from __future__ import annotations
 
 import contextlib
+import math
 import signal
 import time
 from collections.abc import Collection
@@ -19,8 +20,9 @@ from .server import LocalServer, send_signal, wait
 
 GRACE_S: Final = 0.5
 """How long the shutdown waits for other replication clients, and then for the archiver."""
-ARCHIVE_COMMAND_S: Final = 45
-"""The longest wait for a running `archive_command`, during which clients are still served."""
+SWITCHOVER_ARCHIVE_S: Final = 10
+"""How long a switchover waits for a running `archive_command`. The primary may be moving because
+its network has failed, and its successor has an archiver of its own."""
 _ARCHIVER: Final = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'archiver'"
 _BUSY_ARCHIVER: Final = f"{_ARCHIVER} AND wait_event IS DISTINCT FROM 'ArchiverMain'"
 _PROCESSES: Final = f"""
@@ -29,10 +31,11 @@ WHERE usename = '{ROLE}' AND state IN ('streaming', 'catchup')
 UNION ALL SELECT pid, NULL FROM pg_stat_activity WHERE backend_type = 'archiver'"""
 
 
-def prepare_shutdown(server: LocalServer, seconds: float) -> None:
+def prepare_shutdown(server: LocalServer, seconds: float, archive_s: float = math.inf) -> None:
     """Do the slow parts of `shut_down_for_switchover` within *seconds*, while clients are served.
 
-    If no shutdown follows, PostgreSQL replaces the paused archiver after a minute.
+    At most *archive_s* of them go to a running `archive_command`. If no shutdown follows,
+    PostgreSQL replaces the paused archiver after a minute.
     """
     deadline_s = time.monotonic() + seconds
 
@@ -46,7 +49,7 @@ def prepare_shutdown(server: LocalServer, seconds: float) -> None:
         server.sql(f"SET statement_timeout = {seconds * 1000:.0f}; CHECKPOINT")
 
     if archivers:
-        remaining_s = min(deadline_s - time.monotonic(), ARCHIVE_COMMAND_S)
+        remaining_s = min(deadline_s - time.monotonic(), archive_s)
         wait(lambda: not server.sql(_BUSY_ARCHIVER), remaining_s)
 
 
