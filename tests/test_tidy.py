@@ -571,6 +571,13 @@ def test_files_that_texts_name_exist():
             assert any(path.endswith(f"/{name}") for path in paths), f"{file.name} names {name}"
 
 
+def test_no_test_file_is_imported():
+    """Shared helpers belong in a support module, so that a test file can move or go."""
+    imports_test_file = re.compile(r"(?m)^ *(from [\w.]*\btest_\w+ import|from \S+ import test_)")
+    files = (ROOT / "tests").rglob("*.py")
+    assert [file.name for file in files if imports_test_file.search(file.read_text())] == []
+
+
 def test_no_python_that_pcsx_starts_imports_from_the_current_directory():
     """`-m` and `-c` put it first on the path, unless `-P` or `-I` comes before them."""
     unsafe = re.compile(r'(executable|python),(?:\s*"-[^PI]",)*\s*"-[mc]"')

@@ -7,7 +7,7 @@ import pytest
 from pcsx.readiness.machine.units import UnitNeeds
 from pcsx.services.app.recipe import RECIPE
 from pcsx.services.recipes.survey import NodeSurvey
-from tests.services.recipes.test_disk_recipes import machine
+from tests.services.recipes.disk_recipes_support import machine
 
 
 def survey(settings: str):

@@ -156,8 +156,10 @@ def test_standby_without_capacity_is_never_checked(monkeypatch, roomy, expected)
             if (id := owner.get("id")) in (*roomy, "web"):
                 owner.append(etree.fromstring(pairs("utilization", f"{id}-u", "cpu=2")))
 
-    plain = cluster
-    monkeypatch.setitem(globals(), "cluster", lambda *a, **k: plain(*a, **k).edited(with_capacity))
+    def cluster_with_capacity(*arguments, **options):
+        return cluster(*arguments, **options).edited(with_capacity)
+
+    monkeypatch.setattr("tests.readiness.verdict_support.cluster", cluster_with_capacity)
     assert rows(verdict(options="placement-strategy=utilization")) == expected
 
 

@@ -7,9 +7,15 @@ import pytest
 from pcsx.readiness.machine import agents
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.drbd import database_unit
-from tests.services.recipes import test_disk_recipes as disks
-from tests.services.recipes import test_replicated_recipes as replicated
-from tests.services.recipes.test_replicated_recipes import CONFIG, GALERA, PROVIDER, REDIS, SETTINGS
+from tests.services.recipes import disk_recipes_support as disks
+from tests.services.recipes import replicated_recipes_support as replicated
+from tests.services.recipes.replicated_recipes_support import (
+    CONFIG,
+    GALERA,
+    PROVIDER,
+    REDIS,
+    SETTINGS,
+)
 
 ENABLED = "UnitFileState=enabled"
 DATA = "/var/lib/postgresql/17/main"

@@ -4,7 +4,7 @@ import pytest
 
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.filesystem.readiness import check_mounted_device
-from tests.services.recipes.test_recipes import machine
+from tests.services.recipes.recipes_support import machine
 
 DISKS = {"/dev/data": "UUID=1", "/dev/second-path": "UUID=1", "/dev/other": "UUID=2"}
 

@@ -11,19 +11,15 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.start_checks import StartCheck
 from pcsx.services.recipes.catalog import RECIPES
 from pcsx.services.recipes.survey import NodeSurvey
+from tests.services.recipes.replicated_recipes_support import (
+    CONFIG,
+    GALERA,
+    PROVIDER,
+    REDIS,
+    SETTINGS,
+)
 
-PROVIDER = "/usr/lib/galera/libgalera_smm.so"
-GALERA = {
-    PROVIDER: "",
-    "/var/log/mysql/error.log": "",
-    "/var/lib/mysql/mysql/db.opt": "",
-    "mysql-options": f"--bind-address=127.0.0.1\n--wsrep-on\n--wsrep_provider={PROVIDER}\n"
-    "--wsrep_cluster_address=gcomm://n1\n--binlog_format=ROW\n--bind_address=0.0.0.0",
-}
-CONFIG = "/etc/redis/redis.conf"
 DUMP = "/var/lib/redis/dump.rdb"
-SETTINGS = "bind 127.0.0.1\nbind * -::*\nappendonly yes\nrequirepass s3cret\nmasterauth s3cret\n"
-REDIS = {CONFIG: SETTINGS}
 SHOP = {"/var/lib/mysql/shop/db.opt": ""}
 
 

@@ -7,7 +7,7 @@ import pytest
 from pcsx.services.postgresql.commands.database import Database
 from pcsx.services.postgresql.commands.shared_config import validation_findings
 from pcsx.text.released_texts import CONFIGURATION_REJECTED as REJECTED
-from tests.services.postgresql.commands.test_database import cib_with
+from tests.services.postgresql.commands.database_support import cib_with
 
 
 @pytest.fixture

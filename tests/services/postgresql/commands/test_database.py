@@ -4,21 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.cib.document import Cib
 from pcsx.errors import Failed
 from pcsx.services.postgresql.commands.database import Database, find_database
-from tests.shell.support import EMPTY
-
-
-def cib_with(*ids: str) -> Cib:
-    clones = "".join(
-        f'<clone id="{id}"><primitive id="{id}-server" class="ocf" provider="pcsx" '
-        'type="postgresql"/></clone>'
-        for id in ids
-    )
-    return Cib.from_bytes(
-        EMPTY.replace(b"<resources/>", f"<resources>{clones}</resources>".encode())
-    )
+from tests.services.postgresql.commands.database_support import cib_with
 
 
 @pytest.mark.parametrize("id", ["", "db", "db-server"])
