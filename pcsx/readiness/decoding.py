@@ -58,6 +58,7 @@ _FACTS: Final[_Defaults] = {
     "is_single_node": False,
     "has_services": True,
     "lacks_fence_device": False,
+    "held": [],
 }
 
 _T = TypeVar("_T")

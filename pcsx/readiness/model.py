@@ -303,6 +303,8 @@ class ReadinessFacts(TypedDict):
     is_single_node: bool
     has_services: bool
     lacks_fence_device: bool
+    held: list[str]
+    """The resources that the ownership record keeps from starting elsewhere; since 0.7."""
 
 
 class NodeRating(Rating):

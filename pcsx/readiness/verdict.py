@@ -141,6 +141,11 @@ def _present_outages(facts: ReadinessFacts) -> Iterator[_Outage]:
     for node, report in facts["readiness"].items():
         if ids := [*report.get("disconnected", ())]:
             yield _Outage(f"{listed(ids)} cannot be reached on {node}", "pcsx status")
+
+    # The forecast knows nothing of the ownership record, and has these services start.
+    if ids := facts["held"]:
+        yield _Outage(f"{listed(ids)} cannot start on another node", "pcsx status", (*ids,))
+
     stopped = (facts["forecast"] or NO_FORECAST)["stopped"]
     if ids := [id for id, kind in stopped.items() if kind == "stopped"]:
         verb = "is" if len(ids) == 1 else "are"

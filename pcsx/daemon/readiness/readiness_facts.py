@@ -11,6 +11,7 @@ from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.edit.procedures import failed_moves
 from pcsx.cib.nodes.remote import NodeKind
 from pcsx.common.health import AgentHealth, HealthFields, ReplicaState
+from pcsx.daemon.controller.held_actions import held_resources_of
 from pcsx.daemon.fencing.known_devices import KnownDevices
 from pcsx.daemon.readiness.fencing_facts import fencing_facts
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -83,6 +84,7 @@ def readiness_facts(
         "is_single_node": len(cluster_state.config.nodes) == 1,
         "has_services": _has_services(cib),
         "lacks_fence_device": cluster_state.fencing and not can_fence,
+        "held": sorted({hold["resource"] for hold in held_resources_of(cluster_state)}),
     }
 
 

@@ -203,10 +203,24 @@ class NodeHistory:
     def drop(self, resource: str, key: str) -> None:
         """Delete the cancelled recurring operation *key* of *resource*."""
         slots = self._slots.get(resource, {})
+
+        # Without the success that followed it, the failure would call for a restart after all.
+        failure = self.last_failure(resource)
+        if failure is not None and self._is_healed_only_by(failure, key):
+            del slots[f"{resource}_last_failure_0"]
+
         slots.pop(key, None)
         if not slots:
             self._slots.pop(resource, None)
         self._invalidate_xml(resource)
+
+    def _is_healed_only_by(self, failure: OpRecord, key: str) -> bool:
+        """Return whether the monitor *key* has succeeded after *failure* without a restart."""
+        monitor = self.slots(failure.resource).get(key)
+        if monitor is None or failure.key != key or failed(monitor):
+            return False
+        last = self.last_action(failure.resource)
+        return last is None or last.call < failure.call
 
     def forget(self, resource: str) -> None:
         """Delete the history of *resource*, or of all resources if that is empty."""

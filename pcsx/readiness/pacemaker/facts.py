@@ -200,6 +200,7 @@ class _Analysis:
             is_single_node=False,
             has_services=True,
             lacks_fence_device=False,
+            held=[],
         )
 
     def find_split_problem(self) -> Problem | None:

@@ -190,7 +190,7 @@ def test_a_recovered_instance_is_not_failed_while_it_is_promoted():
 
 @pytest.mark.parametrize("is_reversed", [False, True], ids=["this release", "release 0.6"])
 def test_monitor_that_has_healed_stays_healed_when_the_history_is_rebuilt(is_reversed):
-    history = NodeHistory([replace(record("start", 1), call=0)])
+    history = NodeHistory([replace(record("start", 0), call=0)])
     for rc in (7, 0):
         history.take(record("monitor", rc, interval_ms=2000))
 
@@ -209,3 +209,13 @@ def test_scheduler_sees_a_healed_failure_before_the_success_whatever_the_clocks_
     (resource,) = history.xml(NodeName("n1"), "c" * 32)
     times = {entry.id: dict(entry.attributes)["last-rc-change"] for entry in resource.operations}
     assert times == {"r_last_failure_0": "99", "r_monitor_500": "100"}
+
+
+@pytest.mark.parametrize(("last_rc", "has_failed"), [(0, False), (1, True)])
+def test_cancelled_monitor_takes_only_a_healed_failure_with_it(last_rc, has_failed):
+    history = NodeHistory([replace(record("start", 0), call=0)])
+    for rc in (1, last_rc):
+        history.take(record("monitor", rc, interval_ms=2000))
+
+    history.drop("r", "r_monitor_2000")
+    assert history.has_failed("r") == has_failed

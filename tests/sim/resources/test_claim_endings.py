@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.agents.types import Exit
-from pcsx.protocol import NodeRemove
+from pcsx.protocol import ClusterJoin, ClusterToken, GetState, NodeRemove
 from tests.sim.agents import FAILED, AgentCall, AgentModel
 from tests.sim.cluster import PREVIOUS, Cluster
 from tests.sim.configurations import DB, POWER
@@ -121,6 +121,9 @@ def test_claim_of_a_removed_node_is_reported_before_a_failover_needs_it(must):
     must(cluster, "maintenance on", "cluster node remove n3 --force")
     assert advice(cluster) == [f"pcsx {CONFIRM}"]
 
+    readiness = answer_to(cluster, 2, GetState())["ok"]["state"]["reserve"]
+    assert readiness["text"] == "not ready for failover"
+
 
 @slow
 def test_forced_removal_of_a_lost_node_is_recorded_as_a_confirmation(must):
@@ -199,3 +202,14 @@ def test_status_says_whether_a_crashed_service_was_restarted(on_fail, outcome):
     del cluster.machines[3].services["db"]
     cluster.run(3000)
     assert problems_on(cluster, 1, outcome)
+
+
+@slow
+def test_claim_of_a_removed_node_ends_when_the_node_rejoins_with_its_service(must):
+    cluster = serving()
+    must(cluster, "node maintenance n3", "cluster node remove n3 --force")
+
+    token = answer_to(cluster, 1, ClusterToken())["ok"]["token"]
+    assert "ok" in answer_to(cluster, 3, ClusterJoin(token, (), 30_000))
+    cluster.run(5000)
+    assert cluster.active("db") == ["n3"] and advice(cluster) == []
