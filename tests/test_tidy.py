@@ -504,6 +504,71 @@ def test_no_decision_reads_the_name_of_a_command():
     ] == []
 
 
+NAMING_AN_AGENT = {
+    "pcsx.agents.bundled": "the substitutes for Pacemaker's own agents",
+    "pcsx.pe.read.bundles": "a bundle implies the same resources as in Pacemaker",
+    "pcsx.shell.commands.booth": "creates the same group as pcs",
+    "pcsx.services.catalog": "a folder may have the name of its agent",
+}
+"""The only modules outside a service's folder that may compare with, or use, its agent's name."""
+IMPORTING_A_SERVICE = {
+    "pcsx.services.app.config": "the daemon itself runs the unit of a command, without the agent",
+    "pcsx.services.nfs.rules": "`change/review.py` lists all rules, in their order",
+    "pcsx.services.vm.rules": "the same",
+    "pcsx.services.vm.image_rules": "cibadmin gets no review, but must not revert a guest's disk",
+    "pcsx.services.vm.agent.disks": "the daemon preloads it for that rule",
+    "pcsx.services.vm.agent.definition": "forecasts need the memory of a guest that never ran",
+}
+"""The only modules of a service that the rest of pcsx may import."""
+
+
+def is_outside_services(module: str) -> bool:
+    # What the two databases share knows both, and the former paths of the agents lead to them.
+    is_former_path = re.match(r"pcsx\.agents\.bundled\.(postgresql|redis|vip|vm)\.", module)
+    return not (service_file_of(module) or is_former_path or ".services.databases" in module)
+
+
+def test_only_a_service_names_its_agents():
+    """Add a trait to `ServiceAgent` instead. A sentence for users may name any agent."""
+    agents = [agent for name in SERVICES.keys() - {"stock"} for agent in SERVICES[name].agents]
+    # The types `app` and `vm` are also words for other things.
+    names = {agent.name for agent in agents} | ({agent.type for agent in agents} - {"app", "vm"})
+    keys = {agent.key for agent in agents}
+    pattern = "|".join(re.escape(agent.type) for agent in agents)
+    candidates = count_by_module(re.compile(rf"""["':]({pattern})["']"""))
+
+    def is_agent(node: ast.AST) -> bool:
+        if isinstance(node, ast.Tuple):
+            return tuple(getattr(part, "value", None) for part in node.elts) in keys
+        if not (isinstance(node, ast.Constant) and isinstance(node.value, str)):
+            return False
+        return not names.isdisjoint([node.value, *re.findall(r"@type='(.*?)'", node.value)])
+
+    naming = {
+        name_of(file)
+        for file in FILES
+        if name_of(file) in candidates
+        and is_outside_services(name_of(file))
+        and any(map(is_agent, ast.walk(tree_of(file))))
+    }
+    assert naming == NAMING_AN_AGENT.keys()
+
+
+def test_only_the_catalog_leads_to_a_service():
+    imported = {
+        name
+        for module, name in every_import()
+        if is_outside_services(module) and service_file_of(name)
+    }
+    assert imported == IMPORTING_A_SERVICE.keys()
+
+
+def test_descriptions_of_services_are_only_data():
+    """Almost every process imports all of them."""
+    for file in PACKAGE.glob("services/*/service.py"):
+        assert set(imports_of(file)) <= {"__future__", "typing", "pcsx.services.model"}, file
+
+
 def test_the_shell_has_few_loose_files():
     assert len(list(PACKAGE.glob("shell/*.py"))) <= 10
 

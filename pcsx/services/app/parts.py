@@ -18,7 +18,7 @@ from pcsx.readiness.machine import unit_stops
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.app.config import APP_AGENT, PARAMETERS, Application
-from pcsx.services.recipes.common_parts import ResourceGroup, UnitServer
+from pcsx.services.recipes.common_parts import GroupPart, UnitServer
 from pcsx.services.recipes.part import CheckPart, Gathered, RecipePart
 from pcsx.services.recipes.template import (
     ANY_TEXT,
@@ -74,7 +74,7 @@ class ApplicationServer(UnitServer):
         return {f"{values['id']}-server": PARAMETERS}
 
 
-class ApplicationGroup(ResourceGroup):
+class ApplicationGroup(GroupPart):
     """A group that keeps the members that an administrator has added, such as a disk."""
 
     def __init__(self, *parts: RecipePart) -> None:

@@ -10,7 +10,7 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.drbd import database_unit
 from pcsx.services.drbd.parts import DrbdMirror, MirroredMount, find_mirror_nodes
-from pcsx.services.recipes.common_parts import ResourceGroup, UnitServer
+from pcsx.services.recipes.common_parts import GroupPart, UnitServer
 from pcsx.services.recipes.part import CheckPart
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import Values, invalid_value, service_values
@@ -63,7 +63,7 @@ class _DatabaseCheck(CheckPart):
         return {"check": database_unit.build_health_check(_unit(values), values["port"])}
 
 
-_GROUP: Final = ResourceGroup(
+_GROUP: Final = GroupPart(
     DrbdMirror(),
     MirroredMount(),
     _DatabaseServer("$unit", _DatabaseCheck()),

@@ -10,7 +10,7 @@ from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.haproxy.readiness import CONFIG, HAPROXY
-from pcsx.services.recipes.common_parts import ResourceGroup, UnitServer
+from pcsx.services.recipes.common_parts import GroupPart, UnitServer
 from pcsx.services.recipes.part import CheckPart
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import URL, Values, service_values
@@ -98,6 +98,6 @@ RECIPE: Final = Recipe(
     "haproxy",
     "The HAProxy load balancer behind a virtual IP",
     service_values(_VALUES),
-    parts=(ResourceGroup(VirtualAddress(), _Haproxy("haproxy", _FrontendCheck())),),
+    parts=(GroupPart(VirtualAddress(), _Haproxy("haproxy", _FrontendCheck())),),
     advice=_advice,
 )

@@ -13,7 +13,7 @@ from pcsx.readiness.machine.facts import MachineFacts
 from pcsx.readiness.machine.needs import Unmet
 from pcsx.services.filesystem.parts import FileSystemMount
 from pcsx.services.nfs import readiness
-from pcsx.services.recipes.common_parts import ResourceGroup
+from pcsx.services.recipes.common_parts import GroupPart
 from pcsx.services.recipes.part import Gathered, RecipePart
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import SAFE_CHARACTERS, Values, invalid_value, service_values
@@ -110,7 +110,7 @@ primitive ${id}-notify ocf:heartbeat:nfsnotify meta critical=false \\
 
 # The virtual IP starts after the export, or clients would find their files gone. They are notified
 # last, when they can reach the server.
-_GROUP: Final = ResourceGroup(
+_GROUP: Final = GroupPart(
     FileSystemMount(), _ExportingServer(), PlainAddress(STOCK_AGENT), _Notifier()
 )
 

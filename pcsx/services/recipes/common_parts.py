@@ -22,7 +22,7 @@ _CHECK: Final = f"{checks.PREFIX}0"
 """`resource check add` counts from 1, so a recipe never replaces an administrator's check."""
 
 
-class ResourceGroup(RecipePart):
+class GroupPart(RecipePart):
     """The group `$id`, whose *parts* start on one node in this order."""
 
     def __init__(self, *parts: RecipePart) -> None:

@@ -23,7 +23,7 @@ class RecipePart:
     text: str = ""
     """Its crm template."""
     members: tuple[str, ...] = ()
-    """The resources that it adds to a `ResourceGroup`."""
+    """The resources that it adds to a `GroupPart`."""
     constraints: str = ""
     """The template of its constraints on that group."""
     patterns: Mapping[str, str] = {}

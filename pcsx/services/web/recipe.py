@@ -9,7 +9,7 @@ from typing import Final
 from pcsx.readiness.machine import needs
 from pcsx.readiness.machine.facts import DEBIAN, RED_HAT, SUSE, MachineFacts
 from pcsx.readiness.machine.needs import Unmet
-from pcsx.services.recipes.common_parts import ResourceGroup
+from pcsx.services.recipes.common_parts import GroupPart
 from pcsx.services.recipes.part import RecipePart
 from pcsx.services.recipes.recipe import Recipe
 from pcsx.services.recipes.template import URL, Values, service_values
@@ -73,6 +73,6 @@ RECIPE: Final = Recipe(
     "web",
     "The Apache web server behind a virtual IP",
     service_values(_VALUES),
-    parts=(ResourceGroup(PlainAddress(), _Apache()),),
+    parts=(GroupPart(PlainAddress(), _Apache()),),
     advice=_advice,
 )

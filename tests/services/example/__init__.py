@@ -1,0 +1,1 @@
+"""A service to copy: the systemd unit `example`, behind a virtual IP."""
