@@ -10,6 +10,7 @@ import json
 import os
 
 from tests.loopback.mixed_failures_support import (
+    NODES,
     PATIENCE_S,
     MixedCluster,
     matrix,
@@ -132,3 +133,32 @@ def test_primary_that_cannot_be_stopped_on_a_remote_node_stays_the_only_one(
     mixed.fail_to_leave_promoted_role("n4")
     wait_for_failed_stop(mixed, "n1")
     assert mixed.primaries() == ["n4"], mixed.logs()
+
+
+@matrix()
+def test_watchdog_of_a_lost_node_is_given_its_own_timeout(mixed: MixedCluster, is_dc_new: bool):
+    """n2 has the default of 10 s, and the others have 6 s. The watchdogs are plain files."""
+    mixed.installed |= dict.fromkeys(("n1", "n3") if is_dc_new else ("n2",), HERE)
+    mixed.nodes.daemon_variables["PCSX_TEST_WATCHDOG"] = "1"
+    for name in NODES:
+        watchdog = mixed.dir / f"watchdog-{name}"
+        watchdog.touch()
+        mixed.nodes.daemon_variables["PCSX_WATCHDOG"] = str(watchdog)
+        mixed.nodes.daemon_variables.pop("PCSX_WATCHDOG_TIMEOUT", None)
+        if name != "n2":
+            mixed.nodes.daemon_variables["PCSX_WATCHDOG_TIMEOUT"] = "6"
+        mixed.start_daemon(name)
+    mixed.wait(lambda: all(os.path.exists(mixed[name].socket) for name in NODES), "sockets")
+
+    mixed.must(f"cluster setup prod {' '.join(mixed.words(*NODES))}")
+    mixed.must("stonith watchdog enable")
+    assert [node["watchdog_ms"] for node in mixed.status()["nodes"]] == [6000, 10_000, 6000]
+
+    mixed.must(f"resource create web ocf:test:observed dir={mixed.dir}")
+    mixed.must("constraint location web prefers n2=1000")
+    mixed.wait(lambda: mixed.hosts("web") == ["n2"], "web is running on n2")
+    mixed.nodes.strike(mixed["n2"])
+
+    mixed.wait(lambda: set(mixed.hosts("web")) - {"n2"}, "web is taken over")
+    journals = mixed["n1"].log.read_text() + mixed["n3"].log.read_text()
+    assert "waiting up to 26260 ms for the watchdog on n2" in journals

@@ -355,6 +355,8 @@ def test_a_cluster_is_founded_at_the_highest_level_that_all_speak(founder, last,
     town.found()
     town.stand()
     assert town.founded is not None and town.founded.config.level == level
+    # Release 0.6 would ignore this option.
+    assert dict(town.founded.config.options) == ({"watchdog_timeout": "auto"} if level == 7 else {})
 
 
 def test_ring_that_no_node_reached_is_told_as_a_whole():

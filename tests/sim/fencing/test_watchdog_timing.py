@@ -191,6 +191,16 @@ def test_existing_cluster_keeps_its_timeout_until_it_chooses_another():
     assert announced_timeouts(cluster) == {(6000, True)}
 
 
+def test_timeout_that_is_invalid_or_out_of_range_is_refused():
+    cluster = start()
+    for value in ("soon", "0", "1999ms", "601s", "-5s", "Auto"):
+        assert update(cluster, watchdog_timeout=value).ok is None
+    assert announced_timeouts(cluster) == {(5000, True)}
+
+    update(cluster, watchdog_timeout="")
+    assert announced_timeouts(cluster) == {(10_000, True)}
+
+
 def test_timeout_and_wait_follow_a_longer_failure_timeout():
     cluster = start()
     assert announced_timeouts(cluster) == {(5000, True)}
