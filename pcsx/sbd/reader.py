@@ -62,6 +62,7 @@ class SbdReader:
         self._watchdog: Watchdog | None = None
         self._watchdog_s = self._max_read_age_s = self._fence_wait_s = 0
         self._petted_s = 0.0
+        self._pet_error = ""
 
     def _self_fence(self, message: DiskMessage) -> None:
         self._is_fenced = True
@@ -138,7 +139,7 @@ class SbdReader:
         daemon_link.needs_quorum = self.is_stopping or not has_disks
         has_quorum = self._settings.trusts_quorum and daemon_link.quorate_s >= fresh_since_s
         if has_disks or has_quorum:
-            self._watchdog.pet()
+            self._pet(self._watchdog)
             self._petted_s = now_s
         elif now_s >= self._petted_s + self._watchdog_s - _TICK_S:
             self._self_fence(self._settings.timeout_action)
@@ -148,6 +149,12 @@ class SbdReader:
         if report and report != daemon_link.report:
             _log(faults or "all disks are readable")
         daemon_link.report = report
+
+    def _pet(self, watchdog: Watchdog) -> None:
+        error = watchdog.pet()
+        if error != self._pet_error:
+            _log(f"the watchdog rejects feeds ({error})" if error else "the watchdog works again")
+        self._pet_error = error
 
     def _describe_faults(self, since_s: float = float("inf")) -> str:
         stale = (mailbox for mailbox in self.mailboxes if mailbox.read_s < since_s)
@@ -200,8 +207,8 @@ class SbdReader:
             or self._is_fenced
         ):
             raise Failed("other nodes still rely on this SBD reader, so the watchdog stays armed")
-        if self._watchdog is not None:
-            self._watchdog.disarm()
+        if self._watchdog is not None and (error := self._watchdog.disarm()):
+            raise Failed(f"cannot disarm the watchdog ({error}), so the machine might be reset")
 
 
 def _has_responded(mailbox: Mailbox) -> bool:

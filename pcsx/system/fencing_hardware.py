@@ -77,7 +77,7 @@ def inspect_hardware(root: Path | None, configured: str, run_dir: str = "") -> F
         return hardware
 
     armed_path = _read_record(run_dir, _ARMED_FILE)
-    devices = _rank_devices(root, armed_path)
+    devices = _rank_devices(root, armed_path, searches_holders=True)
     if devices:
         hardware["is_busy"] = _is_busy(devices[0], armed_path)
         if hardware["is_busy"] and (holder := _find_holder(devices[0])):
@@ -120,14 +120,19 @@ class WatchdogFinder:
             if self._root is not None:
                 self._prepare_configured(self._root)
             yield self.configured
-        elif self._root is not None and search is not WatchdogSearch.NONE:
-            tried = set()
-            for device in self._search(self._root, search):
-                if device.path not in tried:
-                    tried.add(device.path)
-                    if device.driver != _SOFTDOG:
-                        self._remember_module(device)
-                    yield device.path
+            return
+        if self._root is None or search is WatchdogSearch.NONE:
+            return
+
+        tried = set()
+        for device in self._search(self._root, search):
+            if device.path in tried:
+                continue
+
+            tried.add(device.path)
+            if device.driver != _SOFTDOG:  # it is loaded only while the cluster allows it
+                self._remember_modules(self._root, device)
+            yield device.path
 
     def record_armed(self, path: str) -> None:
         """Record the device that is counting down, for the next daemon if this one crashes."""
@@ -142,7 +147,11 @@ class WatchdogFinder:
 
         def list_hardware() -> list[_Device]:
             devices = _rank_devices(root, armed_path)
-            return [d for d in devices if d.driver != _SOFTDOG or d.path == armed_path]
+            return [
+                device
+                for device in devices
+                if device.driver != _SOFTDOG or device.path == armed_path
+            ]
 
         yield from list_hardware()
         if self._load_remembered_modules(root):
@@ -160,13 +169,16 @@ class WatchdogFinder:
         path = os.path.realpath(self.configured)
         for device in _list_devices(root):
             if path in device.paths:
-                self._remember_module(device)
+                self._remember_modules(root, device)
 
-    def _remember_module(self, device: _Device) -> None:
-        """Store the device's module. That comes before arming, because a disk can be slow."""
-        modules = _read_record(self._state_dir, _MODULES_FILE).split()
-        if device.module and device.module not in modules:
-            _write_record(self._state_dir, _MODULES_FILE, "\n".join([*modules, device.module]))
+    def _remember_modules(self, root: Path, device: _Device) -> None:
+        """Store the modules that *device* may need. That precedes arming, as a disk can be slow."""
+        known = set(_read_record(self._state_dir, _MODULES_FILE).split())
+
+        # Some drivers, such as i6300esb, do not link their device to their module.
+        needed = {device.module} if device.module else _list_loaded_drivers(root) - {"softdog"}
+        if not needed <= known:
+            _write_record(self._state_dir, _MODULES_FILE, "\n".join(sorted(known | needed)))
 
     def _load_remembered_modules(self, root: Path) -> bool:
         """Load the drivers that this machine had before its reboot; return whether any was missing.
@@ -189,9 +201,19 @@ def _load_module(root: Path, module: str) -> None:
         os.waitpid(os.posix_spawn(root / "sbin/modprobe", words, {}), 0)
 
 
-def _rank_devices(root: Path, armed_path: str) -> list[_Device]:
-    """Return the devices that can be trusted to reset the machine, best first."""
+def _rank_devices(root: Path, armed_path: str, *, searches_holders: bool = False) -> list[_Device]:
+    """Return the devices that can be trusted to reset the machine, best first.
+
+    *searches_holders* reads the open files of all processes, which is too slow for the heart.
+    """
     devices = [device for device in _list_devices(root) if device.can_reset]
+    if searches_holders:
+        devices = [
+            device._replace(is_open=bool(_find_holder(device)))
+            if device.is_open is None
+            else device
+            for device in devices
+        ]
 
     # QEMU's q35 machines all have this device, but before version 8.0 it resets nothing by default.
     # The guest cannot tell, and would keep running while the others take over its services.
@@ -208,9 +230,9 @@ def _rank_devices(root: Path, armed_path: str) -> list[_Device]:
 
 def _is_busy(device: _Device, armed_path: str) -> bool:
     """Return whether a program other than pcsx is using *device*."""
-    if device.path == armed_path or device.is_open is False or any(find_keepers(device.path)):
+    if not device.is_open or device.path == armed_path:
         return False
-    return bool(device.is_open or _find_holder(device))
+    return not any(find_keepers(device.path))
 
 
 def _find_holder(device: _Device) -> str:
@@ -273,15 +295,19 @@ def _find_legacy_module(root: Path, listed_modules: set[str]) -> str:
     if (root / "sys/module/ipmi_watchdog").exists():
         return "ipmi_watchdog"
 
+    candidates = _list_loaded_drivers(root) - listed_modules
+    return candidates.pop() if len(candidates) == 1 else ""
+
+
+def _list_loaded_drivers(root: Path) -> set[str]:
+    """Return the loaded modules among the kernel's watchdog drivers, without their helpers."""
     files = _drivers_directory(root).glob("*.ko*")
     modules = {file.name.partition(".")[0].replace("-", "_") for file in files}
-    modules -= {*listed_modules, "watchdog", "iTCO_vendor_support"}
-    loaded = [
+    return {
         module
-        for module in modules
+        for module in modules - {"watchdog", "iTCO_vendor_support"}
         if not module.startswith("pretimeout_") and (root / "sys/module" / module).exists()
-    ]
-    return loaded[0] if len(loaded) == 1 else ""
+    }
 
 
 def _drivers_directory(root: Path) -> Path:

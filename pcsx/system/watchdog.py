@@ -310,13 +310,18 @@ def _stop_keepers(path: str) -> bool:
     had_keeper = False
     for file in find_keepers(path):
         with contextlib.suppress(OSError):
-            os.kill(int(file.parent.name), signal.SIGTERM)
+            pid = int(file.parent.name)
+            os.kill(pid, signal.SIGTERM)
             had_keeper = True
+
+            # A zombie has an empty command line.
             deadline = time.monotonic() + _KEEPER_EXIT_S
-            while (
-                file.read_bytes() and time.monotonic() < deadline
-            ):  # a zombie has an empty command line
+            while file.read_bytes() and time.monotonic() < deadline:
                 time.sleep(0.005)
+
+            # If it is our own child, each retry of a refused device would leave another zombie.
+            if not file.read_bytes():
+                os.waitpid(pid, 0)
     return had_keeper
 
 

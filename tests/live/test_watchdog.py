@@ -13,6 +13,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -120,6 +121,26 @@ def test_a_daemon_that_is_back_in_time_or_leaves_in_good_order_ends_no_machine(
     cluster.pcsx("cluster stop", leaver)
     time.sleep(2 * TIMEOUT_S)
     assert leaver.is_on and not any(dog.bitten for dog in dogs.values())
+
+
+def test_watchdog_test_drains_the_node_and_times_its_reset(made: tuple[Cluster, dict[str, Dog]]):
+    cluster, dogs = made
+    victim = cluster.holder()
+    other = next(machine for machine in cluster.lab.machines if machine is not victim)
+
+    with ThreadPoolExecutor() as pool:
+        command = pool.submit(cluster.pcsx, f"stonith watchdog test {victim.name} --json", other)
+        until(lambda: dogs[victim.name].bitten or command.done(), 120, "the reset")
+        assert cluster.holder() is not victim
+
+        until(lambda: "fired after" in cluster.pcsx("stonith watchdog", other).out, 60, "a result")
+        victim.power_on()
+        cluster.start(victim)
+        result = json.loads(command.result().out)["data"]
+
+    assert result["verdict"] == "passed"
+    assert result["took_ms"] == pytest.approx(1000 * TIMEOUT_S, rel=0.25)
+    assert "standby" not in cluster.pcsx("status").out
 
 
 def test_setup_finds_and_arms_all_watchdogs_or_creates_no_cluster():

@@ -28,7 +28,7 @@ sleep 15
 must modprobe --remove {module}
 echo blacklist {module} >/etc/modprobe.d/blacklist.conf
 start_daemon
-within 60 shows "n1 has armed"
+within 20 shows "n1 has armed"
 must test -d /sys/module/{module}
 sleep 15
 """

@@ -57,11 +57,13 @@ class CountingWatchdog(Watchdog):
         self.is_armed = True
         return WATCHDOG_S * 1000
 
-    def pet(self) -> None:
+    def pet(self) -> str:
         self.pets += 1
+        return ""
 
-    def disarm(self) -> None:
+    def disarm(self) -> str:
         self.is_armed = False
+        return ""
 
 
 class NodeB:

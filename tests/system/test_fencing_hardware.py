@@ -140,14 +140,18 @@ def test_hint_fits_the_holder_of_softdog(holder, hint):
     assert hint in finding.hint and "--softdog" not in finding.hint
 
 
+@pytest.mark.parametrize("has_link", [False, True])
 @pytest.mark.parametrize("is_configured", [False, True])
-def test_driver_is_loaded_again_after_a_reboot(tmp_path, is_configured):
+def test_driver_is_loaded_again_after_a_reboot(tmp_path, is_configured, has_link):
     log = add_modprobe(machine(tmp_path, ESB))
     put(tmp_path / "dev/watchdog0", "")
     (tmp_path / "sys/module/i6300esb").mkdir(parents=True)
-    driver = tmp_path / "sys/class/watchdog/watchdog0/device/driver"
-    driver.mkdir(parents=True)
-    (driver / "module").symlink_to(tmp_path / "sys/module/i6300esb")
+    if has_link:
+        driver = tmp_path / "sys/class/watchdog/watchdog0/device/driver"
+        driver.mkdir(parents=True)
+        (driver / "module").symlink_to(tmp_path / "sys/module/i6300esb")
+    else:
+        put(tmp_path / f"lib/modules/{os.uname().release}/kernel/drivers/watchdog/i6300esb.ko", "")
 
     configured = f"{tmp_path}/dev/watchdog0" if is_configured else ""
     names_found(WatchdogFinder(tmp_path, configured, state_dir=str(tmp_path)))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import shutil
 import subprocess
 import sys
@@ -10,6 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.machines.images import kernel
+from tests.machines.rig import HURRY
 
 PROGRAMS: Final = ("qemu-system-x86_64", "busybox", "cpio", "modprobe")
 TIMEOUT_S: Final = 1500
@@ -57,7 +59,13 @@ def run_guest(place: Path, script: str, devices: Sequence[str]) -> str:
         *("-virtfs", share, "-serial", f"file:{place}/console", "-action", "watchdog=reset"),
         *devices,
     ]
-    subprocess.run(command, stdin=subprocess.DEVNULL, timeout=TIMEOUT_S, check=True)
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True) as qemu:
+        try:
+            with contextlib.suppress(OSError):
+                Path(f"/proc/{qemu.pid}/autogroup").write_text(HURRY)
+            assert qemu.wait(TIMEOUT_S) == 0
+        finally:
+            qemu.kill()
 
     console = (place / "console").read_text(errors="replace")
     assert "Kernel panic" not in console, console  # it ends the guest as a reset does

@@ -71,6 +71,7 @@ def test(run: Run, words: list[str]) -> None:
         run.judge(unusable)
         if not devices and all(node["online"] and node["watchdog_bites"] for node in known):
             run.print("There is no fence device, but every node has armed a watchdog for fencing.")
+            run.note("To test one, which resets its node, run: pcsx stonith watchdog test NODE")
             return
         cause = FailureCause.NO_FENCE_DEVICE
         hint = "pcsx stonith create NAME AGENT NAME=VALUE..."
