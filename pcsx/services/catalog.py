@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 from importlib import import_module
+from importlib.machinery import SourceFileLoader
 from types import ModuleType
 from typing import Final
 
@@ -32,9 +33,17 @@ _FOLDERS: Final = (
 """One line for each service, in the order of `pcsx recipe list`."""
 
 DIRECTORY: Final = os.path.dirname(__file__)
-SERVICES: Final[dict[str, ServiceDescription]] = {
-    folder: import_module(f"pcsx.services.{folder}.service").SERVICE for folder in _FOLDERS
-}
+
+
+def _load_description(folder: str) -> ServiceDescription:
+    # Most commands wait for this, and importing each folder as a package takes three times as long.
+    module = ModuleType(f"pcsx.services.{folder}.service")
+    SourceFileLoader(module.__name__, f"{DIRECTORY}/{folder}/service.py").exec_module(module)
+    description: ServiceDescription = module.SERVICE
+    return description
+
+
+SERVICES: Final = {folder: _load_description(folder) for folder in _FOLDERS}
 """The description of each service, by its folder."""
 
 _FOLDER_OF: Final = {

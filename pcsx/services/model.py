@@ -1,7 +1,5 @@
 """The description of a service: the data from which the rest of pcsx learns how to treat it."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import NamedTuple
 
@@ -95,7 +93,7 @@ class ServiceAgent(NamedTuple):
 
     @property
     def type(self) -> str:
-        return self.key[2]
+        return self.name.rpartition(":")[2]
 
 
 class ServiceDescription(NamedTuple):

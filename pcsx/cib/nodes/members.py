@@ -8,15 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
-from pcsx.cib.changes.replica import Proposal
 from pcsx.cib.document import Cib
 from pcsx.cib.validation.touched import ChangedElement
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding
+
+if TYPE_CHECKING:
+    from pcsx.cib.changes.replica import Proposal
 
 CHANGED: Final = "members-changed"
 """The code of the error. Forcing this code allows such a change."""

@@ -12,17 +12,19 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import field, replace
 from enum import Enum
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
-from pcsx.cib.changes.replica import Proposal
 from pcsx.cib.document import Cib
 from pcsx.cib.state.status import NodeStateRecord
 from pcsx.cib.validation.touched import ChangedElement
 from pcsx.common.lean import dataclass
 from pcsx.errors import Finding
 from pcsx.values import count_of
+
+if TYPE_CHECKING:
+    from pcsx.cib.changes.replica import Proposal
 
 REMOTE: Final = "remote-nodes"
 """The code of the error. Forcing this code allows such a resource."""

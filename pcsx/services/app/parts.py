@@ -109,18 +109,21 @@ def _describe_unit(values: Values) -> Values:
 
 def _describe_command(values: Values) -> Values:
     params = {name: values[name] for name in PARAMETERS if values[name]}
+
     # A playbook or a script may spread the command over several lines.
     params["command"] = re.sub(r"(?<=\s)\\\r?\n", "\n", params["command"])
     try:
         application = Application.parse(params)
     except ValueError as error:
         raise invalid_value("command", str(error), HINT) from None
+
     if not all(word.isprintable() for word in application.argv):
         raise invalid_value(
             "command", "an argument has a newline or a control character; use a script", HINT
         )
     if not params["command"].isprintable():
         params["command"] = shlex.join(application.argv)
+
     pairs = " ".join(f"{name}={quote(value)}" for name, value in params.items())
     stop_s = application.stop_timeout_ms // 1000 + _KILL_S
     return {
@@ -158,6 +161,7 @@ def _list_members(values: Values, cib: Cib | None) -> list[str]:
     id = values["id"]
     vip = f"{id}-ip"
     server = f"{id}-server"
+
     if cib is not None and (renamed := _find_renamed_part(values, cib)):
         current, original = renamed
         text = f"{original} seems to have been renamed to {current}, so the recipe cannot find it"
@@ -166,6 +170,7 @@ def _list_members(values: Values, cib: Cib | None) -> list[str]:
             f"    pcsx configure rename {current} {original}"
         )
         raise Refused([Finding.error("recipe-value", "id", text, hint=hint)])
+
     group = None if cib is None else tree.by_id(cib.tree, id)
     if group is None:
         members = [server]
@@ -175,6 +180,7 @@ def _list_members(values: Values, cib: Cib | None) -> list[str]:
         raise invalid_value(
             "id", f"the id {id} is in use, but not by an application; choose another", HINT
         )
+
     if not values["ip"]:
         return [member for member in members if member != vip]
     return members if vip in members else [vip, *members]

@@ -94,6 +94,7 @@ def observe(instance: ObservedInstance) -> AgentHealth:
     if mirror is None:
         text = f"the DRBD resource {name} is down"
         return AgentHealth(text, replica={"serves": False, "is_current": False})
+
     obstacle = _find_obstacle(mirror, instance.is_promoted)
     states = ", ".join(dict.fromkeys(peer["peer-disk"] for peer in mirror.peer_devices))
     summary = f"{mirror.resource['role']}, peer disk {states or 'unknown'}"
@@ -103,6 +104,7 @@ def observe(instance: ObservedInstance) -> AgentHealth:
     health = problems if problems.text else AgentHealth(summary)
     if obstacle:
         health = health.plus(AgentHealth(severity="critical"))
+
     state: ReplicaState = {
         "serves": not obstacle,
         "is_current": mirror.is_in_step and mirror.has_data and not mirror.stale_disk,

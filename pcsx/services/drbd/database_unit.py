@@ -83,6 +83,7 @@ def unmet_by(node: MachineFacts, unit: str, directory: str) -> Iterator[Unmet]:
     if not state.exists:
         yield Unmet(f"the unit {unit} is not installed")
         return
+
     debian_server = _DEBIAN_POSTGRESQL.fullmatch(unit)
     data = find_unit_data(node, unit)
     if state.is_umbrella or (debian_server and not data.directory):
@@ -94,15 +95,18 @@ def unmet_by(node: MachineFacts, unit: str, directory: str) -> Iterator[Unmet]:
             f"{suggestion}"
         )
         return
+
     yield from needs.left_to_cluster(node, *(["postgresql"] if debian_server else []), unit)
     if unit in _PING_PROGRAMS:
         for name in ("my_print_defaults", _PING_PROGRAMS[unit]):
             yield from needs.program(node, name, "")
+
     if not data.directory:
         text = f"the data directory of {unit} is unknown; make sure that it is in {directory}"
         yield Unmet(text, is_risk=True)
     else:
         yield from _data_on_mirror(node, unit, data, [directory])
+
     if debian_server and postgresql_setting(node, unit, "listen_addresses") in ("", "localhost"):
         fix = f"pg_conftool {debian_server[1]} {debian_server[2]} set listen_addresses '*'"
         yield Unmet(f"{unit} does not accept connections from other machines", fix, is_risk=True)

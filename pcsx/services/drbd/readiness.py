@@ -39,6 +39,7 @@ def read_resource(node: MachineFacts, name: str) -> DrbdResource | None:
         config = ElementTree.fromstring(text)
     except ElementTree.ParseError:
         return None
+
     for resource in config.iterfind("resource"):
         if resource.get("name") == name:
             devices = {
@@ -101,6 +102,7 @@ def fence_handlers(mirror: DrbdResource, node: MachineFacts) -> Iterator[Unmet]:
     """
     if mirror.options.get("quorum", "off") != "off":
         return
+
     is_drbd9 = "DRBD_KERNEL_VERSION_CODE=0x09" in node.query("drbd-version").out
     section, suffix = ("net", ".9.sh") if is_drbd9 else ("disk", ".sh")
     unfence_handler = "unfence-peer" if is_drbd9 else "after-resync-target"
@@ -112,11 +114,13 @@ def fence_handlers(mirror: DrbdResource, node: MachineFacts) -> Iterator[Unmet]:
         fence: f'fence-peer "/usr/lib/drbd/{fence}{timeout}";',
         unfence: f"{unfence_handler} /usr/lib/drbd/{unfence};",
     }
+
     is_fencing = mirror.options.get("fencing", "dont-care") != "dont-care"
     missing_sections = [] if is_fencing else [f"{section} {{ fencing resource-and-stonith; }}"]
     configured = " ".join(mirror.options.values())
     if missing_handlers := [line for script, line in handlers.items() if script not in configured]:
         missing_sections.append(f"handlers {{ {' '.join(missing_handlers)} }}")
+
     if missing_sections:
         yield Unmet(
             "a node with stale data could be promoted if the replication link fails; add the "
@@ -128,6 +132,7 @@ def fence_handlers(mirror: DrbdResource, node: MachineFacts) -> Iterator[Unmet]:
             f"{timeout} to the fence-peer handler of the resource in {mirror.file}"
         )
         yield Unmet(text, is_risk=True)
+
     if not node.kind("/usr/sbin/cibadmin"):
         yield Unmet("DRBD's fence handler cannot find cibadmin", "pcsx compat install")
 

@@ -25,10 +25,12 @@ def check_file_system(check: StartCheck, params: Params, node: MachineFacts) -> 
     fstype = params.get("fstype", "")
     directory = params.get("directory", "")
     options = params.get("options", "").split(",")
+
     # The agent refuses this only when it starts, not in `validate-all`.
     is_forced = parse_bool(params.get("force_clones", ""))
     if check.is_clone and fstype in _SINGLE_HOST_FILE_SYSTEMS and not is_forced:
         yield Unmet(f"{fstype} is not a cluster file system, so it cannot be cloned", is_fatal=True)
+
     if fstype in _NETWORK_FILE_SYSTEMS:
         yield from needs.network_source(node, source, fstype)
     elif tag := needs.device_tag(source):
@@ -42,6 +44,7 @@ def check_file_system(check: StartCheck, params: Params, node: MachineFacts) -> 
     elif fstype not in _SOURCELESS_FILE_SYSTEMS:
         yield Unmet(f"mounting its source {source} was not tested", is_unknown=True)
     yield from needs.file_system_support(node, fstype)
+
     is_file_bind = "bind" in options and node.kind(source) != "directory"
     if directory.startswith("/") and not is_file_bind:
         yield from needs.mount_point(node, directory)

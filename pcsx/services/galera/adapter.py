@@ -21,6 +21,7 @@ def observe(instance: ObservedInstance) -> AgentHealth:
     """Return the state of the server, after preparing it for the loss of its only peer."""
     if not instance.is_promoted:
         return AgentHealth("has not joined yet")
+
     client = GaleraClient(instance.params, instance.timeout_s)
     try:
         server = client.read_state()
@@ -31,9 +32,11 @@ def observe(instance: ObservedInstance) -> AgentHealth:
         return warning("its server does not respond").with_replica({"serves": False})
     if server["wsrep_on"] != "ON":
         return warning("replicates no commits, because wsrep_on is off").with_replica(_DOWN)
+
     server, can_go_on_alone = adjust_pair(client, server, instance)
     if server["wsrep_cluster_status"] != "Primary":
         return warning("is not in the primary component").with_replica(_DOWN)
+
     size = int(server["wsrep_cluster_size"])
     state = server["wsrep_local_state"]
     summary = f"{server['wsrep_local_state_comment'].lower()}, cluster size {size}"
@@ -43,11 +46,13 @@ def observe(instance: ObservedInstance) -> AgentHealth:
         members=size,
         is_vital=has_half_of_votes(server) and not can_go_on_alone,
     )
+
     if state != _SYNCED:
         return warning(summary).with_replica(replica | {"serves": False})
     if server["read_only"] != "OFF" or server["wsrep_reject_queries"] != "NONE":
         text = f"{summary}, but read_only or wsrep_reject_queries is set"
         return warning(text).with_replica(replica | {"serves": False})
+
     is_flowing = _can_read_causally(client)
     if can_go_on_alone and size == 2 and not is_flowing:
         text = "commits are waiting, because the other server is not responding"
@@ -56,6 +61,7 @@ def observe(instance: ObservedInstance) -> AgentHealth:
     if is_stalled and server["wsrep_local_recv_queue"] != "0":  # a deadlock, or a long DDL
         text = f"{summary}, but has stopped applying commits"
         return warning(text).with_replica(replica | {"serves": False})
+
     # The monitor's account may use one connection more than the limit. The open ones still work.
     if int(server["Threads_connected"]) > int(server["max_connections"]):
         text = f"{summary}, but refuses new clients, because max_connections is reached"

@@ -65,6 +65,7 @@ class GaleraClient:
             ("root", ["/bin/sh", "-c", _AS_AGENT, client]),
             *((user, [client, "--no-defaults", f"--user={user}"]) for user in (self._user, "root")),
         )
+
         for user, command in logins:
             account = pwd.getpwnam(user)
             result = subprocess.run(
@@ -80,6 +81,7 @@ class GaleraClient:
             )
             if not result.returncode:
                 return result.stdout
+
             # Only the number is passed on, because the text could quote a password.
             match = re.search(r"ERROR (\d+)", result.stderr)
             code = match[1] if match else "unknown"

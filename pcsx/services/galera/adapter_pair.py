@@ -44,6 +44,7 @@ def adjust_pair(
     """Set the server's options; return its new state, and whether it waits for the cluster."""
     file = f"{os.environ['PCSX_RUN_DIR']}/galera-{os.environ['OCF_RESOURCE_INSTANCE']}.json"
     original = _read_original(file, server)
+
     if original and instance.peers is OtherPrimaries.GONE and _is_even_pair(server):
         _set_options(client, server, {_IGNORE_SPLIT: "true"} | original)
         deadline_s = time.monotonic() + instance.timeout_s
@@ -51,16 +52,19 @@ def adjust_pair(
             time.sleep(_POLL_S)
         if _is_even_pair(server):
             return server, True
+
     if instance.peers is OtherPrimaries.UNMANAGED or not _is_even_pair(server):
         if original:
             # If `pc.ignore_sb` stayed on, a later split could leave two primary components.
             _set_options(client, server, {_IGNORE_SPLIT: "false"} | original)
             os.unlink(file)
         return server, False
+
     if not original:
         if server[_IGNORE_SPLIT] != "false":
             return server, False  # the administrator has chosen another way
         _write_original(file, server)
+
     try:
         # The inactive timeout comes first, because it may not be shorter than the other.
         _set_options(client, server, {_IGNORE_SPLIT: "false"} | dict(reversed(_WAITING.items())))

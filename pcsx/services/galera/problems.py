@@ -22,6 +22,7 @@ def _explain_wait(
     pairs = (pair.partition(":") for pair in params.get("cluster_host_map", "").split(";"))
     names = {host.strip(): node.strip() for node, _, host in pairs}
     nodes = {host: names.get(host, host) for host in hosts.split()}
+
     absent = [node for node in nodes.values() if node not in present]
     present_hosts = ",".join(host for host, node in nodes.items() if node in present)
     can_bootstrap = any(
@@ -31,6 +32,7 @@ def _explain_wait(
     )
     if not absent or not present_hosts or can_bootstrap:
         return None
+
     return PromotionWait(
         nodes=absent,
         reason="which might have the latest commits. If you continue anyway, acknowledged "

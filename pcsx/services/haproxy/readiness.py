@@ -21,6 +21,7 @@ def _read_haproxy(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
     config = ServerConfig()
     certificate_base = ""
     has_socket_prefix = False  # with a prefix, the paths of sockets are not the real ones
+
     for path in option_values(argv, "-f"):
         pattern = join(path, "*.cfg") if node.kind(path) == "directory" else escape_glob(path)
         for line in config.read(node, pattern):

@@ -31,11 +31,13 @@ def _ambiguous_exports(cib: Cib) -> Iterator[tuple[str, str]]:
         params = every_parameter(cib, id)
         if len(params.get("clientspec", "").split()) > 1:
             yield id, f"clientspec of {id} takes one network or host; add an export for each"
+
         # The exports of one group belong to one server, which tells them apart only by their fsid.
         group = next((parent.get("id") for parent in export.iterancestors("group")), None)
         fsid = params.get("fsid", "").replace("root", "0")
         if not (group and fsid):
             continue
+
         # The agent numbers several directories consecutively.
         for index, path in enumerate(params.get("directory", "").split()):
             directory = path.rstrip("/")

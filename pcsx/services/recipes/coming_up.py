@@ -89,11 +89,13 @@ class ComingUp:
         is_idle = reply["rested"] or (
             isinstance(source, LiveSource) and source.is_scope_idle(reply, cib)
         )
+
         top_resources = (top for top in read_now(cib).resources if top.id in self._ids)
         self._instances = [
             instance for top in top_resources for instance in top.primitives() if instance.active
         ]
         self._fail_count = sum(n for id, n in fail_counts(cib).items() if id in self._ids)
+
         nodes = source.call(GetStatus())["nodes"]
         health = {node["name"]: node.get("agent_health", {}) for node in nodes}
         for instance in self._instances:
@@ -105,6 +107,7 @@ class ComingUp:
                 self._last_progress_s = time.monotonic()
                 self._printed_states[id, node] = state
                 self._run.progress({"text": f"{id} on {node}: {state}"})
+
         if not is_idle and not self._fail_count:
             self._last_progress_s = time.monotonic()
         return is_idle

@@ -51,6 +51,7 @@ class NodeSurvey:
         defaults_by_node = self._query_all(partial(self._read_defaults, dict(values)))
         for node_defaults in reversed(defaults_by_node.values()):
             values |= {name: value for name, value in node_defaults.items() if name not in given}
+
         # A node's settings may contain spaces or quotes, which would inject words into the text.
         unsafe = [
             replace(finding, text=f"the nodes' default {finding.text}", hint=f"Specify {name}=.")
@@ -59,6 +60,7 @@ class NodeSurvey:
         ]
         if unsafe:
             raise Refused(unsafe)
+
         findings = []
         for name, text in _differences(defaults_by_node):
             if name not in given:

@@ -86,6 +86,7 @@ def _check_settings(
     node: MachineFacts, config: str, port: str, ip: str, *, uses_config: bool
 ) -> Iterator[Unmet]:
     settings = read_settings(node, config)
+
     bound = {word.lstrip("-") for word in settings.get("bind", "* ::*").split()}
     wildcards = {"::*", "::"} if ":" in ip else {"*", "0.0.0.0"}
     # A VIP comes and goes, so it needs a wildcard. Replicas need any address but the loopback.
@@ -98,9 +99,11 @@ def _check_settings(
             client = f"redis-cli -h {shlex.quote(host)} -p {port}{login}"
             fix = f"{client} CONFIG SET bind '* -::*'\n{client} CONFIG REWRITE"
         yield Unmet("redis is not configured to listen on all addresses", fix, is_policy=True)
+
     if settings.get("port", "6379") != port and (ip or settings.get("tls-port") != port):
         fix = f"echo 'port {port}' >>{config}"
         yield Unmet(f"redis is not configured to listen on port {port}", fix, is_policy=True)
+
     # With ACL users, the passwords are elsewhere. CONFIG REWRITE adds a line for the default user.
     has_users = settings.get("aclfile") or settings.get("masteruser")
     is_open = {"default", "nopass"} <= {*settings.get("user", "default nopass").split()}

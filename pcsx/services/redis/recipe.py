@@ -77,8 +77,10 @@ def _data_needs(values: Values, node: MachineFacts, settings: Values) -> Iterato
     )
     has_dump = node.size(dump) > _EMPTY_DUMP_SIZE
     has_aof = any(map(node.kind, aof_paths))
+
     if values.get("is_update") and values["agent"] == "heartbeat" and (has_dump or has_aof):
         yield Unmet(f"the primary would overwrite {posixpath.dirname(dump)}. Move its files aside")
+
     # Beside a primary, the advice below would put older data into service. The agent's inspection
     # reports such files.
     has_dump = has_dump and not (values.get("adopted") or values.get("is_update"))
@@ -94,6 +96,7 @@ def _data_needs(values: Values, node: MachineFacts, settings: Values) -> Iterato
             "Start Redis with appendonly off, run CONFIG SET appendonly yes, and stop Redis once "
             "the AOF rewrite has finished"
         )
+
     if has_dump and not values.get("last_primary") and len(nodes_in(values)) != 1:
         yield Unmet(
             f"{dump} contains data that may be overwritten when this node syncs with the initial "

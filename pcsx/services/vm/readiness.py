@@ -109,6 +109,7 @@ def hypervisor(node: MachineFacts, domain: GuestDomain, uri: str) -> Iterator[Un
         fix = needs.install(node, "libvirt-daemon-system", red_hat="libvirt", suse="libvirt")
         yield from needs.program(node, "virsh", fix)
         return
+
     if (result := node.virsh(uri, "uri")).status:
         units = [name for name in _DAEMONS if node.unit(name).exists]
         fix = f"systemctl enable --now {units[0]}" if units else ""
@@ -116,17 +117,20 @@ def hypervisor(node: MachineFacts, domain: GuestDomain, uri: str) -> Iterator[Un
         return
     if not uri.startswith("qemu"):
         return
+
     if (result := node.virsh(uri, "domcapabilities", *domain.machine_options)).status:
         yield Unmet(f"libvirt cannot run this type of guest ({_last_error(result)})")
     elif domain.named_cpu:
         problem = "the host cannot provide the guest's CPU model"
         yield from _compare_cpu(node, uri, domain, domain.named_cpu, problem)
+
     # This parses the definition without defining a guest. Some valid definitions cannot be
     # converted, so only parser errors count.
     options = ("--format=qemu-argv", "--xml")
     result = node.virsh(uri, "domxml-to-native", *options, stdin=domain.without_console_password)
     if result.status and "XML error" in result.err:
         yield Unmet(f"libvirt rejects the guest's definition ({_last_error(result)})")
+
     kinds = (("network", "net", domain.networks), ("storage pool", "pool", domain.pools))
     for kind, prefix, names in kinds:
         for name in names:
@@ -203,6 +207,7 @@ def _check_guest(check: StartCheck, params: Params, node: MachineFacts) -> Itera
         if missing := list(needs.path(node, config, "file")):
             yield from missing
             return
+
     try:
         if check.agent == VIRTUAL_DOMAIN:
             domain = read_domain(node, config)
@@ -211,6 +216,7 @@ def _check_guest(check: StartCheck, params: Params, node: MachineFacts) -> Itera
     except ValueError as error:
         yield Unmet(f"the guest's definition is invalid ({error})")
         return
+
     yield from needs.as_risks(storage_and_network(node, domain))
     yield from backing_chains(node, domain)
     uri = params.get("hypervisor") or LOCAL_URI

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.cib.changes import patch
 from pcsx.cib.changes.authors import AGENT, HOLDER, VERIFIED, is_agent, is_holder
-from pcsx.cib.changes.replica import Change
 from pcsx.cib.document import Cib, Version
 from pcsx.cib.state.status import bare
 from pcsx.client import Client
@@ -32,6 +31,7 @@ from pcsx.protocol import (
 
 if TYPE_CHECKING:
     from pcsx.change.impact.verification import Scope
+    from pcsx.cib.changes.replica import Change
     from pcsx.replies import ProgressMessage
     from pcsx.status.model import IdleReply, StatusReply
 
@@ -225,6 +225,8 @@ class LiveSource:
 
     def changes(self) -> list[Change]:
         """Return the changes that the cluster has recorded, newest last."""
+        from pcsx.cib.changes.replica import Change  # slow to load
+
         return [Change.from_bytes(text.encode()) for text in self.call(Changes())["changes"]]
 
     def settle(self, wait_s: float) -> None:

@@ -128,12 +128,15 @@ class VipResource:
             raise ActionFailed(f"ip={self._text} is not a valid IP address", NOT_CONFIGURED)
         if self._text.lower().startswith("fe80:") and not self._nic:
             raise ActionFailed(f"the link-local address {self._text} needs nic", NOT_CONFIGURED)
+
         bits = 8 * len(self._ip)
         netmask = get_parameter("cidr_netmask")
         prefix = _parse_prefix(netmask, bits) if netmask else None
+
         in_subnet = [own for own in self._list_addresses() if own.has_in_subnet(self._ip)]
         if any(own.ip == self._ip and not own.is_static for own in in_subnet):
             raise ActionFailed(f"{self._text} is this node's own address")
+
         # What only this node lacks is not `NOT_CONFIGURED`, which would stop the resource
         # everywhere.
         if in_subnet:
@@ -147,6 +150,7 @@ class VipResource:
             default_prefix = bits
         else:
             raise ActionFailed(f"the interface {self._nic} does not exist")
+
         if interface.is_infiniband:
             raise ActionFailed(f"{interface.name} is an InfiniBand interface; use IPaddr2")
         return interface, prefix or default_prefix
@@ -202,6 +206,7 @@ def main(action: str) -> int:
         "validate-all": vip.validate,
         "meta-data": _print_metadata,
     }
+
     try:
         if action not in actions:
             raise ActionFailed(f"no such action: '{action}'", UNKNOWN_ACTION)
@@ -212,5 +217,6 @@ def main(action: str) -> int:
     except OSError as error:
         reason = f"cannot {action} {get_parameter('ip')}: {error.strerror}"
         code = NO_PERMISSION if isinstance(error, PermissionError) else FAILED
+
     print_exit_reason(reason)
     return code

@@ -142,12 +142,14 @@ def monitor(guest: LocalGuest) -> int:
     """Report whether the guest is running here. This never needs the definition."""
     if not guest.parameters.has_valid_uuid:
         guest.parameters.validate()
+
     is_probe = meta("interval") in ("", "0")
     observation = _probe(guest) if is_probe else _check(guest)
     if observation.condition is GuestCondition.OUT_OF_SPACE and not is_probe and _is_managed():
         observation = _retry_writes(guest)
     if is_probe or guest.attributes.has_unsent_memory():
         _report_memory(guest, observation)
+
     if observation.condition is GuestCondition.STOPPED:
         if not is_probe and (reason := _explain_disappearance(guest)):
             # A reported failure would make the cluster start a second copy on the same disks.
@@ -156,6 +158,7 @@ def monitor(guest: LocalGuest) -> int:
                 return OK
         _forget_guest(guest)
         return NOT_RUNNING
+
     if observation.condition not in _ALIVE and (
         is_probe or not _is_being_migrated(guest, observation)
     ):

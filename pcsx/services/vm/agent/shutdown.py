@@ -93,15 +93,18 @@ class GuestShutdown:
             observation = self._observe()
         if observation.condition in (GuestCondition.FAILED, GuestCondition.IN_TRANSIT):
             return observation
+
         is_suspect = is_frozen or bool(wake) or self._guest.attributes.has_failed_health_check()
         requests = self._virsh.disk_requests() if is_suspect else None
         is_suspect = requests is not None  # without statistics, nothing shows that it is hung
+
         began = time.monotonic()
         requested = None
         while self._can_shut_down(observation) and self._parameters.has_time(_DESTROY_S):
             is_due = requested is None or time.monotonic() - requested >= _REPEAT_S
             if is_due and self._request_shutdown(observation):
                 requested = time.monotonic()
+
             if is_suspect and time.monotonic() - began >= SIGN_OF_LIFE_S:
                 # A guest whose service has died still shuts down, and would lose data by force.
                 if self._virsh.disk_requests() == requests:

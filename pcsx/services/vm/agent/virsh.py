@@ -48,6 +48,7 @@ class Virsh:
         # A libvirt that hangs must leave the agent time to look at the process table.
         timeout_s = timeout_s or max(0.5, min(self._query_s, self._parameters.remaining_s / 4))
         self.is_hanging = False
+
         try:
             ran = subprocess.run(
                 (*self.command, *words),
@@ -64,6 +65,7 @@ class Virsh:
             return VirshResult(error=f"no response within {timeout_s:.0f} s", has_timed_out=True)
         except OSError as error:
             return VirshResult(error=f"cannot run virsh ({error.strerror})")
+
         return (
             VirshResult(error=error_in(ran.stderr)) if ran.returncode else VirshResult(ran.stdout)
         )
@@ -78,7 +80,8 @@ class Virsh:
         virsh reports "failed to get domain" for every error of a lookup, also a lost connection.
         So only a complete list is evidence of absence. *is_expected* saves a call if it is right.
         """
-        for asks_list in (False, True, False) if is_expected else (True, False, True):
+        attempts = (False, True, False) if is_expected else (True, False, True)
+        for asks_list in attempts:
             if asks_list:
                 result = self.run("list", "--uuid")
                 if result.error:

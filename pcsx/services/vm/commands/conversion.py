@@ -95,10 +95,12 @@ def _new_parameters(run: Run, id: str, nodes: Sequence[MachineFacts]) -> dict[st
     if not re.fullmatch(LOCAL_QEMU, uri):
         raise Failed(f"{id} uses {uri}, but ocf:pcsx:vm supports only the local QEMU driver")
     run.judge(_lost_parameters(id, old))
+
     if not (xml := definitions.read_on_nodes(id, nodes, config)):
         hint = f"On the guest's host, run: virsh dumpxml --inactive --security-info NAME >{config}"
         raise Failed(f"the definition file {config} for {id} was not found on any node", hint)
     uuid = definitions.identify(id, xml, nodes, uri)
+
     name = GuestDomain(xml).name
     for host in nodes_of(run.cib(), id):
         # If the new agent missed the running guest, the cluster would start a second one.
@@ -107,6 +109,7 @@ def _new_parameters(run: Run, id: str, nodes: Sequence[MachineFacts]) -> dict[st
             raise Failed(
                 f"libvirt on {host} did not confirm the UUID of the running guest {id}", hint
             )
+
     removed = dict.fromkeys(old, "")
     return removed | {"uuid": uuid, **translate_parameters(old), "definition": xml}
 
