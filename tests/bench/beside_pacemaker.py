@@ -1,13 +1,15 @@
 """Advice on a Pacemaker cluster: `cluster check` against crm_simulate, and `why --moved`.
 
-    python -m tests.bench.beside_pacemaker [RUNS]
+    python -m tests.bench.beside_pacemaker [RUNS | large]
 
 The cluster has 16 nodes and 200 resources. The move is the 20th newest of 4,000 scheduler inputs.
+With `large`, it only measures one `status --check` for 32 nodes and 1,000 resources.
 """
 
 from __future__ import annotations
 
 import bz2
+import resource
 import subprocess
 import sys
 import tempfile
@@ -70,5 +72,18 @@ def main(runs: int) -> None:
     print(f"why --moved: {median(search.wall):.2f} s, CPU {median(search.cpu):.2f} s (goal: 5 s)")
 
 
+def measure_large() -> None:
+    with tempfile.TemporaryDirectory() as directory:
+        file = Path(directory, "large.xml")
+        file.write_text(make_cib(32, 1000, "stable", 1))
+        run(*PCSX, "--pacemaker", "-f", file, "status", "--check", expected="tolerates")
+
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    print(f"CPU {usage.ru_utime + usage.ru_stime:.1f} s, {usage.ru_maxrss >> 10} MiB")
+
+
 if __name__ == "__main__":
-    main(int(sys.argv[1]) if sys.argv[1:] else 3)
+    if sys.argv[1:] == ["large"]:
+        measure_large()
+    else:
+        main(int(sys.argv[1]) if sys.argv[1:] else 3)

@@ -18,6 +18,7 @@ from pcsx.errors import Refused
 from pcsx.shell.sources.other_forms import describe_file, name_form, not_a_cib, refuse_binary
 from pcsx.text.saved_text import BLANKS, TYPOGRAPHIC, UNSEEN, encoding_of
 
+_REQUIRED_SECTIONS: Final = ("crm_config", "nodes", "resources", "constraints")
 _COPIES_MAX: Final = 32
 _PREFIX_MAX: Final = 200
 _ESCAPE_SEQUENCE: Final = re.compile(r"\x1b\[[0-9;?]{0,20}[A-Za-z]")
@@ -43,9 +44,17 @@ def find_pasted_cib(data: bytes, name: str, xml_error: Refused) -> Cib:
     errors = []
     for start, end in islice(_find_elements(text, tag), _COPIES_MAX):
         try:
-            cibs.append(Cib.from_bytes(_clean(text, start, end).encode(errors="replace")))
+            cib = Cib.from_bytes(_clean(text, start, end).encode(errors="replace"))
         except Refused as refused:
             errors.append(refused.findings[0].text)
+            continue
+
+        # Logs and patches have fragments in a <cib> too, and advice on those would be wrong.
+        if absent := [name for name in _REQUIRED_SECTIONS if cib.section(name) is None]:
+            errors.append(f"it has no <{absent[0]}>")
+        else:
+            cibs.append(cib)
+
     if cibs:
         return max(cibs, key=rank_copy)
 

@@ -59,6 +59,7 @@ def test_text_around_it_can_have_any_encoding(encoding):
     [
         ("$ cibadmin -Q\n" + XML.replace("<constraints>", "<constraints>\n[...]"), "shortened"),
         ("$ cibadmin -Q\n" + XML[:-200], "the end of the CIB"),
+        ('+ <cib epoch="2">\n+ <configuration><nodes/></configuration>\n+ </cib>', "shortened"),
         ("Hello\n" + XML[200:], "the beginning of the CIB"),
         ("node 1: n1\nprimitive web Dummy \\\n\top monitor interval=10s\n", "crm configure show"),
         ("Cluster Name: prod\nCorosync Nodes:\n n1 n2\n", "pcs config"),
