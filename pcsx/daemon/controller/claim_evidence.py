@@ -37,8 +37,6 @@ class ClaimEvidence:
         self.record = OwnershipRecord(cluster_state.ledger.claims)
         self.is_changed = False
         """Whether `record` has changed since the log last got its changes."""
-        self.is_urgent = False
-        """Whether one of those changes rests on evidence that no later DC could obtain."""
         self.transition = 0
         """The number of this DC's newest transition."""
         self._starts: dict[tuple[str, int], OrderId] = {}
@@ -144,7 +142,6 @@ class ClaimEvidence:
         for claim in claims:
             self.record.release(claim)
             self.is_changed = True
-            self.is_urgent |= self._is_deleted_remote(claim.node)
 
         # Once a machine starts again, nothing shows any more that its services have ended.
         for machine in dict.fromkeys(claim.role[0] for claim in claims):

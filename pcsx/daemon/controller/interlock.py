@@ -213,8 +213,7 @@ class Interlock:
             self._is_commit_needed = True
         if self._retry_ms is not None:
             return effects
-        is_due = is_idle or is_review_due or evidence.is_urgent
-        if self._is_commit_needed or (evidence.is_changed and is_due):
+        if self._is_commit_needed or (evidence.is_changed and (is_idle or is_review_due)):
             effects += self._propose(now)
         elif evidence.is_changed:
             self._schedule_review(now)
@@ -231,7 +230,6 @@ class Interlock:
 
     def _propose(self, now: Now) -> list[CommitFact]:
         self._is_commit_needed = self._evidence.is_changed = False
-        self._evidence.is_urgent = False
         wanted = OwnershipRecord(self._evidence.record)
         for actions in self._reserved.values():
             for claims in actions.values():
