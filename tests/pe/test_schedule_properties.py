@@ -15,31 +15,22 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.pe.schedule import schedule
 from pcsx.pe.simulation.simulate import carry_out
 from pcsx.pe.transition import GraphAction, Transition
-from tests.fuzz.clusters import rich_cluster
-from tests.fuzz.scheduler import random_cluster
+from tests.pe.schedule_support import RICH, random_cib
 from tests.pe.small import NOON
 
-RICH = 1000
-"""From this seed on clusters hold all that a configuration may."""
 SEEDS = (*range(130), *range(RICH, RICH + 30))
 _ON_PAPER = ("cancel", "clear_failcount", "delete", "do_shutdown", "lrm_delete")
 """What leaves no trace in a document where it is carried out on paper."""
 
 
-def random_cib(seed: int) -> Cib:
-    """Return the cluster of a seed."""
-    return random_cluster(seed) if seed < RICH else rich_cluster(random_cluster(seed), seed)
-
-
 _PRINT = """
 from hashlib import sha256
 from pcsx.pe.schedule import schedule
-from tests.fuzz.clusters import rich_cluster
 from tests.pe.small import NOON
-from tests.pe.test_schedule_properties import RICH, made
+from tests.pe.schedule_support import RICH, random_cib
 whole = sha256()
 for seed in (*range(30), *range(RICH, RICH + 10)):
-    whole.update(schedule(made(seed), NOON).to_bytes())
+    whole.update(schedule(random_cib(seed), NOON).to_bytes())
 print(whole.hexdigest())
 """
 
