@@ -91,7 +91,6 @@ class RootCommand(click.Group):
             rest = [*rest, "--help"]
         # A `WordsCommand` parses its own arguments, including the global options.
         if not isinstance(command, WordsCommand):
-            run.mark_options_parsed()
             run.enter([word], getattr(_module_of(word), "INTENT", Intent.NONE))
             if not isinstance(command, click.Group) and not command.context_settings.get(
                 "allow_extra_args"

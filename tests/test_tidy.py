@@ -123,7 +123,7 @@ SHELL_FLOORS = (
     ("agents",),
     ("core",),
     ("crm", "output", "foreign", "nodes", "install", "locked_command"),
-    ("preview", "guests"),
+    ("preview",),
     ("change", "history"),
     ("editing", "procedures", "pacemaker"),
     ("takeover", "demo"),

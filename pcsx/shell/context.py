@@ -148,8 +148,6 @@ class CommandContext:
         """The arguments from the name of the command on."""
         self.intent = Intent.NONE
         self.given: Given = {"idempotent": True} if _is_idempotent() else {}
-        self.is_split = False
-        """Whether the options have already been separated from the positional arguments."""
 
     def name_command(self, words: Iterable[str]) -> None:
         """Record the *words* from the name of the command on, with synonyms replaced."""
@@ -196,10 +194,6 @@ class CommandContext:
             yield
         finally:
             self.given = saved
-
-    def mark_options_parsed(self) -> None:
-        """Have the shared parser leave the remaining arguments alone."""
-        self.is_split = True
 
     def flag(self, name: str) -> bool:
         """Return whether the option was given."""

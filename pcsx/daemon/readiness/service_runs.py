@@ -23,32 +23,44 @@ class ServiceRuns:
     def __init__(self, local: LocalNode) -> None:
         self._local = local
         self._runs: dict[str, ServiceRun] = {}
+        """The last successful start of each resource, unless it has failed since."""
         self._passed_s: dict[str, int] = {}
+        """When each health check began to pass, by its result attribute; 0 while it fails."""
         self._reached_s: dict[str, int] = {}
+        """When another node last reached each virtual IP here."""
 
     def activity(self) -> Activity:
         """Return a copy of the present state, for a round of checks."""
         history = self._local.history
-        active = frozenset(map(_configured_id, (*history.active, *self._local.executor.active)))
-        probed = frozenset(map(_configured_id, history.resources))
-        running = frozenset(map(_configured_id, filter(history.is_running, history.resources)))
-        passed_s = dict(self._passed_s)
-        reached_s = dict(self._reached_s)
-        return Activity(active, probed, dict(self._runs), passed_s, running, reached_s)
+        active = (*history.active, *self._local.executor.active)
+        running = filter(history.is_running, history.resources)
+        return Activity(
+            active=frozenset(map(_configured_id, active)),
+            probed=frozenset(map(_configured_id, history.resources)),
+            runs=dict(self._runs),
+            passed_s=dict(self._passed_s),
+            running=frozenset(map(_configured_id, running)),
+            reached_s=dict(self._reached_s),
+        )
 
-    def record_operation(self, record: OpRecord, wall_s: int) -> str:
+    def record_operation(self, record: OpRecord, wall_s: int) -> str | None:
         """Store an operation of this node; return its resource if that must be checked again."""
-        id = _configured_id(record.resource)
         if record.agent[0] == "stonith" or record.status == PENDING:
-            return ""
+            return None
+        id = _configured_id(record.resource)
+        is_recurring = record.interval_ms != 0
+
         if failed(record):
-            return id if self._runs.pop(id, None) or not record.interval_ms else ""
+            had_run = self._runs.pop(id, None) is not None
+            # A monitor that keeps failing is news only the first time.
+            return id if had_run or not is_recurring else None
+
         if record.task in ("start", "migrate_from"):
             order = self._local.executor.active.get(record.resource)
             self._runs[id] = ServiceRun(record.call, order.params if order else (), wall_s)
         elif record.task == "promote" and id in self._runs:
             self._runs[id] = self._runs[id]._replace(promoted_s=wall_s)
-        return "" if record.interval_ms or record.task == "notify" else id
+        return None if is_recurring or record.task == "notify" else id
 
     def forget_if_updating(self, cib: Cib, node: str) -> None:
         """Forget all runs if a rolling update is running its command on this *node*.
@@ -86,4 +98,5 @@ class ServiceRuns:
 
 
 def _configured_id(instance: str) -> str:
+    """Return the id of a resource without the number of a clone's instance."""
     return instance.partition(":")[0]

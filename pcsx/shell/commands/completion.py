@@ -46,8 +46,6 @@ class _Completion(Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Pass the words after `reply` through unparsed, since they are another command line."""
         if args[:1] == ["reply"]:
-            run: Run = ctx.obj
-            run.mark_options_parsed()
             ctx.args = list(args)
             return ctx.args
         return super().parse_args(ctx, args)

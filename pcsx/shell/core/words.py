@@ -295,10 +295,9 @@ class WordsCommand(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parse options and words, unless the level above has done so."""
         run: Run = ctx.obj
-        if not run.is_split:
+        if ctx.parent is ctx.find_root():
             options, args = split(args, self)
             run.take(options)
-            run.mark_options_parsed()
         ctx.args = list(args)
         return ctx.args
 
