@@ -16,10 +16,9 @@ from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.guests import migrations
 from pcsx.shell.nodes.transient import clear_overrides
 from pcsx.shell.pacemaker.dialect import acts_as_crm
-from pcsx.shell.procedures import rolling_commands
+from pcsx.shell.procedures import migrations, rolling_commands
 from pcsx.text.released_texts import FAILURES
 
 command = CommandGroup(

@@ -10,8 +10,8 @@ from pcsx.cib.edit import nodes
 from pcsx.errors import Failed, PcsxError
 from pcsx.shell.change.temporary import STANDBY, commit_step, retry, temporary_change
 from pcsx.shell.core.run import Run
-from pcsx.shell.guests import migrations
 from pcsx.shell.nodes.transient import clear_overrides, set_transient, transient_value
+from pcsx.shell.procedures import migrations
 from pcsx.values import parse_bool
 
 

@@ -25,11 +25,10 @@ from pcsx.readiness.reports import FAULTS, collect_remarks
 from pcsx.shell.change.temporary import RETRY_TIMEOUT_S, retry
 from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
-from pcsx.shell.guests import migrations
 from pcsx.shell.install import installing
 from pcsx.shell.nodes import readiness
 from pcsx.shell.output.running import running_on
-from pcsx.shell.procedures import blockers, canary, machine, rolling_plan
+from pcsx.shell.procedures import blockers, canary, machine, migrations, rolling_plan
 from pcsx.shell.procedures.blockers import Blocker
 from pcsx.shell.procedures.evacuation import evacuated, keep_standby
 from pcsx.shell.procedures.health import SOAK_S, ServiceWatch, find_failing_check

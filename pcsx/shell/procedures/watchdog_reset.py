@@ -24,8 +24,8 @@ from pcsx.shell.change.outage_guard import guard_operation
 from pcsx.shell.change.temporary import RETRY_TIMEOUT_S, commit_step, interruptible, retry
 from pcsx.shell.context import WAIT_S
 from pcsx.shell.core.run import Run
-from pcsx.shell.guests import migrations
 from pcsx.shell.output.running import running_on
+from pcsx.shell.procedures import migrations
 from pcsx.shell.procedures.blockers import Blocker
 from pcsx.shell.procedures.evacuation import evacuated
 from pcsx.shell.procedures.lock import one_disruption_at_a_time

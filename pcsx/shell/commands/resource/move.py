@@ -19,8 +19,8 @@ from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.wanted import Expectation
 from pcsx.shell.core.words import IGNORED, CommandGroup
-from pcsx.shell.guests import migrations
 from pcsx.shell.pacemaker.dialect import has_old_pcs, previewed_tool
+from pcsx.shell.procedures import migrations
 from pcsx.text.released_texts import move_remark
 
 

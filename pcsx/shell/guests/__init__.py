@@ -1,1 +1,0 @@
-"""Virtual machines: their definitions, their conversion and their live migrations."""
