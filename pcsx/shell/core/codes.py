@@ -333,6 +333,7 @@ option with pcsx property set.
 option-too-long: Timers are limited to 49.7 days. Operation timeouts and start delays are limited \
 to 24.9 days. A longer duration is stored, but is capped at the limit when it is used.
 option-twice: An option is set twice in the same set; only one of the values is used.
+option-unknown: pcsx does not know this option. Check its spelling.
 option-value: The value is invalid for this option.
 property-unknown: The cluster property does not exist. pcsx property describe lists all \
 properties.

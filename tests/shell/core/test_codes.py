@@ -26,6 +26,8 @@ def _codes(path: Path) -> Iterator[str]:
         match node:
             case ast.AnnAssign(target=ast.Name("code"), value=ast.Constant(str(code))):
                 yield code
+            case ast.Assign([ast.Name("code")], ast.Constant(str(code))) if CODE.fullmatch(code):
+                yield code
             case ast.Call(func=func, args=args, keywords=keywords):
                 name = func.attr if isinstance(func, ast.Attribute) else getattr(func, "id", "")
                 texts = [arg.value if isinstance(arg, ast.Constant) else None for arg in args]

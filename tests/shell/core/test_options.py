@@ -77,7 +77,10 @@ def options_read(body: object) -> set[str]:
         if isinstance(each, type):
             todo += [getattr(member, "__func__", member) for member in vars(each).values()]
             continue
-        if not (module := str(each.__module__)).startswith("pcsx.shell") or module in OF_ALL:
+        if (
+            not (module := str(each.__module__)).startswith(("pcsx.shell", "pcsx.services"))
+            or module in OF_ALL
+        ):
             continue
         todo += [cell.cell_contents for cell in each.__closure__ or ()]
         codes = [each.__code__]
