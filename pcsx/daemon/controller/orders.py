@@ -10,24 +10,43 @@ from pcsx.daemon.state.messages import AttributesChanged, CleanupRequested
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.pe import GraphAction
 from pcsx.pe.transition import CLEARED_TASK, IS_RETRY
-from pcsx.ring.config import RingConfig, RingNode
+from pcsx.ring.config import RingNode
 
 _FATAL_RESULTS: Final = range(2, 7)
 """The OCF exit codes that ban a resource from a node or from all nodes, whatever its fail count."""
 
 
-def member_of(action: GraphAction, config: RingConfig) -> RingNode | None:
-    """Return the member that *action* goes to. The CIB may still have its former name."""
-    if (node := config.named(action.router or action.node or "")) is not None or action.router:
-        return node
-    return next((node for node in config.nodes if str(node.id) == action.node_id), None)
+def member_of(action: GraphAction, cluster_state: ClusterState) -> RingNode | None:
+    """Return the member that *action* goes to."""
+    config = cluster_state.config
+    if action.router:
+        return _connected_member(action, cluster_state) or config.named(action.router)
+
+    # The CIB may still have the node's former name.
+    by_id = (node for node in config.nodes if str(node.id) == action.node_id)
+    return config.named(action.node or "") or next(by_id, None)
+
+
+def _connected_member(action: GraphAction, cluster_state: ClusterState) -> RingNode | None:
+    """Return the member that is connected to the remote node of *action*, if any.
+
+    The scheduler takes a connection that has begun to move for active at both ends, and may choose
+    the target as the router. But the source stays connected until the move is completed.
+    """
+    remote = cluster_state.id_of(action.node or "")
+    remote_state = cluster_state.node_table.nodes.get(remote)
+    if remote_state is None or not remote_state.present:
+        return None
+
+    host = cluster_state.attended.get(remote)
+    return next((node for node in cluster_state.config.nodes if node.id == host), None)
 
 
 def target_of(action: GraphAction, cluster_state: ClusterState) -> int:
     """Return the node on which *action* runs, a remote one if it has a router; 0 if unknown."""
     if (target := cluster_state.id_of(action.node or "")) or action.router:
         return target
-    member = member_of(action, cluster_state.config)
+    member = member_of(action, cluster_state)
     return 0 if member is None else member.id
 
 

@@ -38,7 +38,7 @@ class PostNotifications:
         self._ordered.add(id)
         effects: list[MulticastOrder] = []
         for action, operations in self._by_operation.get(id, ()):
-            member = member_of(action, state.config)
+            member = member_of(action, state)
             is_last = all(operation.id in self._ordered for operation in operations)
             if member is not None and is_last:
                 after = tuple(

@@ -303,7 +303,7 @@ class Runs:
     ) -> list[ControllerEffect | RunStep]:
         """Begin *action*: add it to its node's *orders*, or return what else it takes."""
         state = self._cluster_state
-        member = member_of(action, state.config)
+        member = member_of(action, state)
         target = target_of(action, state)
         text = "fence" if action.task == "stonith" else f"{action.task} {action.resource or ''} on"
         progress = RunProgress(f"{text} {action.node}", run.done_count, run.total_count)

@@ -49,6 +49,21 @@ def test_member_starts_no_connection_before_its_log_has_the_remote_node(monkeypa
     assert cluster.hosts_of_remote("n4") == [host] and cluster.active("db") == ["n4"]
 
 
+def test_cluster_stops_although_a_connection_has_begun_to_move():
+    cluster = served(count=2)
+    source = cluster.host_of("n3")
+    (target,) = (machine for machine in cluster.members() if machine is not source)
+
+    # The DC learns of the target's shutdown between the two steps of the move.
+    cluster.faults.delay_ms = (20, 20)
+    cluster.terminate(source.id)
+    cluster.run(10)
+    cluster.terminate(target.id)
+    cluster.until(lambda: not cluster.members(), 10_000)
+    assert "n3 migrate_to ok" in cluster.tail(100) and "n3 migrate_from" not in cluster.tail(100)
+    assert not cluster.active("db") and not cluster.judge.fencings
+
+
 def test_a_connection_moves_without_touching_resources():
     cluster = served()
     (old,) = [cluster.host_of("n4").name]
