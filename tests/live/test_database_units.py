@@ -122,6 +122,7 @@ def test_redis_leaves_its_unit_running_and_returns_with_its_keys(machine: Machin
     pid = redis_pid(machine)
     report = agent.result("inspect")
     assert not report["errors"] and f"{unit}.service is stopped" in " ".join(report["changes"])
+    assert "shop.service would start" in " ".join(report["leftovers"])
 
     adopt_redis(agent)
     assert (state_of(machine, unit), state_of(machine, "shop")) == ("inactive", "active")

@@ -131,6 +131,13 @@ class ServerUnit:
             return f"taking the server out of {service} needs root, and a running D-Bus"
         return ""
 
+    def describe_dependents(self, unit: str) -> Iterator[str]:
+        """Yield a warning for each application whose next start would start *unit* too."""
+        properties = _show(unit)
+        for name in f"{properties.get('RequiredBy', '')} {properties.get('WantedBy', '')}".split():
+            if name.endswith(".service") and not re.fullmatch(self._pattern, name):
+                yield f"{name} would start {unit} as a second server. Remove that dependency"
+
     def find_start_at_boot(self, pid: int) -> str:
         """Return the enabled unit that would start the server *pid* at the next boot, if any."""
         if not (unit := self.of_process(pid)):

@@ -29,6 +29,7 @@ _VALUES: Final = """ip: the virtual IP of the primary
     port=5432: the TCP port
     user=: the account that runs the server, if it is not postgres
     bindir=: the directory of PostgreSQL's programs, if they are not from a package
+    ignore_databases=: databases that remote clients are not meant to write to, separated by commas
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP"""
 _PARAMETERS: Final = (
@@ -40,6 +41,7 @@ _PARAMETERS: Final = (
     "config",
     "user",
     "bindir",
+    "ignore_databases",
     "settings",
 )
 """The values that the agent gets."""
@@ -90,9 +92,8 @@ class _Servers(DatabasePart):
 
     def inspection_parameters(self, values: Values, given: Values) -> Values:
         # Without a port, the agent refuses to move a running server to the default one.
-        parameters = {
-            name: given.get(name, "") for name in ("ip", "port", "config", "user", "bindir")
-        }
+        names = ("ip", "port", "config", "user", "bindir", "ignore_databases")
+        parameters = {name: given.get(name, "") for name in names}
         return parameters | {"data": values["data"] or f"~/{values['id']}"}
 
     def derive(self, values: Values) -> Values:

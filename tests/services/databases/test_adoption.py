@@ -214,3 +214,8 @@ def test_release_reports_the_unit_of_each_server_or_why_it_has_none():
     assert "systemctl enable cache.service" in command._run.print.call_args.args[0]
     second, third = (call.args[0] for call in command._run.warn.call_args_list)
     assert "on n2" in second and "did not start it" in second and "needs pcsx 0.7" in third
+
+
+def test_recipe_passes_on_the_databases_that_only_a_local_pooler_uses(shell: Shell):
+    shell.must("recipe run postgresql id=db ip=192.0.2.9 ignore_databases=app,reports --force")
+    assert 'name="ignore_databases" value="app,reports"' in shell.path.read_text()

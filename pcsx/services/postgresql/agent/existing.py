@@ -56,6 +56,7 @@ def describe_existing(server: LocalServer, peer_count: int = 0) -> ExistingServe
             report["errors"].append(error)
         elif unit := server.unit.of_process(server.postmaster()):
             report["changes"].append(f"{unit} is stopped, and the cluster starts the server")
+            report["leftovers"] += server.unit.describe_dependents(unit)
         try:
             before |= _ask_running_server(server, files, report)
         except ActionFailed as error:
@@ -110,7 +111,8 @@ def _ask_running_server(
     configured = {**files, **report["settings"]}
     report["errors"] += _check_way_back(server, running, configured)
     if (lockout := judge_access(server.sql(ACCESS_QUERY)[0], configured)).text:
-        (report["errors"] if lockout.is_total else report["leftovers"]).append(lockout.text)
+        text = f"{lockout.text}; if that is intended, add ignore_databases="
+        (report["errors"] if lockout.is_total else report["leftovers"]).append(text)
     return running
 
 

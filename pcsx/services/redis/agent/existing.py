@@ -168,6 +168,7 @@ def _check_other_starts(server: ServerProcess, report: ExistingServer) -> None:
         report["errors"].append(error)
     elif unit := server.unit.of_process(server.pid):
         report["changes"].append(f"{unit} is stopped, and the server keeps running without it")
+        report["leftovers"] += server.unit.describe_dependents(unit)
 
     # The recipe checks the package's own unit, also on nodes without a running server.
     enabled = server.unit.find_start_at_boot(server.pid)

@@ -287,7 +287,7 @@ def complete_segment(node: PostgresqlNode) -> str:
 @pytest.mark.parametrize("is_archiving", [False, True])
 @pytest.mark.parametrize("operation", ["restart", "switchover", "release"])
 def test_planned_shutdown_leaves_no_archived_file_unmarked(node, operation, is_archiving):
-    repository = bring_up_with_slow_archive(node, 3)
+    repository = bring_up_with_slow_archive(node, 5)
     if is_archiving:
         until((repository / complete_segment(node)).exists, 20, "the command is running")
     node.sql("CREATE TABLE last ()")  # so that the shutdown completes a segment
@@ -298,8 +298,9 @@ def test_planned_shutdown_leaves_no_archived_file_unmarked(node, operation, is_a
         node.must("release", primary="n1")
     else:
         plan = {"type": "pre", "operation": "demote", "demote_uname": "n1", "promote_uname": "n2"}
-        node.must("notify", "demote", **{f"CRM_meta_notify_{k}": v for k, v in plan.items()})
-        assert files_marked(node, ".ready").isdisjoint(os.listdir(repository))
+        for action in ("notify", "demote"):
+            node.must(action, **{f"CRM_meta_notify_{name}": plan[name] for name in plan})
+            assert files_marked(node, ".ready").isdisjoint(os.listdir(repository))
         until(lambda: node.call("promote").returncode == 0, 60, "the switchover is taken back")
 
     complete_segment(node)
