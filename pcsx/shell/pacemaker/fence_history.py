@@ -13,10 +13,8 @@ from pcsx.readiness.pacemaker.fencing import FenceFailure
 _CONFIRMED_MANUALLY: Final = "a human"
 """The delegate of a fencing that an administrator has confirmed."""
 _STATUS_TITLE: Final = re.compile(r"^[ *]*Current DC:", re.MULTILINE)
-_FAILURE_LINE: Final = re.compile(
-    r"^ *\* (?:reboot|off|turning off) of (\S+) (?:by \S+ )?(?:for \S+ )?failed\b(.*)$",
-    re.MULTILINE,
-)
+_ATTEMPT_LINE: Final = re.compile(r"^ *\* (?:reboot|off|turning off) of (\S+)( .*)$", re.MULTILINE)
+"""The words between the node and "failed" differ between releases, and with --show-detail."""
 _FAILURE_TIME: Final = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d")
 
 
@@ -78,8 +76,9 @@ def parse_status_failures(text: str) -> list[FenceFailure] | None:
         return None
 
     failures: dict[str, FenceFailure] = {}
-    for target, details in _FAILURE_LINE.findall(text):
-        if "a later attempt" not in details:
+    for target, details in _ATTEMPT_LINE.findall(text):
+        is_fixed = "a later attempt" in details and _CONFIRMED_MANUALLY not in details
+        if " failed" in details and not is_fixed:
             time = _FAILURE_TIME.search(details)
             failures.setdefault(target, FenceFailure(target, time[0] if time else ""))
     return [*failures.values()]

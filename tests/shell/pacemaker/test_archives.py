@@ -39,7 +39,7 @@ FAILED_FENCING = """Cluster Summary:
   * Current DC: n1 (version 2.1.5) - partition with quorum
 
 Failed Fencing Actions:
-  * reboot of n3 failed: client=stonith_admin.1, origin=n1, last-failed='2026-03-01 10:00:00Z'{}
+  * reboot of n3 {}
 """
 
 
@@ -144,9 +144,18 @@ def test_limits_apply_to_inner_archives_together(shell, monkeypatch):
     assert "inside 4 other archives" in check(shell, data).err
 
 
-@pytest.mark.parametrize(("remark", "status"), [("", 1), (" (a later attempt succeeded)", 0)])
-def test_failed_fencing_is_read_from_a_report(shell, remark, status):
-    text = FAILED_FENCING.format(remark).encode()
+@pytest.mark.parametrize(
+    ("details", "status"),
+    [
+        ("by n1 for pacemaker-controld.229@n1 last failed at {}", 1),
+        ("failed: delegate=, client=stonith_admin.1, origin=n1, last-failed='{}'", 1),
+        ("for crmd.1@n1 failed (a later attempt succeeded) at {}", 0),
+        ("for crmd.1@n1 failed (a later attempt from a human succeeded) at {}", 1),
+        ("by n1 for crmd.1@n1 successful at {}", 0),
+    ],
+)
+def test_failed_fencing_is_read_from_a_report(shell, details, status):
+    text = FAILED_FENCING.format(details.format("2026-03-01 10:00:00Z")).encode()
     ran = check(shell, tar({"n1/cib.xml": CIB, "n1/crm_mon.txt": text}))
     assert ran.status == status and "fence history" not in ran.out
     assert ("fence n3 failed at 2026-03-01 10:00:00" in ran.out) == status
