@@ -131,6 +131,11 @@ def test_machine_that_outlives_its_watchdog_is_reset_before_others_take_over(
     assert reset_ms > last_feed_ms + TIMEOUT_MS, "a working watchdog has fired by then"
 
 
+def test_node_that_leaves_the_ring_without_disarming_is_reset(bench):
+    assert bench.feeder.tick(bench.now_ms + 1000, None) == []
+    assert bench.feeder.tick(bench.now_ms + 2 * TIMEOUT_MS, None) == [ResetWithoutWatchdog()]
+
+
 @pytest.mark.parametrize("watch", [Watch.PET, Watch.DISARM])
 def test_reset_is_called_off_by_a_later_command(bench, watch):
     bench.command(Watch.BITE)
