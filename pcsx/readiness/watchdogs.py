@@ -63,19 +63,17 @@ def check_watchdog(
         return
 
     # Without a hardware watchdog, it is softdog that can be busy.
-    if hardware.get("is_busy") and (has_hardware or falls_back):
-        code = "watchdog-busy"
-        text, hint = _describe_busy(node, hardware)
-    elif not has_hardware and not falls_back:
-        code = "watchdog-missing"
-        text, hint = _describe_missing(node, hardware, search)
-    else:
-        return
+    is_busy = hardware.get("is_busy")
+    alternative = ""
+    if hardware.get("has_softdog") and (has_hardware or not is_busy):
+        alternative = f" Alternatively, use {softdog_option}. However, {SOFTDOG_LIMITS}."
 
-    is_softdog_free = hardware.get("has_softdog") and (has_hardware or not hardware.get("is_busy"))
-    if is_softdog_free:
-        hint += f" Alternatively, use {softdog_option}. However, {SOFTDOG_LIMITS}."
-    yield Finding.error(code, node, text, hint=hint)
+    if is_busy and (has_hardware or falls_back):
+        text, hint = _describe_busy(node, hardware)
+        yield Finding.error("watchdog-busy", node, text, hint=hint + alternative)
+    elif not has_hardware and not falls_back:
+        text, hint = _describe_missing(node, hardware, search)
+        yield Finding.error("watchdog-missing", node, text, hint=hint + alternative)
 
 
 def _describe_busy(node: str, hardware: FencingHardware) -> tuple[str, str]:
