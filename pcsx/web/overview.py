@@ -226,41 +226,46 @@ def _row_severity(
     if resource["disabled"]:
         return "idle", "disabled" if not running else "is being stopped"
 
-    enabled = [primitive for primitive in primitives if not primitive["disabled"]]
     is_clone = resource["kind"] in ("clone", "promotable")
-    if enabled and any(primitive["pending"] == "start" for primitive in enabled) and not is_clone:
-        return "critical", "is starting"
+    if outage := _describe_outage(primitives, running, is_clone=is_clone):
+        return "critical", outage
+
+    for primitive in running:
+        if len(primitive["nodes"]) > 1 and not _is_fence_device(primitive):
+            return "warning", f"is active on {format_names(primitive['nodes'], 'nodes')} at once"
+    if any(primitive["failed"] for primitive in primitives):
+        return "warning", "has failed"
+    return "good", "" if resource["managed"] else "not managed"
+
+
+def _describe_outage(
+    primitives: Sequence[StatusPrimitive], running: Sequence[StatusPrimitive], *, is_clone: bool
+) -> str | None:
+    """Return why the service is down, or None if it is up. A clone needs only one instance."""
+    enabled = [primitive for primitive in primitives if not primitive["disabled"]]
+    if is_clone and running:
+        return None
+    if not is_clone and any(primitive["pending"] == "start" for primitive in enabled):
+        return "is starting"
 
     failed = [
         *dict.fromkeys(
             primitive["name"] for primitive in enabled if primitive["failed"] and primitive["nodes"]
         )
     ]
-    if failed and not (is_clone and running):
-        return "critical", f"{format_names(failed, 'resources')} failed"
+    if failed:
+        return f"{format_names(failed, 'resources')} failed"
 
     reasons = (primitive.get("why_brief") or primitive.get("why") for primitive in enabled)
     why = next((f": {reason}" for reason in reasons if reason), "")
     if not running and any("unknown_on" in primitive for primitive in enabled):
-        return "critical", f"state unknown{why}"
+        return f"state unknown{why}"
     if not running and enabled:
-        return "critical", f"not running{why}"
-    if not is_clone and len(running) < len(enabled):
+        return f"not running{why}"
+    if len(running) < len(enabled):
         missing = [primitive["name"] for primitive in enabled if primitive not in running]
-        return "critical", f"{format_names(missing, 'resources')} {_verb(missing)} not running{why}"
-
-    if multiply_active := [
-        primitive
-        for primitive in running
-        if len(primitive["nodes"]) > 1 and not _is_fence_device(primitive)
-    ]:
-        return (
-            "warning",
-            f"is active on {format_names(multiply_active[0]['nodes'], 'nodes')} at once",
-        )
-    if any(primitive["failed"] for primitive in primitives):
-        return "warning", "has failed"
-    return "good", "" if resource["managed"] else "not managed"
+        return f"{format_names(missing, 'resources')} {_verb(missing)} not running{why}"
+    return None
 
 
 # --- the headline

@@ -14,7 +14,7 @@ compared with up to three other simulations:
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import field
 from datetime import datetime
 from itertools import chain
@@ -169,27 +169,10 @@ class ImpactPlanner:
         # the repairs during an outage.
         unchanged = self._rehearse_unchanged(faults)
         otherwise = serving_nodes(unchanged.work)
-        # A deleted resource is left running in maintenance, or if it cannot be stopped.
-        removed = (rsc for top in after.work.resources if top.removed for rsc in top.primitives())
-        left = {rsc.base_id for rsc in removed if rsc.active}
-        parts = [part for part in self._running if part in otherwise and part.primitive not in left]
+        parts = self._affected_parts(after, otherwise)
         ended = {task: after.places(task) - unchanged.places(task) for task in ("stop", "demote")}
 
-        # Group the parts by route, so that a service that moves as a whole is named as a whole.
-        routes: dict[tuple[tuple[str, ...], ...], list[ServicePart]] = {}
-        for part in parts:
-            before = otherwise[part]
-            nodes = serving.get(self._new_name(part), set())
-            places = ended["demote" if part.is_promoted else "stop"]
-            restarted = {node for node in before & nodes if (part.primitive, node) in places}
-            # A route is (sources, targets): a move or a restart. Both ends must be non-empty.
-            for route in filter(all, ((before - nodes, nodes - before), (restarted, restarted))):
-                routes.setdefault(tuple(tuple(sorted(end)) for end in route), []).append(part)
-        relocations = [
-            Relocation(name, part, *route)
-            for route, moved in routes.items()
-            for part, name in self._names(moved).items()
-        ]
+        relocations = self._find_relocations(parts, otherwise, serving, ended)
 
         lost = [part for part in parts if self._new_name(part) not in serving]
         outages = [*self._explain(lost, after, faults)] if lost else []
@@ -212,6 +195,40 @@ class ImpactPlanner:
             broken_orders=broken,
             slot_losses=losses,
         )
+
+    def _affected_parts(
+        self, after: Rehearsal, otherwise: Mapping[ServicePart, set[str]]
+    ) -> list[ServicePart]:
+        """Return the running parts whose fate depends on the operation."""
+        # A deleted resource is left running in maintenance, or if it cannot be stopped.
+        removed = (rsc for top in after.work.resources if top.removed for rsc in top.primitives())
+        left = {rsc.base_id for rsc in removed if rsc.active}
+        return [part for part in self._running if part in otherwise and part.primitive not in left]
+
+    def _find_relocations(
+        self,
+        parts: list[ServicePart],
+        otherwise: Mapping[ServicePart, set[str]],
+        serving: Mapping[ServicePart, set[str]],
+        ended: Mapping[str, Collection[Place]],
+    ) -> list[Relocation]:
+        """Return the moves and restarts that lead from *otherwise* to *serving*."""
+        # Group the parts by route, so that a service that moves as a whole is named as a whole.
+        routes: dict[tuple[tuple[str, ...], ...], list[ServicePart]] = {}
+        for part in parts:
+            before = otherwise[part]
+            nodes = serving.get(self._new_name(part), set())
+            places = ended["demote" if part.is_promoted else "stop"]
+            restarted = {node for node in before & nodes if (part.primitive, node) in places}
+            # A route is (sources, targets): a move or a restart. Both ends must be non-empty.
+            for route in filter(all, ((before - nodes, nodes - before), (restarted, restarted))):
+                routes.setdefault(tuple(tuple(sorted(end)) for end in route), []).append(part)
+
+        return [
+            Relocation(name, part, *route)
+            for route, moved in routes.items()
+            for part, name in self._names(moved).items()
+        ]
 
     def _rehearse_unchanged(self, faults: NodeFaults) -> Rehearsal:
         unchanged = self._begin_rehearsal(self._present_faults(faults))

@@ -243,12 +243,6 @@ class Explainer:
 
     def _headline(self, rsc: Primitive) -> str:
         """Return the current and the planned state of *rsc*."""
-        names = " and ".join(node.name for node in rsc.active)
-        role = "is promoted" if rsc.role == Role.PROMOTED else "is running"
-        state = f"{rsc.id} {role} on {names}" if names else f"{rsc.id} is stopped"
-
-        start = start_of(rsc)
-        target = rsc.assigned
         if unknown := unknown_on(rsc, self._unobserved):
             return (
                 f"The state of {rsc.id} is unknown. It might be running on {' or '.join(unknown)}."
@@ -257,34 +251,47 @@ class Explainer:
             hosts = " or ".join(node.name for node in rsc.active)
             return f"{rsc.id} might still be running on {hosts}."
 
+        names = " and ".join(node.name for node in rsc.active)
+        role = "is promoted" if rsc.role == Role.PROMOTED else "is running"
+        state = f"{rsc.id} {role} on {names}" if names else f"{rsc.id} is stopped"
         if not rsc.managed or rsc.blocked:
             return f"{state}. The cluster will leave it alone."
-        if target is None or rsc.next_role in (Role.STOPPED, Role.UNKNOWN):
-            stop = last_action(rsc, "stop")
-            if names and stop is not None and not stop.flags & RUNNABLE:
-                return f"{state}. It should be stopped, but that is not possible at the moment."
-            if names:
-                return f"{state}, and will be stopped."
-            if rsc.removed or rsc.target_role == Role.STOPPED:
-                return f"{state}, as expected."
-            return f"{state}. It should be running, but no node can run it."
+        if rsc.assigned is None or rsc.next_role in (Role.STOPPED, Role.UNKNOWN):
+            return f"{state}{self._describe_planned_stop(rsc)}"
+        return self._describe_planned_run(rsc, rsc.assigned, state)
 
+    def _describe_planned_stop(self, rsc: Primitive) -> str:
+        """Return the end of the headline for a resource that is not going to run."""
+        stop = last_action(rsc, "stop")
+        if rsc.active and stop is not None and not stop.flags & RUNNABLE:
+            return ". It should be stopped, but that is not possible at the moment."
+        if rsc.active:
+            return ", and will be stopped."
+        if rsc.removed or rsc.target_role == Role.STOPPED:
+            return ", as expected."
+        return ". It should be running, but no node can run it."
+
+    def _describe_planned_run(self, rsc: Primitive, target: Node, state: str) -> str:
+        """Return the headline for a resource in *state* that is to run on *target*."""
         is_blocked = is_start_blocked(rsc)
         if target not in rsc.active:
             if is_blocked:
                 return f"{state}. It should be running on {target.name}, but cannot start yet."
-            verb = "will move" if names else "will start"
-            return f"{state}, and {verb} {'to' if names else 'on'} {target.name}."
+            change = "move to" if rsc.active else "start on"
+            return f"{state}, and will {change} {target.name}."
 
+        start = start_of(rsc)
         if start is not None and not start.flags & OPTIONAL:
             return f"{state}, and {'should' if is_blocked else 'will'} be restarted there."
         if rsc.next_role > rsc.role and rsc.next_role == Role.PROMOTED:
             return f"{state}, and will be promoted on {target.name}."
         if rsc.role == Role.PROMOTED and rsc.next_role < rsc.role:
             return f"{state}, and will be demoted."
+
         if rsc.kept_on is not None and rsc in self.work.failed_migrations:
             return f"{state}. It should move, but its live migration has failed."
         if rsc.pending_task == "stop":  # the start is planned only once the stop has finished
+            names = " and ".join(node.name for node in rsc.active)
             return f"{rsc.id} is stopping on {names}, and will then be started again."
         return f"{state}, and will stay there."
 

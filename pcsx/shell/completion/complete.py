@@ -195,15 +195,7 @@ class LineAdviser:
         placeholder = item.placeholder
         noun = cursor.match.path[:1]
         if placeholder == "AGENT":
-            for agent in self.facts.agent_names(may_query=may_query):
-                is_fitting = (agent.standard == "stonith") == (noun == ("stonith",))
-                if is_fitting or noun == ("configure",):
-                    yield Suggestion(agent.type if noun == ("stonith",) else str(agent), "")
-                    if agent.standard == "ocf" and cursor.current and ":" not in cursor.current:
-                        yield Suggestion(agent.type, str(agent))
-            if noun == ("configure",):
-                for configured in self.facts.of_kinds("template"):
-                    yield Suggestion(f"@{configured.id}", f"template of {configured.text}")
+            yield from self._suggest_agents(cursor, may_query=may_query)
             return
 
         if placeholder == "SCORE":
@@ -231,6 +223,20 @@ class LineAdviser:
                 colon = ":" if item.text.endswith(":") else ""
                 state = self.facts.nodes.get(configured.id) if configured.kind == "node" else ""
                 yield Suggestion(configured.id + colon, state or configured.text)
+
+    def _suggest_agents(self, cursor: CursorPosition, *, may_query: bool) -> Iterator[Suggestion]:
+        """Yield the agents that the command can use, and in `configure` also the templates."""
+        noun = cursor.match.path[:1]
+        for agent in self.facts.agent_names(may_query=may_query):
+            is_fitting = (agent.standard == "stonith") == (noun == ("stonith",))
+            if is_fitting or noun == ("configure",):
+                yield Suggestion(agent.type if noun == ("stonith",) else str(agent), "")
+                if agent.standard == "ocf" and cursor.current and ":" not in cursor.current:
+                    yield Suggestion(agent.type, str(agent))
+
+        if noun == ("configure",):
+            for configured in self.facts.of_kinds("template"):
+                yield Suggestion(f"@{configured.id}", f"template of {configured.text}")
 
     def _suggest_operations(
         self, cursor: CursorPosition, *, may_query: bool

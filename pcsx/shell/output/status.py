@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from pcsx.status.model import (
         FencingSummary,
         Status,
+        StatusNode,
         StatusPrimitive,
         StatusResource,
         StatusTicket,
@@ -275,29 +276,18 @@ def _placement(value: Status) -> Iterator[tuple[str, list[str]]]:
         elif not nodes:
             inactive.append(f"{name} (disabled)" if top["disabled"] else name)
         elif top["kind"] in ("clone", "promotable"):
-            failed = {node for leaf in leaves if leaf["failed"] for node in leaf["nodes"]}
-            places = " ".join(f"{node}:failed" if node in failed else node for node in nodes)
-            clones.append(name if {*online} <= {*nodes} - failed else f"{name} ({places})")
+            clones.append(_label_clone(name, leaves, nodes, online))
             for leaf in leaves:
                 if leaf["role"] == "Promoted" and leaf["nodes"] and not leaf["failed"]:
                     by_node.setdefault(leaf["nodes"][0], []).append(f"{name} (promoted)")
         else:
-            has_failed = any(leaf["failed"] for leaf in leaves)
-            remark = ""
-            if has_failed:
-                remark = " (failed)"
-            elif members:
-                remark = " (partly stopped)"
+            remark = _describe_condition(leaves, has_stopped_members=bool(members))
             for host in nodes:
                 by_node.setdefault(host, []).append(name + remark)
 
     for node in value["nodes"]:
-        state = node["state"].partition(" (")[0].lower() if value["observed"] else "never seen"
-        notes = ["DC"] if node["dc"] else []
-        if state != "online":
-            notes.append(state)
-        label = f"{node['name']} ({', '.join(notes)})" if notes else node["name"]
-        yield label, by_node[node["name"]] or (["-"] if node["online"] else [])
+        idle = ["-"] if node["online"] else []
+        yield _label_node(node, value), by_node[node["name"]] or idle
 
     tickets = [
         f"{ticket['id']} {'granted' if ticket['granted'] else 'not granted'}"
@@ -311,6 +301,29 @@ def _placement(value: Status) -> Iterator[tuple[str, list[str]]]:
         ("tickets", tickets),
     )
     yield from ((title, names) for title, names in other_rows if names)
+
+
+def _label_clone(
+    name: str, leaves: list[StatusPrimitive], nodes: list[str], online: list[str]
+) -> str:
+    """Return a clone's name, with its nodes unless it is healthy on all that are online."""
+    failed = {node for leaf in leaves if leaf["failed"] for node in leaf["nodes"]}
+    places = " ".join(f"{node}:failed" if node in failed else node for node in nodes)
+    return name if {*online} <= {*nodes} - failed else f"{name} ({places})"
+
+
+def _describe_condition(leaves: list[StatusPrimitive], *, has_stopped_members: bool) -> str:
+    if any(leaf["failed"] for leaf in leaves):
+        return " (failed)"
+    return " (partly stopped)" if has_stopped_members else ""
+
+
+def _label_node(node: StatusNode, value: Status) -> str:
+    state = node["state"].partition(" (")[0].lower() if value["observed"] else "never seen"
+    notes = ["DC"] if node["dc"] else []
+    if state != "online":
+        notes.append(state)
+    return f"{node['name']} ({', '.join(notes)})" if notes else node["name"]
 
 
 def _leaves(resources: Sequence[StatusResource]) -> Iterator[StatusPrimitive]:

@@ -117,6 +117,31 @@ def plan_drill(
     homes = {id: nodes[0] for id, nodes in places.items() if len(nodes) == 1}
     topmost_by_id = {part.base_id: top for top in work.resources for part in top.walk()}
 
+    _require_movable(named, topmost_by_id, homes)
+
+    steps: list[DrillStep] = []
+    left_out: list[str] = []
+    if moves:
+        if named:
+            chosen = [topmost_by_id[id].id for id in named]
+        else:
+            exempt = [id for id in places if not requires_failover(topmost_by_id[id])]
+            chosen = [id for id in places if id not in exempt]
+            left_out = [f"{id} has pcsx-reserve=false" for id in exempt]
+
+        nodes = [node.name for node in work.nodes if node.online and not node.is_bundle]
+        steps, impossible = _plan_moves(cib, wall, chosen, homes, nodes)
+        left_out += impossible
+
+    for node in fenced:
+        steps.append(DrillStep(FENCE, node, tuple(id for id in homes if homes[id] == node)))
+    return DrillPlan(homes, steps, left_out)
+
+
+def _require_movable(
+    named: Collection[str], topmost_by_id: dict[str, Resource], homes: dict[str, str]
+) -> None:
+    """Raise `Failed` if one of the *named* services does not exist or cannot be moved."""
     for id in named:
         if id not in topmost_by_id:
             raise Failed(*unknown("resource", id, topmost_by_id))
@@ -127,34 +152,35 @@ def plan_drill(
                 f"pcsx why {id}",
             )
 
-    exempt = [id for id in places if not requires_failover(topmost_by_id[id])]
-    chosen = [topmost_by_id[id].id for id in named] or [id for id in places if id not in exempt]
-    nodes = [node.name for node in work.nodes if node.online and not node.is_bundle]
+
+def _plan_moves(
+    cib: Cib, wall: datetime, chosen: list[str], homes: dict[str, str], nodes: list[str]
+) -> tuple[list[DrillStep], list[str]]:
+    """Return the steps that take each chosen service to each node, and why some are left out."""
     steps: list[DrillStep] = []
+    left_out: list[str] = []
     reasons: dict[tuple[str, str], str] = {}
-    left_out = [] if named or not moves else [f"{id} has pcsx-reserve=false" for id in exempt]
 
     # A move takes colocated services along, which then need no move of their own to that node.
     covered = set(homes.items())
-    if moves:
-        for id in dict.fromkeys(chosen):
-            if id not in homes:
-                left_out.append(f"{id} is not running on exactly one node")
-                continue
-            for node in (name for name in nodes if (id, name) not in covered):
-                outcome = _simulate_move(cib, wall, id, node)
-                if isinstance(outcome, str):
-                    reasons[id, node] = outcome
-                    continue
-                _, after = outcome
-                moved = [service for service, home in homes.items() if after[service] != (home,)]
-                steps.append(DrillStep(MOVE, node, tuple(dict.fromkeys([id, *moved]))))
-                covered.update((service, target) for service in moved for target in after[service])
-    left_out += [text for key, text in reasons.items() if key not in covered]
+    for id in dict.fromkeys(chosen):
+        if id not in homes:
+            left_out.append(f"{id} is not running on exactly one node")
+            continue
 
-    for node in fenced:
-        steps.append(DrillStep(FENCE, node, tuple(id for id in homes if homes[id] == node)))
-    return DrillPlan(homes, steps, left_out)
+        for node in (name for name in nodes if (id, name) not in covered):
+            outcome = _simulate_move(cib, wall, id, node)
+            if isinstance(outcome, str):
+                reasons[id, node] = outcome
+                continue
+
+            _, after = outcome
+            moved = [service for service, home in homes.items() if after[service] != (home,)]
+            steps.append(DrillStep(MOVE, node, tuple(dict.fromkeys([id, *moved]))))
+            covered.update((service, target) for service in moved for target in after[service])
+
+    left_out += [text for key, text in reasons.items() if key not in covered]
+    return steps, left_out
 
 
 def scores_for(cib: Cib, wall: datetime, id: str, node: str) -> Scores | str:

@@ -231,6 +231,10 @@ class Interpreter:
                     raise
                 return self.run(replace(line, words=tuple(translated)))
 
+        return self._run_match(line, match)
+
+    def _run_match(self, line: LogicalLine, match: CommandMatch) -> int | None:
+        """Run the command of *line* that the command tree has found as *match*."""
         if match.path[:1] == CONFIGURE and match.path != CONFIGURE:
             return self.run_configure(line, match)
         if match.is_level and not match.rest and match.path != ("status",):
@@ -244,16 +248,19 @@ class Interpreter:
 
         words = [*self._command_words(match), *match.rest]
         if is_called("crm") and match.path[:1] in (("resource",), ("node",), ("maintenance",)):
-            from pcsx.shell.foreign.crm_words import as_pcsx, translate_crm_command
-
-            if (status := self._run_with_tools(words, is_absolute=True)) is not None:
-                return status
-            crm_words = as_pcsx([*(word for word in self.options if word == "--force"), *words])
-            if crm_words[0].startswith("!"):  # it stands for one of Pacemaker's tools
-                words = translate_crm_command(words) or words
-            else:
-                words = crm_words
+            return self._run_as_crm(words)
         return self.run_program(words)
+
+    def _run_as_crm(self, words: list[str]) -> int | None:
+        """Run a command with the meaning that its *words* have in crmsh."""
+        from pcsx.shell.foreign.crm_words import as_pcsx, translate_crm_command
+
+        if (status := self._run_with_tools(words, is_absolute=True)) is not None:
+            return status
+        crm_words = as_pcsx([*(word for word in self.options if word == "--force"), *words])
+        if crm_words[0].startswith("!"):  # it stands for one of Pacemaker's tools
+            return self.run_program(translate_crm_command(words) or words)
+        return self.run_program(crm_words)
 
     def _run_with_tools(self, words: list[str], *, is_absolute: bool = False) -> int | None:
         """Run a line for which crmsh calls a Pacemaker tool, as if it were the arguments of `crm`.
