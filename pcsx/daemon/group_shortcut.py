@@ -60,11 +60,13 @@ class GroupShortcut:
         self._replies: defaultdict[int, bytearray] = defaultdict(bytearray)
         """Pending replies by client, in the format of `group_wire.py`."""
         self._other_deadline_ms = other_deadline_ms
+
         self._member = member
         self._me = member.me
         self._views = member.ring.views
         self._out = member.ring.out
         self._service_context = member.services.context
+
         self._data_header = head_of(DATA, order.view.id)
         self._ordered_header = head_of(ORDERED, order.view.id)
         self._boots: dict[int, Boot] = {}
@@ -75,6 +77,7 @@ class GroupShortcut:
         """The same callbacks as a set. They send no reply when a message is delivered."""
         self._receivers: dict[tuple[int, bytes, int, bytes], list[tuple[int, bytes]]] = {}
         """The local receivers and their reply headers, by a message's node, mark, key and group."""
+
         self._effects: list[Effect] = []
         self._regular_outlet = order.outlet
         order.outlet = self
@@ -208,9 +211,11 @@ class GroupShortcut:
             except (struct.error, KeyError):
                 self._deliver_first(sender, data, sequence)
                 continue
+
             message = data[end:]
             for client, head in receivers:
                 self._replies[client] += _pack_length(len(head) + len(message)) + head + message
+
             if sender == self._me:
                 answer = self._service_context.pop_reply(sender, ticket)
                 if answer not in self._silent_callbacks:

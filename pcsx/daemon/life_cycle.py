@@ -143,16 +143,19 @@ class LifeCycle:
             lambda: self.last_config,
             lambda: self.member.keys.rekeying.former if self.member is not None else b"",
         )
+
         self.owners = Owners()
         self.announced = AnnouncedPeers()
         self.now = Now(0, datetime.min.replace(tzinfo=UTC))
         """The time of the current step."""
         self.metadata: dict[tuple[str, str, str], AgentDescription] = {}
+
         self.life = NodeLife(NodePhase.WAITING_TO_JOIN)
         if away is not None:
             self.life = NodeLife(NodePhase.STOPPED, away.cluster, config=away, cib=away_cib)
         if copy_reason:
             self.life = replace(self.life, verdict="COPY", reason=_clone_reason(copy_reason))
+
         self._observer = observer
         self._runs_pacemaker = False
         self._saved_attributes = host.saved_attributes
@@ -389,11 +392,13 @@ class LifeCycle:
             own=self.own,
         )
         member.fence_evidence.restore(boot_record.fence_evidence)
+
         config = member.cluster_state.config
         self._transition(
             NodeTrigger.STATE_LOADED, NodeLife(self.life.phase, config.cluster, member)
         )
         self._observer.on_entered(config.name)
+
         text = f"member of cluster {config.name} (daemon run ID {boot_record.boot.counter})"
         ready = NotifyServiceManager(text, ready=True)
         entering = [*self.announce(on=False), Note("node", text), ready]
@@ -473,6 +478,7 @@ class LifeCycle:
         before = self.life.phase
         if member is None:
             return []
+
         # `member.shutdown.verdict` is set only if the others have rejected this node.
         # `effect.refused` is that code, or else this node's own reason, such as a failed stop.
         # As `verdict`, it decides the next phase, unless a stop, destroy or exit was requested.
@@ -484,6 +490,7 @@ class LifeCycle:
         )
         if not keeps_cluster:
             self._transition(_TRIGGERS.get(verdict, NodeTrigger.REFUSED), life)
+
         effects: list[Effect] = [
             *member.services.fail_requests(NoCluster("this node has left the cluster"))
         ]
@@ -491,6 +498,7 @@ class LifeCycle:
         effects += self._observer.on_left()
         effects += member.fences.fencer.end_agents()
         effects += member.local.executor.end_operations()
+
         # Keep the transient attributes if the daemon exits, or stops and leaves services running.
         # A running primary would be demoted if the node came back without its promotion score.
         is_detached = self.life.phase is NodePhase.STOPPED and member.local.history.left_running
@@ -500,6 +508,7 @@ class LifeCycle:
             save = SaveAttributes("")
         self._saved_attributes = save.text
         effects.append(save)
+
         if before is NodePhase.MEMBER_TO_EXIT:
             return [*effects, ExitDaemon(EXIT_REFUSED if effect.refused else EXIT_OK)]
         if self.life.phase is NodePhase.RESTARTING:
@@ -524,6 +533,7 @@ class LifeCycle:
         """Stay stopped in the cluster. *verdict*, if set, is why the others reject this node."""
         name = member.cluster_state.config.name
         self._observer.on_stopped(name)
+
         # A rejected node stays out even after a reboot (*lasting*), unlike after an ordinary stop.
         effects: list[Effect] = [RememberStopped(on=True, lasting=True)]
         match verdict:
@@ -546,6 +556,7 @@ class LifeCycle:
                     RememberStopped(on=True),
                     NotifyServiceManager(f"stopped (member of cluster {name})"),
                 ]
+
         self.life = replace(self.life, verdict=verdict, reason=reason)
         return effects
 

@@ -87,12 +87,14 @@ def parse_options(arguments: list[str]) -> tuple[str | None, dict[str, str]]:
         ),
         allow_abbrev=False,
     )
+
     parser.add_argument(
         "--config", metavar="FILE", help=(f"the settings file (default: {DEFAULT_CONFIG})")
     )
     for setting in fields(Settings):
         flag = "--" + setting.name.replace("_", "-")
         parser.add_argument(flag, metavar="VALUE", help=_HELP[setting.name])
+
     parsed = vars(parser.parse_args(arguments))
     return parsed.pop("config"), {name: text for name, text in parsed.items() if text is not None}
 
@@ -349,6 +351,7 @@ def witness_parser() -> argparse.ArgumentParser:
         ),
         allow_abbrev=False,
     )
+
     parser.add_argument(
         "do",
         nargs="?",
@@ -363,6 +366,7 @@ def witness_parser() -> argparse.ArgumentParser:
     )
     cluster_help = "the cluster's UUID (for forget), or a token id or 'all' (for revoke)"
     parser.add_argument("cluster", nargs="?", default="", help=cluster_help)
+
     state_dir_help = (
         f"the directory for the witness's identity and votes (default: {WITNESS_STATE})"
     )
@@ -371,6 +375,7 @@ def witness_parser() -> argparse.ArgumentParser:
     parser.add_argument("--address", metavar="ADDRESS", default="", help=address_help)
     port_help = f"the TCP port (default: {WITNESS_PORT})"
     parser.add_argument("--port", metavar="N", type=int, default=WITNESS_PORT, help=port_help)
+
     parser.add_argument(
         "--for", metavar="TIME", dest="ttl", default="1h", help="a token's lifetime"
     )
@@ -381,6 +386,7 @@ def witness_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--cipher", choices=[suite.value for suite in CipherSuite], help=cipher_help
     )
+
     parser.add_argument(
         "--json", action="store_true", help=("print the output of status and token as JSON")
     )

@@ -77,12 +77,14 @@ class Brain:
         )
         self.own = life_cycle.own
         self.owners = life_cycle.owners
+
         self._boot_record = boot_record
         self._configured_name = me.name
         """The name from the settings or the host. It is used only outside of a cluster."""
         self._name_source: RingConfig | None = None
         self.shortcut: Shortcut | None = None
         """The fast path for group messages and log heartbeats; dropped at any other event."""
+
         self.contacts = Contacts(life_cycle, self._serve_own_request)
         self.incoming = IncomingConnections(
             life_cycle,
@@ -95,6 +97,7 @@ class Brain:
             self.own, self.owners.numbers(lambda event, _: self.start_stop.step(event))
         )
         self.requests = RequestDispatch(life_cycle, self.formation, self.contacts, self.start_stop)
+
         self._event_handlers: Final[dict[type, EventHandler]] = {
             events.Requested: self.requests.requested,
             events.ClientGone: self.requests.client_gone,
@@ -106,6 +109,7 @@ class Brain:
             Tick: self._tick,
         }
         """Handlers of events without an owner's number; the member handles all others."""
+
         self._effect_handlers: Final[dict[type, EventHandler]] = {
             UseIdentity: self._use_identity,
             LeftRing: life_cycle.left_ring,
@@ -152,6 +156,7 @@ class Brain:
                 return result
             event = result
             self.shortcut = None
+
         self.life_cycle.now = now
         member = self.member
         if member is not None:
@@ -159,6 +164,7 @@ class Brain:
             member.ring.out.batching = more and event.__class__ is not Tick
         effects = self._apply_internal_effects(self._dispatch(event, now), now)
         self._update_name()
+
         # The checks below run only once, after the last queued request.
         if more and event.__class__ is events.Requested:
             return effects
@@ -167,6 +173,7 @@ class Brain:
             *self.contacts.poll(self.member, now),
         ]
         effects += self._apply_internal_effects(follow_ups, now)
+
         is_quiet = self.formation.running is None and self.requests.unchecked.is_empty
         if self.member is not None and is_quiet:
             self.shortcut = Shortcut(self.member, self._own_deadline_ms)

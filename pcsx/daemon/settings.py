@@ -79,6 +79,7 @@ def read_settings(
     findings: list[Finding] = []
     values: dict[str, Any] = {}
     types = {setting.name: setting.type for setting in fields(Settings)}
+
     for key, value in settings_in(text or "", source).items():
         if key not in types:
             hint = f"Known keys: {', '.join(sorted(types))}."
@@ -87,14 +88,17 @@ def read_settings(
         else:
             cleaned = value.translate(_STRIP_INVISIBLE).strip() if isinstance(value, str) else value
             _validate_and_set(values, key, cleaned, source, findings)
+
     for key in types:
         variable = ENVIRONMENT_PREFIX + key.upper()
         if environment.get(variable):
             _validate_and_set(values, key, environment[variable], variable, findings)
         if options.get(key) is not None:
             _validate_and_set(values, key, options[key], f"--{key.replace('_', '-')}", findings)
+
     if findings:
         raise Refused(findings)
+
     values = {
         key: value for key, value in values.items() if value != "" or key not in _DEFAULT_IF_EMPTY
     }
@@ -110,6 +114,7 @@ def _validate_and_set(
         value = _BOOLEANS.get(value.lower(), value)
     if expected is int and isinstance(value, str) and value.isdecimal() and len(value) < 20:
         value = int(value)
+
     if type(value) is not expected:
         text = f"{source}: {key} must be {_TYPE_NAMES[expected]}, not {value!r}"
         findings.append(Finding.error("settings-type", key, text))

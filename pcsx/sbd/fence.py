@@ -68,6 +68,7 @@ class SbdAgent:
         action = self._options.get("action", "")
         if not self._disks:
             raise Failed("no disk is configured; set the devices parameter")
+
         if action in ("reboot", "off"):
             wants_crashdump = parse_bool(self._options.get("crashdump", ""))
             message = DiskMessage.OFF if action == "off" else DiskMessage.RESET
@@ -89,6 +90,7 @@ class SbdAgent:
     def _fence(self, message: DiskMessage) -> None:
         command = self._sbd_command("message", self._target, message.name.lower())
         time.sleep(parse_count(self._options.get("delay", "")) or 0)
+
         slots, needed = self._marked_slots()
         wait_s = self._reset_wait_s(slots)
         remaining_s = self._started_s + self._option_ms("limit_ms") / 1000 - time.monotonic()
@@ -97,6 +99,7 @@ class SbdAgent:
                 f"fencing takes {wait_s:.0f} s, but only {remaining_s:.0f} s are left before the "
                 "timeout; increase stonith-timeout"
             )
+
         self._require_own_slot_empty()
         paths = {slot.path for slot in slots}
         null = subprocess.DEVNULL
@@ -160,12 +163,14 @@ class SbdAgent:
             for slot in all_slots
             if slot.mark and (not reader_disks or slot.header.id in reader_disks.split(","))
         ]
+
         # Two paths to the same disk must not count twice. The oldest format has no IDs.
         slots = list({slot.header.id.strip("0") or slot.path: slot for slot in slots}.values())
         if not slots:
             raise self._build_error(
                 f"no SBD reader on {self._target} has registered on these disks"
             )
+
         needed = writes_needed(max(slot.mark.disks for slot in slots if slot.mark))
         if len(slots) < needed:
             raise self._build_error(

@@ -33,20 +33,24 @@ class Mailbox:
         self._name = name
         self._kernel_boot = kernel_boot
         self._self_fence = self_fence
+
         self.header: DiskHeader | None = None
         """The header at the first read. Another disk at the same path is not accepted."""
         self.read_s = float("-inf")
         """When the last read began that found no fencing message."""
         self.fault = "it has not responded yet"
+
         self.has_old_message = False
         """Whether the first read found a fencing message that might be from before this boot.
         The disk does not count until the message is cleared."""
         self.clears_old_message = False
+
         self.mark: ReaderMark | None = None
         """The mark to keep on the disk."""
         self.is_marked = False
         self.is_unmarked = False
         """Whether the mark was removed, and the mailbox was read afterwards."""
+
         self._is_message_current = False
         """Whether a message found now must be meant for this boot. Acting on an older one would
         reset a fenced node again each time it boots.
@@ -100,6 +104,7 @@ class Mailbox:
         started_s = clock_s()
         is_stopping = self._is_stopping
         mark = self.mark
+
         header = disk.read_header()
         if self.header is not None and header != self.header:
             raise OSError(errno.ESTALE, "it was reinitialized after the reader started")
@@ -109,11 +114,13 @@ class Mailbox:
                 stored_mark is not None and stored_mark.kernel_boot == self._kernel_boot
             )
             self.header = header
+
         if is_stopping:
             disk.set_mark(slot, self._name, None)
         elif mark is not None and self._is_message_current:
             disk.set_mark(slot, self._name, replace(mark, reads=int(started_s * 1000)))
             self.is_marked = True
+
         message = disk.message(slot)
         if message in FENCING_MESSAGES and self._is_message_current:
             self._self_fence(DiskMessage(message))
@@ -123,6 +130,7 @@ class Mailbox:
             self.has_old_message = True
             self.fault = f"its slot contains a stale {DiskMessage(message).name.lower()} message"
             return
+
         if message != DiskMessage.CLEAR:
             disk.clear(slot)
         self._is_message_current = True

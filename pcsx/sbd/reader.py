@@ -230,22 +230,27 @@ def _run_reader(settings: SbdSettings) -> None:
     daemon_link = DaemonLink()
     reader = SbdReader(settings, daemon_link, kernel_boot, _reset_machine)
     header = reader.find_disks()
+
     if not is_daemon_running():
         time.sleep(header.msgwait_s if settings.delay_s is None else settings.delay_s)
+
     sbd_pid = _sbd_pid()
     if sbd_pid is None:  # while sbd is running, a message is meant for this boot
         reader.clear_old_messages()
     elif any(mailbox.has_old_message for mailbox in reader.mailboxes):
         raise Failed("sbd is running, and its disks contain a fencing message for this node")
+
     for refusal in realtime.take_real_time():
         _log(refusal)
     signal.signal(signal.SIGTERM, lambda *_: setattr(reader, "is_stopping", True))
+
     watchdog = Watchdog(settings.watchdog, header.watchdog_s)
     if sbd_pid is not None:
         os.kill(sbd_pid, signal.SIGTERM)  # sbd closes the watchdog, which might keep counting
     reader.arm(watchdog, header)
     daemon_link.start()
     _notify_systemd()
+
     while not reader.is_stopping:
         reader.tick(clock_s())
         time.sleep(_TICK_S)

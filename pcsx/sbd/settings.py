@@ -105,20 +105,25 @@ def parse_settings(variables: Mapping[str, str]) -> SbdSettings:
     """Return the settings for *variables*; raise `Failed` if a reader cannot work with them."""
     pairs = parse_options(variables)
     options = dict(pairs)
+
     devices = ";".join(value for name, value in pairs if name == "-d")
     disks = parse_disks(devices or variables.get("SBD_DEVICE", ""))
     if not 1 <= len(disks) <= DISKS_MAX:
         raise Failed(f"SBD_DEVICE must list 1 to {DISKS_MAX} disks, not {len(disks)}")
+
     watchdog = options.get("-w") or variables.get("SBD_WATCHDOG_DEV", "").strip() or "/dev/watchdog"
     if watchdog == "/dev/null":
         raise Failed("SBD_WATCHDOG_DEV is /dev/null: without a watchdog, a hung node is not fenced")
+
     mode = variables.get("SBD_STARTMODE") or "always"
     if mode not in ("always", "clean"):
         raise Failed(f"SBD_STARTMODE must be always or clean, not '{mode}'")
+
     action = options.get("-r") or variables.get("SBD_TIMEOUT_ACTION") or "reboot"
     actions = [word for word in action.split(",") if word not in ("flush", "noflush")] or ["reboot"]
     if actions[1:] or actions[0] not in _TIMEOUT_ACTIONS:
         raise Failed(f"SBD_TIMEOUT_ACTION must be reboot, off or crashdump, not '{action}'")
+
     return SbdSettings(
         disks,
         options.get("-n") or os.uname().nodename,

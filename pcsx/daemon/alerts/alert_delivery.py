@@ -230,13 +230,16 @@ class AlertDelivery(MemberPart):
         assert recipient.attempt is not None
         order = recipient.attempt[0]
         recipient.attempt = None
+
         progress = recipient.progress[order.message]
         progress.addresses_done = tuple(sorted({*progress.addresses_done, *addresses_done}))
         progress.results[order.node] = status
+
         untried = [node for node in self._senders if node not in progress.results]
         if status in (UNREACHABLE, REFUSED) and untried:
             recipient.sender = untried[0]
             return False
+
         results = {*progress.results.values()}
         progress.results = {}
         if status in (DELIVERED, REJECTED) or results == {REFUSED}:
@@ -244,11 +247,13 @@ class AlertDelivery(MemberPart):
             if not any(other.is_deferred for other in recipient.progress.values()):
                 recipient.failures = 0
             return True
+
         progress.is_deferred = True
         recipient.is_unreachable = results == {UNREACHABLE}
         # A proxy may defer everything from one node, so the next pass begins elsewhere.
         later_senders = [node for node in self._senders if node > order.node] or self._senders
         recipient.sender = later_senders[0] if status == DEFERRED else self._cluster_state.me
+
         if recipient.retry_ms is None:
             recipient.retry_ms = now.ms + RETRY_MS[min(recipient.failures, len(RETRY_MS) - 1)]
             recipient.failures += 1

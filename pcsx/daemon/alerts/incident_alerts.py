@@ -108,20 +108,24 @@ class IncidentAlerts(MemberPart):
         """
         first = events[0]
         last = events[-1]
+
         # A repeated event (`times` > 1) has a new number, but must not restart the incident's age.
         if self._first_event[0] == 0 or (self._first_event[0] != first.number and first.times == 1):
             self._first_event = (first.number, now.ms)
         if self._last_event[0] != last.number:
             self._last_event = (last.number, now.ms)
         age_ms = now.ms - self._first_event[1]
+
         down = self._cluster_state.ledger.event_history.down
         if still_down(events, down):
             # the events of a flapping resource are committed late
             down = self._history_writer.history.down
         downtimes_ms = [wall_ms(now) - down[name].since_ms for name in still_down(events, down)]
+
         new_failures = self._cluster_state.ledger.incidents.new_alarms
         if not self._problem_events.is_settled:
             return False
+
         # The incident only repeats failures that were already reported.
         if not new_failures and not self._ends_reported_outage(events):
             keys = {event.key for event in events}
@@ -130,11 +134,13 @@ class IncidentAlerts(MemberPart):
                 wall_ms(now) - problem.at_ms for problem in problems.values() if problem.key in keys
             ]
             return age_ms >= REPEAT_MS or max(downtimes_ms, default=0) >= UNRESOLVED_MS
+
         is_quiet = now.ms - self._last_event[1] >= QUIET_MS and self._history_writer.is_settled
         starts = {event.service: event for event in events if event.ends_outage}.values()
         working = (has_worked(self._cluster_state, start, wall_ms(now)) for start in starts)
         if is_quiet and not downtimes_ms and self._is_idle() and all(working):
             return True
+
         return age_ms >= UNRESOLVED_MS and (
             not new_failures or wall_ms(now) - new_failures[0].at_ms >= NEW_FAILURE_MS
         )

@@ -48,6 +48,7 @@ def incident_message(
     in_order = sorted(events, key=lambda event: event.at_ms)
     failures = [event for event in in_order if _is_failure(event)]
     actions = [item for item in in_order if not _is_failure(item) and item.task != EventTask.FENCE]
+
     downtimes: list[ServiceDowntime] = [
         {"resource": item.service, "node": item.node, "away_ms": item.away_ms, "runs": True}
         for item in sorted(events, key=lambda item: -item.away_ms)
@@ -59,17 +60,20 @@ def incident_message(
     )
     downtimes += _problem_downtime(events, {entry["resource"] for entry in downtimes}, at_ms)
     downtimes.sort(key=lambda entry: entry["runs"])  # those that are still down first
+
     to_do: list[RemainingProblem] = [
         {"text": recorded(item["text"]), "next": [*map(recorded, item["next"].splitlines())]}
         for item in sorted(problems, key=lambda item: item["severity"] != "critical")
     ]
     is_critical = any(item["severity"] == "critical" for item in problems)
+
     sections = {
         "What failed": [*map(_event_line, failures)],
         "What was done": [*map(_event_line, actions)],
         "Downtime": [*map(_downtime_text, downtimes)],
         "What remains to be done": [*map(_to_do_text, to_do)] or ["Nothing."],
     }
+
     return {
         "schema": SCHEMA,
         "id": id,
@@ -125,6 +129,7 @@ def _title(events: Sequence[HistoryEvent], downtimes: Sequence[ServiceDowntime])
         return f"resolved after {duration(first.away_ms)} ({text})" if first.away_ms else text
     if first.ends_outage and downtimes:
         return _outcome(downtimes)
+
     headline = clauses_of(first)[0]
     returned = {event.node for event in events if event.task == EventTask.ONLINE}
     if first.task == EventTask.LOST and first.node in returned:
@@ -133,6 +138,7 @@ def _title(events: Sequence[HistoryEvent], downtimes: Sequence[ServiceDowntime])
     has_stopped = any(event.away_ms and not event.ends_outage for event in events)
     if has_stopped and any(event.task == EventTask.NO_QUORUM for event in events):
         headline = "quorum was lost and has been restored"
+
     newest = {event.id: event for event in events if event.is_about_problem}
     remaining = [event for event in newest.values() if event.task == EventTask.PROBLEM]
     # An open problem matters more than the recovered services.

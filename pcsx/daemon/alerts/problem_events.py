@@ -172,6 +172,7 @@ class ProblemEvents(MemberPart):
         """
         if not self._is_active:
             return []
+
         alarms: dict[int, list[Alarm]] = {}
         open_events = self.open_problems()
         at_ms = wall_ms(now)
@@ -182,6 +183,7 @@ class ProblemEvents(MemberPart):
                 undecided = [*map(_checksum, undecided_subjects(status))]
         except PcsxError:
             return []
+
         # A resolved problem's `away_ms` is how long it lasted. `_record` fills in the empty keys.
         events = [
             HistoryEvent(
@@ -198,6 +200,7 @@ class ProblemEvents(MemberPart):
             for id, event in sorted(open_events.items())
             if id not in alarms and id not in undecided
         ]
+
         # An ordinary failover is briefly critical. Its own message will report any remaining
         # problems.
         has_open_incident = bool(self._cluster_state.ledger.incidents.new_alarms)
@@ -209,6 +212,7 @@ class ProblemEvents(MemberPart):
                 events.append(event)
             elif event is not None:
                 self._first_seen_ms[id] = seen_ms.get(id, at_ms)
+
         return [effect for event in events for effect in self._record(event, now)]
 
     def _problem_id(self, alarm: Alarm, open_events: Mapping[int, HistoryEvent]) -> int:

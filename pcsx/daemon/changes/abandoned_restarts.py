@@ -64,6 +64,7 @@ class AbandonedRestarts(MemberPart):
         """Ask the leader to end the restarts that are overdue, of nodes that are online."""
         self._check_ms = None
         self.schedule_check(now)
+
         old = new = self._cluster_state.ledger.replica.cib
         for name, until_s in deadlines(old).items():
             # Without maintenance, a node whose daemon does not start would be fenced, although its
@@ -72,6 +73,7 @@ class AbandonedRestarts(MemberPart):
                 new = without_restart(new, name)
         if new is old or not self._cluster_state.quorum.quorate:
             return []
+
         version = old.version
         client = f"restart-{self._cluster_state.me}-{self._boot.counter}"
         commit = Commit(

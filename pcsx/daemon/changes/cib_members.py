@@ -69,6 +69,7 @@ class CibMembers:
         """
         if not self._cluster_state.leading:
             return []
+
         replica = self._cluster_state.ledger.replica
         client = f"node-{self._cluster_state.me}-{self._boot}-{self._next_change_number()}"
         proposal = propose(
@@ -82,6 +83,7 @@ class CibMembers:
             origin=str(self._cluster_state.name),
             force=("*",),
         )
+
         try:
             validated = replica.judge(proposal)
         except PcsxError as error:  # `reconcile` tries again with the next configuration

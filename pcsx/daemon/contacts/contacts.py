@@ -79,6 +79,7 @@ class Contacts:
     def __init__(self, life_cycle: LifeCycle, ask: AskNode) -> None:
         self._life_cycle = life_cycle
         self._serve_request = ask
+
         # `numbers(callback)` yields ids for new streams, and routes their events to the callback.
         numbers = life_cycle.owners.numbers
         self._recovery = KeyRecovery(life_cycle.own, numbers(self._on_recovery_event))
@@ -104,6 +105,7 @@ class Contacts:
         self._announcer: Announcer = Announcer(
             life_cycle.own, numbers(lambda event, _now: self._announcer.step(event))
         )
+
         self._retest_ms = 0
         """When a single node tests its addresses again."""
         self._checked_boot: Boot | None = None
@@ -136,17 +138,20 @@ class Contacts:
         )
         if member is None or self._is_leaving:
             return [*self.line.drop(), *self._announcer.stop()]
+
         cluster_state = member.cluster_state
         config = member.cluster_state.config
         effects = self._check_new_boot(member, now)
         if self._enrolment is not None and now.ms >= self._enrolment.until_ms:
             effects += self._apply_enrolment_results(self._enrolment.on_timeout(), now)
+
         is_alive = [peer.reach in ALIVE for peer in cluster_state.reach.values()]
         # Isolated: no peer is alive, or some are missing and the rest do not make a quorum.
         is_isolated = not any(is_alive) or not (cluster_state.quorum.quorate or all(is_alive))
         self._recovery.coming = member.keys.rekeying.coming  # this node's next private key, if any
         effects += self._apply_search_results(self._original_search.poll(now), now)
         effects += self._poll_addresses(member, is_isolated=is_isolated, now=now)
+
         # Without quorum, the others may have formed a membership without this node because its key
         # is old. With quorum, it may have joined through a member that still accepted the old key.
         is_cut_off = is_isolated or not cluster_state.quorum.quorate or member.keys.is_outdated
@@ -157,12 +162,14 @@ class Contacts:
         )
         self._recovery.has_quorum = cluster_state.quorum.quorate
         effects += self._recovery.poll(recovery_config, member.me, is_isolated=is_cut_off, now=now)
+
         if len(cluster_state.members) < len(config.nodes):
             effects += self._announcer.poll(lambda: _plan_announcements(member), now)
         else:
             effects += self._announcer.stop()
         effects += self._unknown_callers.poll(member.ring.unknown_callers, config, now)
         effects += self._apply_fetch_results(self._fetcher.poll(now), now)
+
         # An uncommitted entry may name a witness, and need that witness's vote to commit.
         voters = member.ring.log.voters
         witness_config = voters.newest if voters.newest.witness is not None else voters.config
@@ -249,6 +256,7 @@ class Contacts:
         ((id, addresses),) = new.items()
         if member.ring.new_addresses.get(id) == addresses:
             return [], ""
+
         state = member.cluster_state
         name = member.cluster_state.name_of(id)
         reason = explain_move_refusal(
@@ -260,11 +268,13 @@ class Contacts:
             can_fence=state.fencing and bool(member.fences.fencer.known.devices_on_any_node(name)),
             moving={id, *(n for n, (ms, _) in self._moving.items() if now.ms < ms + MOVING_MS)},
         )
+
         _, last_reason = self._moving.get(id, (0, ""))
         is_new_reason = reason != last_reason
         self._moving[id] = now.ms, reason
         if not reason:
             return self.move(member, new), ""
+
         hosts = " and ".join(address.host for address in addresses)
         text = f"a machine at {hosts} claims to be {name}, and might be a clone: {reason}"
         return [Note("node", text, Priority.WARNING)] if is_new_reason else [], reason
@@ -275,6 +285,7 @@ class Contacts:
             self._recovery.set_lost_links(links=(), nonce=0)  # stop asking for a new address
         if member.cluster_state.missing_addresses:
             self._forget_replaced_addresses(member, is_isolated=is_isolated)
+
         if now.ms < self._address_poll_ms:
             return []
         if is_isolated:
@@ -283,8 +294,10 @@ class Contacts:
                 lambda stats, _last: self._test_addresses_if_needed(member, stats)
             )
             return [SendToHeart(AskStats())]
+
         if not member.ring.new_addresses or not member.cluster_state.quorum.quorate:
             return []
+
         self._address_poll_ms = now.ms + PROPOSE_MS
         effects: list[Effect] = []
         moves: dict[int, list[tuple[str, str]]] = {}
@@ -297,8 +310,12 @@ class Contacts:
                 moves.setdefault(link, []).append((str(node.name), f"{host}:{new.port}"))
                 text = f"{node.name} has moved from {old.host} to {new.host}"
                 effects.append(Note("node", text, Priority.NOTICE))
-        for link, pairs in moves.items():  # in one change, since nodes may have swapped addresses
-            change = LinkChange("update", link, tuple(pairs))
+
+        for (
+            link,
+            node_addresses,
+        ) in moves.items():  # in one change, since nodes may have swapped addresses
+            change = LinkChange("update", link, tuple(node_addresses))
             effects += self._serve_request(change, lambda _reply, _last: [], now)
         return effects
 
@@ -359,6 +376,7 @@ class Contacts:
         def then(missing: dict[int, Address], now: Now) -> list[Effect]:
             if member.gone:
                 return []
+
             state = member.cluster_state
             cluster = member.cluster_state.config.cluster
             notes: list[Effect] = [
@@ -370,6 +388,7 @@ class Contacts:
                 for lost in missing.values()
                 if lost not in state.missing_addresses.values()
             ]
+
             member.state_writer.set_missing_addresses(missing)
             # With no address missing there is nowhere to search, so no original was found.
             if not missing:

@@ -342,6 +342,7 @@ class Formation:
         life_cycle = self._life_cycle
         answer = self._answer
         assert answer is not None
+
         for outcome in outcomes:
             match outcome:
                 case ProgressLine(stage, text):

@@ -142,6 +142,7 @@ class IncomingConnections:
                     raise AssertionError(f"unexpected message {outcome} for a node that is joining")
                 case _:
                     effects.append(outcome)
+
         if not self.acceptor.adopted and life_cycle.member is not None:
             self.acceptor.cluster = life_cycle.member.cluster_state.config.name
         return effects
@@ -184,14 +185,17 @@ class IncomingConnections:
             fault = f"the join request is invalid: {problem}"
             name = ""
             addresses = ()
+
         if not fault and not all(address and is_numeric(address[0]) for address in addresses):
             fault = "the node's addresses must be IP addresses, not host names"
         # The suite may have changed since the node connected; its key would then be unusable.
         if not fault and (newcomer.suite,) != self._life_cycle.own.suites:
             fault = "the cluster is changing its cipher suite; create a new token afterwards"
+
         if fault:
             error = {"error": f"the cluster rejected this node: {fault}"}
             return self._send(newcomer.stream, error)
+
         hosts = tuple(f"{host} {port}" for host, port in filter(None, addresses))
         request = NodeAdmit(newcomer.token.hex(), name, hosts, newcomer.key.hex())
         return self._serve_request(request, partial(self._answer_newcomer, newcomer, name), now)
@@ -252,6 +256,7 @@ class IncomingConnections:
         """Answer a node that has authenticated with its own key."""
         life_cycle = self._life_cycle
         member = self._life_cycle.member
+
         if life_cycle.archiving_config and caller.question.get("ask") == "forgotten":
             self._discard_waiters.append(caller.stream)
             return []
@@ -261,11 +266,13 @@ class IncomingConnections:
         # proof.
         if caller.question.get("ask") == announcements.ASK and caller.cluster == life_cycle.cluster:
             return self._on_announcement(caller, now)
+
         if member is None and life_cycle.stopped_config is not None:
             return self._answer_while_stopped(caller, now)
         if member is None or member.cluster_state.config.cluster != caller.cluster:
             error = error_answer(PeerError.NOT_IN_CLUSTER, life_cycle.own.me.name)
             return self._send(caller.stream, error)
+
         is_known = bool(caller.serial) or self._is_node(caller.key)
         if is_known and caller.question.get("ask") == "start":
             return life_cycle.start(partial(self._send_result, caller.stream), now)

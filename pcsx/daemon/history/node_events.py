@@ -162,15 +162,17 @@ class NodeEvents:
         """Yield the events for the differences between `history.online` and *online*."""
         state = self._cluster_state
         at_ms = wall_ms(now)
-        gone = {id: boot for id, boot in history.online.items() if online.get(id) != boot}
-        was_unobserved = not any(self._loss_of(*item) for item in gone.items())
+        departed = {id: boot for id, boot in history.online.items() if online.get(id) != boot}
+        was_unobserved = not any(self._loss_of(*item) for item in departed.items())
+
         # All nodes are gone and nobody saw it: the whole cluster was stopped.
-        if history.events and gone and gone == history.online and was_unobserved:
+        if history.events and departed and departed == history.online and was_unobserved:
             last_ms = next(reversed(history.events.values())).at_ms
             key = f"gap.{history.count}"
             yield HistoryEvent(key, at_ms, EventKind.GAP, EventTask.STOPPED, began_ms=last_ms)
-            gone = {}
-        for id, boot in sorted(gone.items()):
+            departed = {}
+
+        for id, boot in sorted(departed.items()):
             if (event := self._loss_of(id, boot)) is None:
                 name = state.last_name_of(id)
                 event = HistoryEvent(
@@ -183,6 +185,7 @@ class NodeEvents:
                     began_ms=at_ms,
                 )
             yield replace(event, key=f"gone.{id}.{history.count}")
+
         for id, boot in sorted(online.items()):
             if history.online.get(id) != boot:
                 # With the node's services, the history sees which ones never stopped running.
@@ -239,6 +242,7 @@ class NodeEvents:
             return f"{case.by} confirmed that it is off"
         if not released_texts.BY_CLUSTER.matches(case.by):
             return f"{case.by} requested it"
+
         loss = self._loss_of(node, case.boot)
         node_state = state.node_table.nodes.get(node)
         if case.lost and loss is not None:
@@ -247,6 +251,7 @@ class NodeEvents:
             return "it has not been seen since the other nodes started"
         if case.lost and node_state is not None:
             return self._loss_reason(node, case.boot, node_state.why)
+
         cause = self._causes.get(node)
         if cause is not None and cause.boot == case.boot:
             name = state.name_of(node)

@@ -64,6 +64,7 @@ class OperationEvents:
         sender = state.node_table.nodes.get(node)
         if record.status == PENDING or sender is None:
             return None
+
         if record.task == "migrate_to":
             self._migration_began_ms[record.resource] = at_ms - record.exec_ms
         if (classified := self._classify(node, record)) is None:
@@ -71,6 +72,7 @@ class OperationEvents:
         kind, task = classified
         if record.resource == CHECKER and not self._is_checker_news(node, kind, task):
             return None
+
         # Every member derives the same key, so that the event is committed only once.
         key = f"{node}.{sender.boot.counter}.{record.call}.{record.rc}.{record.changed_s % 100_000}"
         event = HistoryEvent(
@@ -84,9 +86,11 @@ class OperationEvents:
             began_ms=at_ms - record.exec_ms,
             is_instance=self._is_cloned(record.resource),
         )
+
         start = self._starts.pop((node, record.resource), None)
         if (kind, task) == (EventKind.DECISION, EventTask.START):
             self._starts[node, record.resource] = event
+
         if kind == EventKind.FAILURE:
             if (
                 start
@@ -95,6 +99,7 @@ class OperationEvents:
             ):
                 event = replace(event, services=(event.service,))
             return self._failure_event(event, record)
+
         if task in (EventTask.MIGRATE, EventTask.STAYED):
             began_ms = self._migration_began_ms.pop(record.resource, at_ms)
             host = record.migrate_target if task == EventTask.MIGRATE else record.migrate_source
@@ -147,6 +152,7 @@ class OperationEvents:
             if record.interval_ms:
                 self._failing.add(id_key)
             return EventKind.FAILURE, EventTask(record.task)
+
         was_failing = id_key in self._failing
         if record.task != "notify":
             self._failing.discard(id_key)
@@ -154,11 +160,13 @@ class OperationEvents:
             return self._classify_migration_probe(node, record)
         if record.reason == RELOADED:  # the history would show a start or a promotion
             return None
+
         if record.task == "monitor":
             if record.interval_ms:
                 return (EventKind.RESOURCE, EventTask.RECOVERED) if was_failing else None
             is_running = plain(record.rc) in (OK, RUNNING_PROMOTED)
             return (EventKind.RESOURCE, EventTask.FOUND) if is_running else None
+
         if record.task == "migrate_from":
             self._migrated.add((record.migrate_source, record.resource))
         elif name_key in self._migrated:

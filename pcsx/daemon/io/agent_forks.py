@@ -60,21 +60,24 @@ class AgentForks:
             return None  # metadata is read in another locale, which would replace the server
         if self._is_disabled or not group or invocation.stdin:
             return None
+
         # After an upgrade of the package, the server would mix the modules of two releases.
         if _identify_file(_SERVER) != self._installed:
             self.disable()
             return None
-        own = {name: value for name, value in invocation.env if name.startswith("OCF_")}
-        shared = {name: value for name, value in invocation.env if name not in own}
+
+        call_env = {name: value for name, value in invocation.env if name.startswith("OCF_")}
+        server_env = {name: value for name, value in invocation.env if name not in call_env}
         nice = os.getpriority(os.PRIO_PROCESS, 0) if invocation.is_urgent else None
+
         control, far_end = socket.socketpair()
         try:
             with far_end, open(memory_file("agent-call"), "wb") as file:
-                file.write(json.dumps([group, nice, argv, own]).encode())
+                file.write(json.dumps([group, nice, argv, call_env]).encode())
                 file.seek(0)
                 message = json.dumps([argv[0], MODULES[argv[0]]]).encode()
                 descriptors = [far_end.fileno(), file.fileno(), *outputs]
-                socket.send_fds(self._connect(python, shared), [message], descriptors)
+                socket.send_fds(self._connect(python, server_env), [message], descriptors)
         except OSError:  # the server has exited, or has stopped reading
             control.close()
             self.retire()

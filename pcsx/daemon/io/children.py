@@ -199,6 +199,7 @@ class Children:
         assert number not in self._children, f"child {number} already exists"
         if invocation.process and self._watch_foreign_process(number, invocation.process):
             return
+
         began_ms = self._clock_ms()
         complete, missing = with_secrets(invocation)
         if missing:
@@ -207,6 +208,7 @@ class Children:
             exit = Exit(secret=missing, began_ms=began_ms)
             self._loop.call_soon(self._exited, number, exit)
             return
+
         started.record_begin(invocation.recorded)
         try:
             child = self._take_loaded(number, complete) or self._start(number, complete, began_ms)
@@ -216,19 +218,23 @@ class Children:
             started.record_result(invocation.recorded, exit)
             self._loop.call_soon(self._exited, number, exit)
             return
+
         if invocation.is_urgent:
             share_priority(child.group)
         child.began_ms = began_ms
         child.recorded = invocation.recorded
         self._children[number] = child
+
         limit_s = invocation.timeout_ms / 1000
         child.timer = self._loop.call_later(limit_s, self._on_timeout, child)
         child.evidence_timer = self._loop.call_later(
             limit_s * EVIDENCE_FRACTION, self._record_evidence, child
         )
+
         for pipe in child.outputs:
             self._loop.add_reader(pipe.fd, self._on_readable, child, pipe)
             child.watched_fds.add(pipe.fd)
+
         if child.control is not None:
             self._loop.add_reader(child.control, self._on_fork_exit, child, child.control)
         elif child.pidfd >= 0:
@@ -328,12 +334,14 @@ class Children:
                 opened.append(stdin)
             elif held is not None:
                 stdin = held.reader
+
             out_read, out_write = os.pipe2(os.O_CLOEXEC)
             opened += [out_read, out_write]
             err_read, err_write = os.pipe2(os.O_CLOEXEC)
             opened += [err_read, err_write]
             os.set_blocking(out_read, False)
             os.set_blocking(err_read, False)
+
             group = self._new_group()
             run = partial(
                 _posix_spawn,
@@ -346,6 +354,7 @@ class Children:
                 ],
                 group=group,
             )
+
             control = self._forks.call(invocation, group, (out_write, err_write))
             try:
                 pid = group if control else run(invocation.argv)
@@ -360,9 +369,11 @@ class Children:
                 held.close()
             self._end_group(group)
             raise
+
         for fd in opened:
             if fd not in (out_read, err_read):
                 os.close(fd)
+
         pidfd = -1 if control else _open_pidfd(pid)
         outputs = (OutputPipe(out_read), OutputPipe(err_read))
         child = _Child(number, pid, group or pid, pidfd, began_ms, outputs, invocation.hidden)
@@ -492,11 +503,14 @@ class Children:
             code = os.WEXITSTATUS(status)
         elif status is not None:
             signal_number = os.WTERMSIG(status)
+
         stdout, stderr = (without_values(pipe.text(), child.hidden) for pipe in child.outputs)
         took_ms = max(0, self._clock_ms() - child.began_ms)
+
         # A preloaded agent that exited without reading its options did not run the action.
         if child.input is not None and code is not None and not child.input.was_read():
             return Exit(errno=errno.EPIPE, stderr=stderr, began_ms=child.began_ms, took_ms=took_ms)
+
         return Exit(
             code=code,
             signal=signal_number,

@@ -59,6 +59,7 @@ class ContainerCalls:
         complete, missing = with_secrets(invocation)
         if missing or invocation.inside is None:
             return False
+
         name = secrets.token_hex(8)
         loop = asyncio.get_running_loop()
         outputs: list[OutputPipe] = []
@@ -71,9 +72,11 @@ class ContainerCalls:
         except OSError:
             _remove(name, outputs, directory)
             return False
+
         for pipe in outputs:
             loop.add_reader(pipe.fd, pipe.read, DRAIN_BYTES_MAX)
         timeout_timer = loop.call_later(invocation.timeout_ms / 1000, self._on_timeout, name)
+
         hidden = complete.hidden
         began_ms = boottime_ms()
         self._calls[name] = _Call(

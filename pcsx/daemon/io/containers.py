@@ -220,6 +220,7 @@ class ContainerPipes:
                 os.close(pipe)
             channel.open_calls -= 1
             return
+
         try:
             if pipe < 0:
                 pipe = open_pipe(name, os.O_WRONLY, channel.directory)
@@ -229,10 +230,12 @@ class ContainerPipes:
         except OSError as error:
             if error.errno != errno.ENXIO:  # ENXIO: the tool has not opened its pipe yet
                 tries = 1  # the next call gives up
+
         if not text:
             os.close(pipe)
             channel.open_calls -= 1
             return
+
         call_later = asyncio.get_running_loop().call_later
         call_later(RETRY_S, self._send, channel, name, text, tries - 1, pipe)
 

@@ -138,6 +138,7 @@ class _Reader:
             (value,) = form.unpack_from(self._data, self._offset)
             self._offset += form.size
             return value
+
         match code:
             case "b":
                 return bool(self.get("u"))
@@ -212,12 +213,14 @@ def encode_call(
     body = _Writer()
     for value_type, value in zip(split(signature), values, strict=True):
         body.put(value_type, value)
+
     header = _Writer()
     header.data += bytes([ord("l"), CALL, 0, 1])
     header.put("u", len(body.data))
     header.put("u", serial)
     length_offset = header._reserve_length()
     start = len(header.data)
+
     fields = [(_PATH, "o", path), (_INTERFACE, "s", interface), (_MEMBER, "s", member)]
     if destination:
         fields.append((_DESTINATION, "s", destination))
@@ -228,6 +231,7 @@ def encode_call(
         header.put("y", code)
         header.put("g", kind)
         header.put(kind, text)
+
     struct.pack_into("<I", header.data, length_offset, len(header.data) - start)
     header.pad(8)
     return bytes(header.data + body.data)
@@ -328,6 +332,7 @@ class Bus:
         """
         if self.closed:
             raise Disconnected("the service manager closed the connection")
+
         serial = next(self._serials)
         destination = "" if self._private else SYSTEMD
         if interface == "org.freedesktop.DBus":
@@ -335,12 +340,14 @@ class Bus:
         self._writer.write(
             encode_call(serial, path, interface, member, signature, values, destination=destination)
         )
+
         answer: asyncio.Future[Message] = asyncio.get_running_loop().create_future()
         self._waiting[serial] = answer
         try:
             message = await answer
         finally:
             self._waiting.pop(serial, None)
+
         if message.error in _MANAGER_GONE:
             self.close()
             raise Disconnected("the service manager has left the bus")

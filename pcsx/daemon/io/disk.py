@@ -124,16 +124,20 @@ def recover(path: Path) -> Recovered:
         if peers is None or len(peers.nodes) < 2:
             raise unusable_state_error(f"there is no readable snapshot in {path / 'snap'}", path)
         snapshot = placeholder_snapshot(peers)
+
     slot = wal.newest_slot(_read(path / "hard"))
     replayed = _replay(path, slot, (snapshot.index, snapshot.term))
     hard = slot.hard if slot else HardState()
+
     # Without its newest snapshot, the node lacks entries that it has acknowledged.
     damage = replayed.damage if newest_is_intact else Damage.AMNESIAC
     entries = () if damage is Damage.AMNESIAC else replayed.entries
     peers = _read_peers(path) if damage is Damage.AMNESIAC else None
+
     # With a cipher suite that the cluster no longer uses, the node could never fetch the log.
     if peers is not None and peers.suites != snapshot.config.suites:
         snapshot = replace(snapshot, config=peers)
+
     decided = (replayed.decided, slot.decided) if slot else ()
     return Recovered(hard, snapshot, entries, damage, replayed.intents, decided)
 
@@ -433,6 +437,7 @@ class _Files:
             0, 0, HardState()
         )
         self._amnesiac = (path / _AMNESIAC).exists()
+
         self._segments: list[tuple[int, int]] = []
         """The number of each segment, with the highest index in it."""
         self._spare: int | None = None
@@ -445,6 +450,7 @@ class _Files:
         self._offset = 0
         self._size = 0
         """`_fd` (-1 if closed), `_offset` and `_size` describe the last segment."""
+
         self._peers = _read_peers(path)
         self._open()
 
@@ -461,6 +467,7 @@ class _Files:
             # ever using its log again, even if the snapshots are restored because no other node has
             # a copy.
             self._amnesiac = True
+
         for name in _segments(self._path):
             scanned = wal.scan(_read_segment(self._wal / name))
             records = [record for batch in scanned.batches for record in batch[2]]
@@ -470,18 +477,22 @@ class _Files:
             if scanned.batches:
                 self._batch = scanned.batches[-1][0]
             self._offset = scanned.end
+
         if not self._segments:
             self._wal.mkdir(mode=0o700, exist_ok=True)
             self._roll_segment(0)
             return
+
         last = self._wal / f"{self._segments[-1][0]:08}.seg"
         self._fd = os.open(last, os.O_RDWR | os.O_CLOEXEC)
         self._size = os.fstat(self._fd).st_size
+
         # The segment is short although the log is intact, so only trailing zeros were cut off.
         if self._size < wal.SEGMENT_BYTES and not self._amnesiac:
             self._size = wal.SEGMENT_BYTES
             os.ftruncate(self._fd, self._size)
             os.fsync(self._fd)
+
         if recovered.damage is Damage.TORN:
             # Erase the torn batch, or its remains would follow the next batches.
             for offset in range(self._offset, self._size, len(_ZEROS)):
@@ -519,8 +530,10 @@ class _Files:
         hard = next((p.hard for p in reversed(group) if p.hard is not None), None)
         decided = max(persist.decided for persist in group)
         last_index = 0 if self._amnesiac else max(highest for _, highest in self._segments)
+
         if hard is not None and hard != self._slot.hard:
             self._write_hard(hard, max(decided, self._slot.decided))
+
         for persist in group:
             if persist.snapshot is not None:
                 if self._amnesiac:
@@ -532,21 +545,27 @@ class _Files:
                 # A truncation from index 1 means that the snapshot replaces the whole log.
                 if persist.truncate_from == 1:
                     self._reset_log()
+
         records: list[wal.Record] = []
         for persist in group:
             if persist.truncate_from > 1:
                 records.append(wal.Truncate(persist.truncate_from))
             records += persist.entries
             records += persist.intents
-        last = next((record for record in reversed(records) if isinstance(record, LogEntry)), None)
+        last_entry = next(
+            (record for record in reversed(records) if isinstance(record, LogEntry)), None
+        )
         # A truncation after the last entry removes nothing, and only stores `decided`.
-        if last is not None and decided[0]:
-            records.append(wal.Truncate(last.index + 1, decided))
+        if last_entry is not None and decided[0]:
+            records.append(wal.Truncate(last_entry.index + 1, decided))
+
         if records:
             self._write_records(records)
-        newest = max((p.snapshot.index for p in group if p.snapshot is not None), default=0)
-        if newest:
-            self._compact(newest)
+
+        snapshot_index = max((p.snapshot.index for p in group if p.snapshot is not None), default=0)
+        if snapshot_index:
+            self._compact(snapshot_index)
+
         for persist in group:
             # Only a snapshot beyond this node's log (one from a peer) updates `peers.json`. One of
             # its own log may be older than its last configuration.
@@ -608,17 +627,20 @@ class _Files:
             self._fd = -1
         for name in _segments(self._path):
             os.unlink(self._wal / name)
+
         for stem in _snapshots(self._path):
             # A damaged snapshot with a higher index would make the next boot amnesiac again.
             if _read_snapshot(self._path, stem) is None:
                 os.unlink(self._path / "snap" / f"{stem}.meta")
                 (self._path / "snap" / f"{stem}.state").unlink(missing_ok=True)
+
         self._segments = []
         self._roll_segment(0)
         self._batch = max(self._batch, self._slot.batch)
         self._write_hard(self._slot.hard, (0, 0))
         self._write_hard(self._slot.hard, (0, 0))  # now both slots are valid again
         self._append([wal.Truncate(1)])  # a batch that refers to the newer slot
+
         with suppress(FileNotFoundError):
             os.unlink(self._path / _AMNESIAC)
         _sync_directory(self._path)

@@ -177,6 +177,7 @@ class FrameSocket:
             if not piece:
                 self.closed = True
                 break
+
             if piece[:1] == _MORE:
                 self._parts.append(piece[1:])
                 assert len(self._parts) * _PIECE <= FRAME_MAX, "a frame without an end"
@@ -184,6 +185,7 @@ class FrameSocket:
             if piece[:1] == _BATCH:
                 frames += _decode_batch(piece)
                 continue
+
             if piece[:1] == _WITH_SOCKETS:
                 self.descriptors.append([fd for right in rights for fd in array("i", right[2])])
             data = piece[1:]

@@ -126,10 +126,12 @@ class _Loop:
         self._stopping = False
         signal.signal(signal.SIGTERM, self._stop)
         signal.signal(signal.SIGINT, signal.SIG_IGN)
+
         refused: list[str] = []
         if settings.realtime:
             realtime.set_process_name("pcsx-heart")
             refused = list(realtime.take_real_time())
+
         self._settings = settings
         self._watchdog: WatchdogThread | None = None
         """Started when it is first needed."""
@@ -138,6 +140,7 @@ class _Loop:
         self._heart = Heart(os.urandom, realtime=granted)
         for reason in refused:
             self._log(reason)
+
         self._brain = FrameSocket(brain)
         self._supervisor = supervisor
         self._death_notices = b""
@@ -146,6 +149,7 @@ class _Loop:
         """
         if supervisor is not None:
             supervisor.setblocking(False)
+
         self._links: dict[int, BoundLink] = {}
         self._link_of: dict[int, int] = {}
         """The number of each link, by the descriptor of its first socket."""
@@ -157,21 +161,25 @@ class _Loop:
         self._unbound: tuple[Address, ...] = ()
         """The addresses of all links while any of them is not bound yet; otherwise empty."""
         self._bind_due_ms = 0
+
         self._sessions: DirectSessions | None = None
         """The newest sessions for the direct path; None if the brain was never offered any."""
         self._is_direct_path_shared = True
         """Whether the brain has the newest sessions and sockets of the direct path."""
+
         self._sources: dict[tuple[str, int], Address] = {}
         self._read_quiet_ms = 0
         """When quiet heartbeats were last read. Those that are read now arrived after that."""
         self._has_unread = False
         """Whether `READS_MAX` was reached, so that more datagrams may be waiting."""
         self._error_counts: dict[str, int] = {}
+
         # With real-time priority the heart does not wait for a CPU, so memory pressure counts.
         self._pressure = _pressure_file("memory" if granted else "cpu")
         self._pressure_due_ms = 0
         self._wall = datetime.now(UTC)
         self._wall_due_ms = 0
+
         self._epoll = select.epoll()
         self._epoll.register(self._brain.fileno(), select.EPOLLIN)
         self._has_unsent_frames = False
@@ -409,14 +417,17 @@ class _Loop:
         """Listen on the requested addresses. Failed ones are retried."""
         addresses = self._unbound
         self._unbound = ()
+
         for old in self._links.values():
             self._epoll.unregister(old.socket.fileno())
             self._spare[old.address] = old
+
         # If the direct path is in use, the brain has copies of the old sockets and needs new ones.
         self._links = {}
         self._link_of = {}
         self._is_direct_path_shared = self._sessions is None
         self._spare_until_ms = now_ms + (0 if self._is_direct_path_shared else SPARE_MS)
+
         for link, address in enumerate(addresses):
             try:
                 bound = self._spare.pop(address, None) or BoundLink(address)
@@ -427,6 +438,7 @@ class _Loop:
                     self._log(f"link {link} cannot listen on {address.host}: {error.strerror}")
                 self._error_counts[f"bind.{link}"] = self._error_counts.get(f"bind.{link}", 0) + 1
                 continue
+
             self._error_counts.pop(f"bind.{link}", None)
             self._links[link] = bound
             self._can_steer_packets = bound.direct is not None

@@ -110,6 +110,7 @@ class BufferedLog(io.TextIOBase):
                     )
                     self._dropped = 0
                     self._buffer(line("journal", text, Priority.WARNING))
+
                 data = self._buffered[0]
                 try:
                     sent = self._send(data)
@@ -117,6 +118,7 @@ class BufferedLog(io.TextIOBase):
                     return
                 except OSError:  # there is no reader any more
                     sent = len(data)
+
                 self._size -= sent
                 self._buffered.popleft()
                 if sent < len(data):

@@ -165,6 +165,7 @@ def _bind_socket(address: Address, *, shared: bool = False) -> socket.socket:
                 bound.setsockopt(socket.SOL_SOCKET, force, _BUFFER)
             except OSError:
                 bound.setsockopt(socket.SOL_SOCKET, option, _BUFFER)
+
         if is_ipv6:
             bound.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
             bound.setsockopt(socket.IPPROTO_IPV6, _IPV6_FREEBIND, 1)
@@ -172,6 +173,7 @@ def _bind_socket(address: Address, *, shared: bool = False) -> socket.socket:
         else:
             bound.setsockopt(socket.IPPROTO_IP, _IP_FREEBIND, 1)
             bound.setsockopt(socket.IPPROTO_IP, _IP_MTU_DISCOVER, _PMTUDISC_PROBE)
+
         if shared:
             bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
         with contextlib.suppress(OSError):  # without the filter, foreign packets are dropped later

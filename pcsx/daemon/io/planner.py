@@ -73,14 +73,17 @@ class Planner:
         self._feed = feed
         self._idle_situation = idle
         self._log = log
+
         self._sent_idle = True
         """Whether the worker has been told that the cluster is idle. True before the first plan."""
         self._update_writer = UpdateWriter()
+
         self._orders: asyncio.Queue[_Job | PrepareLoss] = asyncio.Queue()
         """The orders that have not been sent yet. The jobs among them are already pending."""
         self._pending_jobs: list[_Job] = []
         """The unanswered jobs. The worker is running the first."""
         self._has_jobs = asyncio.Event()
+
         self._began_s = 0.0
         """When the first pending job began, for measuring how long plans take."""
         self._plan_timeouts = 0
@@ -164,9 +167,11 @@ class Planner:
         """
         if cause:
             self._report(cause)
+
         jobs = self._pending_jobs
         self._orders = asyncio.Queue()
         self._pending_jobs = []
+
         answers: list[Planned | StatusComputed | PlanTried] = []
         for order in sorted(jobs, key=lambda job: isinstance(job, TryPlan)):  # plans before trials
             has_failed = bool(cause) and order is jobs[0]
@@ -175,12 +180,14 @@ class Planner:
             elif isinstance(order, TryPlan) and has_failed and order is self._retried_trial:
                 answers.append(PlanTried(order.job, _summary(cause)))
             elif isinstance(order, TryPlan):
-                self._retried_trial = order if has_failed else self._retried_trial
+                if has_failed:
+                    self._retried_trial = order
                 self.submit(order)
             elif has_failed:
                 answers.append(Planned(order.job, None, _summary(cause)))
             else:
                 self.submit(order)
+
         for answer in answers:
             self._feed(answer)
 
@@ -198,6 +205,7 @@ class Planner:
             if not self._pending_jobs:
                 self._has_jobs.clear()
                 continue
+
             job = self._pending_jobs[0]
             waited_s = 0.0
             limit_s = HANG_S
@@ -206,6 +214,7 @@ class Planner:
                 # fix that, must not wait for the extended limit.
                 if self._plan_timeouts and self._count_pending(PlanTransition) > 1:
                     raise _WorkerLostError("the plan was superseded by a newer one")
+
                 if waited_s >= limit_s:  # the full limit is costly, so only slow jobs compute it
                     limit_s = self._limit_s(job)
                 if waited_s >= limit_s:
@@ -214,6 +223,7 @@ class Planner:
                     raise _WorkerLostError(
                         f"the worker process did not respond within {limit_s:.0f} s"
                     )
+
                 await asyncio.sleep(WATCH_STEP_S)
                 waited_s += WATCH_STEP_S
 

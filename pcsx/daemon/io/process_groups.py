@@ -56,6 +56,7 @@ def end_recorded(directory: str, wait_s: float) -> bool:
         names = os.listdir(directory)
     except OSError:
         return True
+
     groups: dict[int, str] = {}
     stale: list[str] = []
     for name in names:
@@ -67,8 +68,10 @@ def end_recorded(directory: str, wait_s: float) -> bool:
                 sessions = {fields[_SESSION] for fields in _members(int(group))}
                 if machine == _pid_scope() and sessions == {session}:
                     groups[int(group)] = start
+
     if not end_groups(groups, wait_s):
         return False
+
     for name in stale:
         with contextlib.suppress(OSError):
             os.unlink(f"{directory}/{name}")

@@ -139,10 +139,12 @@ class _Checker:
         checksums = tuple(self._checksums.items())
         listeners = tuple(self._listeners)
         stamp = _fingerprint_files(files)
+
         files_used = () if "files" in self._check.skipped else self._used_files.items()
         # A password may look like a path, and would be published as a missing file.
         secrets = hidden_values(dict(self._check.params), self._host, self._description)
         used = (file for file in files_used if file[0] not in secrets and not moves(file[0]))
+
         return Examination(
             results,
             files,
@@ -226,22 +228,26 @@ class _Checker:
         name = AgentName(*check.agent)
         if name.standard == "ocf":
             self._description = _load_metadata(check.agent, self._host)
+
         meta = (*check.meta, ("OCF_CHECK_LEVEL", "10"))
         call = Call(check.agent, "validate-all", check.resource, check.params, meta, 0, TIMEOUT_MS)
         invocation = invocation_of(call, self._host, self._description)
         if isinstance(invocation, Outcome):
             yield CheckRemark(FAULTS, invocation.reason, FAILED)
             return
+
         invocation, missing = with_secrets(invocation)
         if missing:
             yield CheckRemark(FAULTS, f"the secret in {missing} cannot be read", FAILED)
             return
+
         # An executable init script takes precedence over the unit, and is checked like an agent.
         if invocation.unit is None or os.access(invocation.unit.script, os.X_OK):
             program = invocation.unit.script if invocation.unit else invocation.argv[0]
             yield from self._check_agent(invocation, program)
         elif "unit" not in check.skipped:
             yield from self._check_unit(invocation, invocation.unit.unit)
+
         if "files" not in check.skipped:
             for parameter, path, is_content in compared_files(check):
                 yield from self._compare_file(parameter, path, is_content=is_content)
@@ -249,8 +255,10 @@ class _Checker:
                 yield from self._compare_application_files()
             self._describe_setup()
         self._used_disks += find_disks(check, self._node)
+
         if os.path.lexists(self._custom_check):
             yield from self._run_custom_check(replace(invocation, argv=(self._custom_check,)))
+
         if check.skipped:
             skipped = ", ".join(check.skipped)
             yield CheckRemark(UNCHECKED, f"pcsx-skip-checks is set to skip {skipped}")
@@ -264,6 +272,7 @@ class _Checker:
             text = f"its agent {AgentName(*check.agent)} is not installed"
             yield CheckRemark(FAULTS, text, FAILED)
             return
+
         unmet_needs = () if "machine" in check.skipped else agents.unmet_by(check, self._node)
         unmet = [*self._classify_unmet(unmet_needs)]
         self._optional_ports = agents.find_optional_ports(check, self._node)
@@ -271,6 +280,7 @@ class _Checker:
             yield from unmet
         elif any(result.is_harmless for result in unmet):
             return  # the validation would only fail on the same missing interface
+
         if "agent" in check.skipped:
             return
         if agents.has_unreliable_validation(check):
@@ -294,22 +304,27 @@ class _Checker:
             text = f"systemd is not running, so the unit {name} is unavailable"
             yield CheckRemark(FAULTS, text, FAILED)
             return
+
         unit = UnitNeeds(self._node, name)
         with_mounts = replace(self._check, mounts=(*self._check.mounts, *unit.pending_mounts))
         self._excuses = ExcuseFinder(with_mounts, self._node, unit.own_directories)
         self._files += unit.files
         self._used_files |= dict.fromkeys(unit.inputs, False) | dict.fromkeys(unit.programs, True)
+
         unmet_by_unit = unit.unmet(
             is_clone=self._check.is_clone, stop_timeout_ms=self._check.stop_timeout_ms
         )
         results = [*self._classify_unmet(unmet_by_unit)]
         yield from results
+
         if "machine" not in self._check.skipped:
             yield from self._classify_unmet(agents.unmet_by_unit(self._check, name, self._node))
             self._optional_ports = agents.find_optional_ports(self._check, self._node)
+
         if "files" not in self._check.skipped:
             for path in unit.inputs:
                 yield from self._compare_file("ExecStart", path, is_content=False)
+
         if all(result.kind != FAULTS for result in results):
             yield from self._test_config(invocation, unit.start_command())
 
@@ -335,18 +350,22 @@ class _Checker:
         server = agents.server_of(command.argv[0]) if command else None
         if command is None or server is None or "config" in self._check.skipped:
             return
+
         argv = server.test_command(command.argv)
         env = tuple(untranslated(dict(invocation.env) | dict(command.env)).items())
         exit = run_here(replace(invocation, argv=(*command.wrapper, *argv), env=env))
         if exit.code != 0:
             yield classify_config_test(exit, server, command, self._excuses)
+
         config = self._config = server.read(self._node, command.argv)
         self._files += (self._node.program(argv[0]), *config.files)
         self._listeners += config.listeners
+
         for directory in config.directories:
             yield from self._classify_unmet(needs.path(self._node, directory, "directory"))
         for directory in dict.fromkeys(config.socket_directories):
             yield from self._check_socket_directory(directory, invocation, command)
+
         for pair in config.key_pairs:
             # On a standby, such a path shows a file that the service would never see.
             if not any(map(self._excuses.moves_with_service, filter(None, pair))):
@@ -355,6 +374,7 @@ class _Checker:
                     unmet._replace(is_unknown=unmet.is_unknown or command.is_prepared)
                     for unmet in unmet_needs
                 )
+
         if config.unreadable:
             yield CheckRemark(UNCHECKED, f"its port {config.unreadable[0]} was not checked")
 

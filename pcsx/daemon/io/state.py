@@ -257,9 +257,11 @@ class StateDirectory:
         if (directory / _FOUNDING).exists():
             (directory / _FOUNDING).unlink()
             sync_directories((directory,))
+
         if (machine := hardware.detect()) != self.last_hardware(cluster):
             with contextlib.suppress(OSError):  # a node must start even with a full disk
                 write_secret(directory / _HARDWARE, machine.to_bytes())
+
         recovered = disk.begin_boot(directory)
         nonce = int.from_bytes(os.urandom(7), "big")
         boot = Boot(recovered.hard.boot_counter, nonce)

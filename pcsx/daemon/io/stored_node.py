@@ -40,9 +40,11 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
     """Load *state*, and increment its boot counter. Raise `Failed` or OSError."""
     state.discard_incomplete_setup()
     identity = state.identity()
+
     if (credentials := remote.credentials_for_next_boot(state.path)) is not None:
         require_suite(credentials.config, usable_suites())
         return StoredNode(credentials=credentials)
+
     cluster = state.cluster()
     if not cluster:
         for file in state.missing_member_files():
@@ -51,11 +53,13 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
             )
             log("main", f"{error}. {error.hint}", Priority.ERROR)
         return StoredNode()
+
     if reason := _detect_copy(state, cluster):
         state.set_stopped(cluster, on=True)
         return StoredNode(away=state.last_config(cluster), copy_reason=reason)
     if state.is_stopped(cluster):
         return StoredNode(away=state.last_config(cluster))
+
     boot_record = state.open(cluster)
     require_suite(newest_config(boot_record.recovered), usable_suites())
     if not _is_known_by(identity, boot_record):
@@ -65,6 +69,7 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
             "cluster"
         )
         raise disk.unusable_state_error(text, state.path / cluster)
+
     if not boot_record.recovered.snapshot.index:
         text = (
             f"there is no readable snapshot in {state.path / cluster / 'snap'}, so this node will "
@@ -72,6 +77,7 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
             "a copy, stop pcsx and restore the files"
         )
         log("main", text, Priority.ERROR)
+
     return StoredNode(boot_record=boot_record)
 
 

@@ -151,6 +151,7 @@ class Streams:
     ) -> None:
         self._writers[stream] = writer
         self._feed(StreamOpened(stream, _host_of(writer), incoming))
+
         reason = ""
         idle_s = FIRST_MESSAGE_S if incoming else IDLE_S
         try:
@@ -165,11 +166,13 @@ class Streams:
                     if length > self._message_max or self._incoming_bytes + reserved > INCOMING_MAX:
                         reason = "EMSGSIZE"
                         break
+
                     self._incoming_bytes += reserved
                     try:
                         data = await reader.readexactly(length)
                     finally:
                         self._incoming_bytes -= reserved
+
                 self._feed(StreamData(stream, data))
                 idle_s = IDLE_S
         except asyncio.IncompleteReadError:

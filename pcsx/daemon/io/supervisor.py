@@ -143,27 +143,32 @@ def supervise(
     """
     signals = _Signals()
     panic_writer = _PanicFileWriter(panic_file, signals)
+
     exit_times: list[float] = []
     """The times at which recent boots ended, by a crash or not."""
     pause_times: list[float] = []
     """Those of them that make the next pause longer."""
     crash_times: list[float] = []
     version = _installed_version()
+
     try:
         while True:
             if not end_recorded(groups_dir, group_wait_s):
                 _log(_STUCK)
                 return EXIT_STUCK
+
             boot = _start_boot(run_heart, run_brain, signals)
             code = _wait_for_exit(boot, signals, panic_writer)
             if code == 0 or (signals.stopping and code == -signal.SIGTERM):
                 _end_heart(boot)
                 return 0
+
             # Peers trust a death notice to mean that this boot changes nothing more, so none may be
             # sent while one of its operations could still be running.
             if not _kill_boot(boot, group_wait_s):
                 _log(_STUCK)
                 return EXIT_STUCK
+
             now = time.monotonic()
             exit_times = [*crash_records.recent(exit_times, now), now]
             if code == EXIT_RESTART_AT_ONCE:
@@ -172,16 +177,19 @@ def supervise(
             else:
                 pause_s = crash_records.pause_s(len(crash_records.recent(pause_times, now)))
                 pause_times = [*crash_records.recent(pause_times, now), now]
+
             # Give up at once only if no other boot ended recently; otherwise the problem may be
             # temporary, and counts as a crash.
             cannot_run = code == EXIT_CANNOT_RUN and len(exit_times) == 1
             if code != EXIT_RESTART and not cannot_run:
                 crash_times = [*crash_records.recent(crash_times, now), now]
             too_many = len(crash_times) >= crash_records.CRASHES_MAX
+
             _send_death_notices(boot, EXIT_TOO_OFTEN if too_many else code)
             if cannot_run:
                 _log("not restarting the daemon, because it cannot run on this node")
                 return code
+
             if code != EXIT_RESTART:
                 crash = Crash(int(time.time()), code, faults.read_traceback(), too_many)
                 _log(f"crash {len(crash_times)} of {crash_records.CRASHES_MAX}: {crash.cause}")
@@ -194,6 +202,7 @@ def supervise(
                         "details, run pcsx report FILE. To try again, run systemctl start pcsx"
                     )
                     return EXIT_BUG if code == EXIT_BUG else EXIT_TOO_OFTEN
+
             if signals.stopping or signals.wait_for_stop(pause_s):
                 _log("not restarting the daemon, because a stop was requested", Priority.NOTICE)
                 return EXIT_BUG if code == EXIT_BUG else EXIT_TOO_OFTEN
@@ -203,6 +212,7 @@ def supervise(
     finally:
         panic_writer.close()
         signals.close()
+
     _log("pcsx has been upgraded since the daemon started; starting the new version")
     return _exec_new_version()
 
@@ -310,6 +320,7 @@ def _wait_for_exit(boot: _Boot, signals: _Signals, panic_writer: _PanicFileWrite
     for end in (boot.notices, boot.groups, signals.wakeup):
         poll.register(end, select.POLLIN)
     sources = {boot.notices.fileno(): boot.notices, boot.groups.fileno(): boot.groups}
+
     deadline: float | None = None
     while True:
         for fd, _ in poll.poll(None if deadline is None else 50):
@@ -318,17 +329,21 @@ def _wait_for_exit(boot: _Boot, signals: _Signals, panic_writer: _PanicFileWrite
             elif not _read_messages(boot, sources[fd]):
                 poll.unregister(fd)
                 del sources[fd]
+
         if signals.must_stop_brain and boot.brain not in boot.statuses:
             signals.must_stop_brain = False
             os.kill(boot.brain, signal.SIGTERM)
+
         _reap(boot)
         panic_writer.update(boot)
+
         if boot.brain in boot.statuses:
             code = boot.statuses[boot.brain]
             if code == 0:
                 return 0
             _log(f"the brain process exited with status {code}")
             return code
+
         if boot.heart in boot.statuses:
             code = boot.statuses[boot.heart]
             # If the heart saw the brain exit, wait for the brain's status, which gives the cause.
@@ -450,10 +465,12 @@ def _send_death_notices(boot: _Boot, status: int) -> None:
     assert not boot.running_pids, "a death notice of running processes"
     if not boot.death_notices:
         return
+
     try:
         death_notices = DEATH_NOTICES.decode(boot.death_notices)
     except Malformed:
         return
+
     with Sender() as sender:
         for round_number in range(NOTICE_ROUNDS):
             if round_number:

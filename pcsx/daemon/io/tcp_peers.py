@@ -40,6 +40,7 @@ def peers_of(host: str, port: int) -> dict[TcpPeer, int]:
             f"cannot list the connections to port {port}: {error.strerror or error}",
             "The kernel needs the module tcp_diag.",
         ) from error
+
     if host and wanted.isdisjoint(_ANY_HOST):
         listening &= wanted | _ANY_HOST
     if not listening:
@@ -47,6 +48,7 @@ def peers_of(host: str, port: int) -> dict[TcpPeer, int]:
             f"nothing is listening on port {port}" + (f" at {host}" if host else ""),
             "If the witness is running, specify its --address and --port.",
         )
+
     return {
         peer: received
         for local, peer, received in connections

@@ -99,14 +99,17 @@ class Units:
         self._clock_ms = clock_ms
         self._sockets = sockets
         self._drop_ins = drop_ins
+
         self._bus: Bus | None = None
         self._connecting: asyncio.Task[None] | None = None
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self._killed: set[int] = set()
+
         self._jobs: dict[str, asyncio.Future[str]] = {}
         """The awaited result of each systemd job, by its object path."""
         self._early_results: dict[str, str] = {}
         """Results of jobs that finished before the reply with the job's path was read."""
+
         self._paths: dict[str, str] = {}
         """Unit names by object path, of all units that were used."""
         self._states: dict[str, str] = {}
@@ -147,6 +150,7 @@ class Units:
                 del self._tasks[number]
                 self._fallback(number, invocation)
                 return
+
             started.record_begin(invocation.recorded)
             async with asyncio.timeout(invocation.timeout_ms / 1000):
                 code, reason = await self._perform(unit_task)
@@ -167,6 +171,7 @@ class Units:
         finally:
             self._tasks.pop(number, None)
             self._killed.discard(number)
+
         took_ms = max(0, self._clock_ms() - began_ms)
         started.record_result(invocation.recorded, exit)
         self._exited(
@@ -248,12 +253,14 @@ class Units:
                 code = OK
             if code != OK:
                 return code, reason
+
             state = await self._wait_until_settled(bus, path, unit)
             if state in RUNNING:
                 return GENERIC, f"{unit} is still {state}{': ' if reason else ''}{reason}"
             while state == "failed" and (pids := await self._surviving_pids(bus, path, unit)):
                 self._states[unit] = f"failed, with processes {pids} still running"
                 await asyncio.sleep(POLL_S)
+
         self._begin_task(self._remove_files(bus, unit, RECOVERY_S if has_crashed else 0))
         return OK, ""
 
@@ -347,6 +354,7 @@ class Units:
                 result = waiting.result()
             finally:
                 self._jobs.pop(job, None)
+
         if result in ("done", "skipped"):
             return OK, ""
         return GENERIC, f"{unit} did not {verb}: {result}"
@@ -453,6 +461,7 @@ class Units:
             path = self._drop_in(unit)
             if not self._has_drop_in(unit):
                 return
+
             try:
                 if unit.startswith(UNIT_PREFIX):
                     path.parent.with_name(unit).unlink(missing_ok=True)
@@ -462,6 +471,7 @@ class Units:
             except OSError:
                 if path.exists():
                     return
+
             with contextlib.suppress(DbusError, Disconnected):
                 await self._reload_manager(bus)
                 if unit.startswith(UNIT_PREFIX):  # or systemd lists it as failed until a reboot

@@ -184,6 +184,7 @@ class WitnessDaemon:
         self.files = Files(settings.state_dir)
         self.files.create_directories()
         self._state = StateDirectory(settings.state_dir)
+
         states = self.files.read_voter_states()
         key = self.files.path / "identity.key"
         if states and not key.exists():
@@ -192,6 +193,7 @@ class WitnessDaemon:
                 f"Restore the key. Alternatively, delete {self.files.path / 'seats'}, and then "
                 "run pcsx quorum witness remove and add the witness again in each cluster.",
             )
+
         self._server = WitnessServer(
             self._state.identity(),
             os.urandom,
@@ -200,6 +202,7 @@ class WitnessDaemon:
             read_ms(),
             usable_suites(),
         )
+
         self._used_tokens: set[bytes] = set()
         """Tokens used since the start. They are no longer valid, even if the disk has failed."""
         self._queue: deque[WitnessEvent] = deque()
@@ -233,6 +236,7 @@ class WitnessDaemon:
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._request_stop)
+
         streams = Streams(self._feed, message_max=MESSAGE_MAX)
         await streams.listen(self._settings.address, self._settings.port)
         log(
@@ -240,12 +244,14 @@ class WitnessDaemon:
             f"listening on {self._settings.address or 'all addresses'}, port {self._settings.port}",
         )
         notify("serving", ready=True)
+
         while not self._is_stopping:
             await self._wake.wait()
             self._wake.clear()
             while self._queue:
                 for effect in self._server.step(self._queue.popleft(), read_ms()):
                     self._perform(effect, streams)
+
         notify("stopping", stopping=True)
         await streams.stop()
         if self._writes:

@@ -131,6 +131,7 @@ class World:
         self._remote_node = remote_node
         self._settings = settings
         self._state = state
+
         self._heart = FrameSocket(heart)
         self._is_awaiting_writable = False
         self._now = read_now()
@@ -138,12 +139,14 @@ class World:
         """When a frame was last queued for the heart. Any frame makes a pulse unnecessary."""
         self._has_unflushed_frames = False
         """Whether frames were queued for the heart since the last flush."""
+
         self._persists: list[Persist] = []
         """Items for the disk, held until the end of the turn so that its thread delays no message.
         """
         self._load_ms = 0
         self._free_space_checks = 0
         self._group_callbacks = (group_begins, group_ends)
+
         self._planner = Planner(
             worker,
             self.feed,
@@ -157,6 +160,7 @@ class World:
         self._readiness_work = ReadinessWork(settings.ready_dir)
         self._disk_check: asyncio.Task[None] | None = None
         self._streams = Streams(self.feed)
+
         pipes = Path(settings.run_dir, PLACE)
         self._container_pipes = ContainerPipes(
             state.path / PLACE,
@@ -164,15 +168,18 @@ class World:
             self._feed_client_event,
             lambda child, exit: self.feed(events.ChildExited(child, exit)),
         )
+
         self._disk: Disk | None = None
         self._state_lock = asyncio.Lock()
         """Lock for changes of the stored state, so that they happen in order."""
+
         self._queue: deque[events.Event] = deque()
         self._direct = DirectSockets(self._on_direct_messages)
         self._client_requests = RequestQueue(settings.requests_max)
         """Client requests. They wait for all other events, and so never delay cluster traffic."""
         self._refusing = False
         """Whether a request was refused since the queue was last empty."""
+
         self._node: Brain | RemoteNode | None = None
         self._due_ms: int | None = None
         """When the node needs a `Tick`."""
@@ -181,6 +188,7 @@ class World:
         self._timer: asyncio.TimerHandle | None = None
         self._timer_ms = 0
         """When `_timer` fires."""
+
         self._ended: asyncio.Future[None] | None = None
         self._exit_status: int | None = None
         """Once this is set, the loop ends after the current or next turn."""
@@ -223,6 +231,7 @@ class World:
         self._ended = loop.create_future()
         self._keys_lock = asyncio.Lock()
         self._decisions_lock = asyncio.Lock()
+
         self._children = Children(
             loop,
             lambda child, exit: self.feed(events.ChildExited(child, exit)),
@@ -237,17 +246,20 @@ class World:
             clock_ms=boottime_ms,
         )
         self._discovery = MdnsDiscovery(self._settings.port, self._settings.address, self.feed)
+
         if cluster:
             self._open_disk(cluster)
         loop.add_reader(self._heart.fileno(), self._receive_from_heart)
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._on_stop_signal)
+
         await self._listener.start()
         host = self._settings.address
         port = self._settings.port
         is_late = not late_address.has_address(host)
         if not is_late:
             await self._streams.listen(host, port)
+
         try:
             async with asyncio.TaskGroup() as self._tasks:
                 if is_late:
@@ -257,6 +269,7 @@ class World:
                 await self._watch_for_pacemaker(node)
                 if isinstance(node, Brain):
                     self._spawn_task(watch_carriers(self.feed))
+
                 await self._loop(node)
                 planning.cancel()
                 await self._close()
@@ -365,13 +378,16 @@ class World:
             self._due_ms = node.deadline_ms
         else:
             self._flush_output()
+
         if self._due_ms is not None and self._due_ms <= now.ms:
             self._perform_all(node.step(Tick(), now))
             self._flush_output()
             self._due_ms = node.deadline_ms
+
         if now.ms - self._sent_ms >= PULSE_MS * 9 // 10:
             self._send_to_heart(Pulse())
             self._flush_heart()
+
         if now.ms - self._load_ms >= LOAD_MS:
             self._load_ms = now.ms
             self.feed(read_load())
@@ -380,6 +396,7 @@ class World:
                 self._spawn_task(self._check_free_space(self._disk))
             elif self._disk is not None and (self._disk_check is None or self._disk_check.done()):
                 self._disk_check = self._spawn_task(self._check_disk(self._disk))
+
         if self._queue or self._client_requests:
             self._turn_soon()
             return
@@ -672,6 +689,7 @@ class World:
             failure = f"{error}. {error.hint}" if error.hint else f"{error}"
         except (OSError, ValueError) as error:
             failure = f"{error}" or type(error).__name__
+
         self.feed(events.Stored(order.ticket, boot_record, failure))
 
     async def _remember_stopped(self, order: out.RememberStopped) -> None:

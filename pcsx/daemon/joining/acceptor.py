@@ -96,27 +96,32 @@ class ConnectionAcceptor:
     def __init__(self, own: Credentials, numbers: Iterator[int], cluster: str = "") -> None:
         self._credentials = own
         self._numbers = numbers
+
         self.cluster = cluster
         """The name of this node's cluster, or empty. A member refuses all founders."""
         self.adopted = ""
         """The new cluster's UUID, from *adopt* until the founder confirms it or disconnects."""
         self.adoption: ClusterAdoption | None = None
         """The last adoption by another node, also after it was confirmed."""
+
         self._founder_stream = 0
         """The stream of the founder that adopted this node. Only it may continue or roll back."""
         self._remote_setup_stream = 0
         """The stream of a member that has asked this machine to be a remote node."""
+
         self._connections: dict[int, _Connection] = {}
         self._key_tickets: dict[int, int] = {}
         """The stream that waits for each read of the bootstrap key, by the read's id (*ticket*)."""
         self._store_tickets: dict[int, int] = {}
         """The stream that waits for each write to the disk, by the write's id; 0: none."""
+
         self.tokens: Callable[[bytes, Now], bytes | None] = lambda _id, _now: None
         """Returns the shared key of the valid token with that id, if this node is a member."""
         self.is_node: Callable[[bytes], bool] = lambda _key: False
         """Returns whether a public key is that of a node of this node's cluster."""
         self.verify_admission_proofs: Callable[[bytes, bytes, CipherSuite], int] = lambda *_: 0
         """Returns the serial number under which a message vouches for a public key, or 0."""
+
         self.checks_managers = False
         """Whether to check for other cluster managers before answering a survey."""
         self.code_tries: int | None = None
@@ -229,6 +234,7 @@ class ConnectionAcceptor:
                 del self._connections[stream]
                 return [CloseStream(stream)]
             connection.first_message = data
+
             # The first message names a token, or a cluster (node key), or neither (a setup).
             if (id := token_id(data)) is not None:
                 return self._start_handshake(stream, connection, self.tokens(id, now))
@@ -237,18 +243,21 @@ class ConnectionAcceptor:
             ticket = next(self._numbers)
             self._key_tickets[ticket] = stream
             return [ReadKey(ticket)]
+
         replies, payload = connection.channel.take(data)
         effects: list[Effect | Outcome] = [SendStream(stream, reply) for reply in replies]
         if connection.channel.failure:
             return [*effects, CloseStream(stream)]
         is_node = connection.channel.way is TrustMethod.NODE
+
         # A payload is admission proofs or a request. Without one, the handshake may have ended.
         if payload is not None and is_node and payload.startswith(CHAIN_MARK):
             if not self._is_authenticated(connection):
                 key = connection.channel.peer_key
                 suite = connection.channel.suite
                 connection.serial = self.verify_admission_proofs(key, payload, suite)
-                effects += [TrustStream(stream)] if connection.serial else []
+                if connection.serial:
+                    effects.append(TrustStream(stream))
         elif payload is not None:
             effects += self._on_request(stream, connection, payload, now)
         elif connection.channel.open and connection.channel.way is TrustMethod.CODE:
@@ -278,6 +287,7 @@ class ConnectionAcceptor:
         )
         replies, _ = channel.take(connection.first_message)
         notes: list[Effect | Outcome] = []
+
         if self.cluster and channel.way in (TrustMethod.KEY, TrustMethod.CODE):
             reason = ALREADY_IN_CLUSTER.format(node=own.me.name, cluster=self.cluster)
             replies = [channel.refuse(reason)]
@@ -296,6 +306,7 @@ class ConnectionAcceptor:
                     channel.refuse(f"{own.me.name} has reached the limit of {CODE_TRIES} attempts")
                 ]
                 notes = [HandshakeLimitReached(connection.peer)]
+
         effects: list[Effect | Outcome] = [SendStream(stream, reply) for reply in replies]
         return [*effects, CloseStream(stream), *notes] if channel.failure else effects
 
@@ -310,6 +321,7 @@ class ConnectionAcceptor:
         except (ValueError, KeyError) as error:
             refusal = self._reject(stream, f"the request is invalid: {error}")
             return [*refusal, CloseStream(stream)]
+
         key = connection.channel.peer_key
         suite = connection.channel.suite
         if connection.channel.way is TrustMethod.NODE:
@@ -326,6 +338,7 @@ class ConnectionAcceptor:
             return [JoinRequested(stream, token, connection.peer, key, message, suite)]
         if connection.channel.way is TrustMethod.CODE and not connection.accepted:
             return self._reject(stream, "the code has not been confirmed on this node yet")
+
         # The wire names of the requests. A founder sends survey, adopt (store the cluster), ignite
         # (start it), and then keep (confirm) or release (roll back). A member that adds a remote
         # node sends serve (store the credentials), and then begin or release.
@@ -379,9 +392,11 @@ class ConnectionAcceptor:
             return self._reject(stream, f"the setup request is invalid: {error}")
         if fault := level_mismatch(self._credentials.me.features, config.level):
             return self._reject(stream, fault)
+
         self.adopted = config.cluster
         self._founder_stream = stream
         self.adoption = ClusterAdoption(config, now.ms)
+
         ticket = next(self._numbers)
         self._store_tickets[ticket] = stream
         return [

@@ -60,9 +60,11 @@ class Announcer:
         if now.ms < self.deadline_ms:
             return []
         self.deadline_ms = now.ms + INTERVAL_MS
+
         config, me, absent = get_targets()
         question = {"ask": ASK, "addresses": addresses_as_json({me.id: me.addresses})}
         own_key = self._credentials.public_key
+
         effects = self._close_dialogues()
         for node in absent:
             dialogue = Dialogue(
@@ -75,6 +77,7 @@ class Announcer:
             )
             self._dialogues.append(dialogue)
             effects += dialogue.connect()
+
         self._rounds += 1
         return effects
 

@@ -57,16 +57,19 @@ def answer_as_member(
                 "hint": _UNKNOWN_NODE_HINT,
             }
         return {"verdict": "REMOVED", "reason": f"this node was removed from {config.name}"}
+
     try:
         lineage = natural(question["lineage"])
         request_type = str(question["ask"])
     except (KeyError, ValueError):
         return {"error": "the request is invalid"}
+
     if request_type == "snapshot" and lineage == config.lineage:
         if question.get("index") == 0:  # asks for the current state, not for an offered snapshot
             return here if quorate else {"error": "the contacted node does not have quorum"}
         expired: dict[str, object] = {"error": "this snapshot no longer exists"}
         return offered() if offered().index == question.get("index") else expired
+
     if request_type == "recall":
         if generation_of(lineage) < config.generation:
             reason = f"the cluster {config.name} was restarted with force-new, without this node"
@@ -74,6 +77,7 @@ def answer_as_member(
         if lineage != config.lineage:
             return {"error": ("this node's history has diverged from the cluster's")}
         return {"keys": [cluster_key.hex() for cluster_key in keys], "quorate": quorate}
+
     if request_type != "rejoin":
         return {"error": f"the request {request_type!r} is not supported"}
     if not quorate:
@@ -86,6 +90,7 @@ def answer_as_member(
             "error": f"{node.name} is still a member of this cluster, and does not need to rejoin",
             "hint": "On that node, run: pcsx cluster start",
         }
+
     if here is None:
         return None
     return {

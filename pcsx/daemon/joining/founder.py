@@ -158,8 +158,10 @@ class Founder:
         self._numbers = numbers
         self._acceptor = acceptor
         self._existing_cluster = cluster
+
         self._search = NodeSearch(request, self.me, numbers, discovery=discovery)
         self._peers = {node.name: _Peer(node) for node in request.nodes}
+
         self.stage = "find"
         self.lost_to_other_founder = False
         """Whether this founder gave up because another one had adopted a node first."""
@@ -168,12 +170,14 @@ class Founder:
         """The id of the write to this node's disk that is under way, or 0."""
         self._retry_refused_until_ms = 0
         """Until when refused connections are retried, in ms."""
+
         self._bootstrap_key: bytes | None = None
         """The bootstrap key, or None if users compare codes instead."""
         self._config: RingConfig | None = None
         self._state = b""
         self._psk = b""
         """`_state` is the new cluster's first ledger snapshot, and `_psk` its shared key."""
+
         self._warnings: list[Finding] = []
         self._error: PcsxError | None = None
         """Why the setup has failed. Once it is set, the founder only waits for the rollback."""
@@ -322,6 +326,7 @@ class Founder:
     ) -> list[Effect | Outcome]:
         if self.stage != "trust":
             return []
+
         self._bootstrap_key = key
         if key is None and not self.request.terminal:
             text = f"the other nodes cannot be authenticated: {problem or 'no bootstrap key'}"
@@ -331,12 +336,14 @@ class Founder:
                 "each node with a confirmation code."
             )
             return self._fail(Failed(text, hint))
+
         effects: list[Effect | Outcome] = []
         if key is None:
             self._stage_deadline_ms = now.ms + COMPARE_TIMEOUT_FACTOR * self.request.timeout_ms
             effects.append(
                 ProgressLine("trust", f"using confirmation codes instead of a key: {problem}")
             )
+
         self._retry_refused_until_ms = now.ms + REFUSED_RETRY_WINDOW_MS
         effects.append(ProgressLine("trust", "opening an encrypted channel to each node"))
         for peer in self.others:
@@ -386,6 +393,7 @@ class Founder:
         assert peer.dialogue is not None
         if self._error is not None:
             return self._end_if_rolled_back()
+
         if ended.refusal is RefusalCause.NOT_ACCEPTING:
             progress_text = f"waiting for someone to run pcsx cluster accept on {name}"
             return self._retry_later(
@@ -395,6 +403,7 @@ class Founder:
             return self._fail(Refused([in_a_cluster(name, peer.dialogue.peer_cluster)]))
         if ended.end is DialogueEnd.REFUSED:
             return self._fail(self._trust_error(peer, ended))
+
         if self.stage == "await":
             return []  # a node keeps a started cluster, and can come online without this connection
         if peer.dialogue.is_connected:
@@ -419,10 +428,12 @@ class Founder:
             ),
             "EHOSTUNREACH": f"{name}: no route to {address.host}",
         }.get(reason, f"{name}: cannot connect to {endpoint}: {reason}")
+
         hint = (
             f"Check that the pcsx daemon is running on {name}, and that port {address.port} is "
             "open for TCP and UDP."
         )
+
         untried_networks = self._search.found
         if any(network[name] != peer.addresses for network in untried_networks):
             effects: list[Effect | Outcome] = [
@@ -433,6 +444,7 @@ class Founder:
                 if not other.trusted:
                     effects += [*other.disconnect(), *self._connect(other)]
             return effects
+
         # A `patient` setup retries until its timeout; others retry only a refusal, and briefly.
         if not self.request.patient and (
             reason != "ECONNREFUSED" or now.ms >= self._retry_refused_until_ms
@@ -493,6 +505,7 @@ class Founder:
         peer.pending_requests = max(0, peer.pending_requests - 1)
         if self._error is not None:
             return self._end_if_rolled_back()
+
         if answer.get("code") == PeerError.ALREADY_ADOPTED:
             return self._yield_to_other_founder(peer)
         if "error" in answer:
@@ -502,6 +515,7 @@ class Founder:
                 else CODE_MISMATCH_HINT
             )
             return self._fail(Failed(f"{name}: {answer['error']}", hint))
+
         if answer.get("accepted"):
             peer.accepted = True
             return self._survey_if_trusted(now)
@@ -519,8 +533,10 @@ class Founder:
             peer.survey = Survey.from_json(answer, midway_ms)
         except (KeyError, ValueError, TypeError):
             return self._fail(Failed(f"{peer.node.name} sent an incomplete response"))
+
         if any(other.survey is None for other in self.others):
             return []
+
         surveys = {p.node.name: p.survey for p in self.others if p.survey is not None}
         surveys[self.me.name] = self._survey_self(now)
         findings = [
@@ -529,6 +545,7 @@ class Founder:
             if finding.code != OTHER_MANAGER or not self.request.beside
         ]
         findings += check_watchdogs(self.request, surveys)
+
         errors = [
             finding
             for finding in findings
@@ -537,6 +554,7 @@ class Founder:
         self._warnings = [finding for finding in findings if finding not in errors]
         if errors:
             return self._fail(Refused(findings))
+
         lines: list[Effect | Outcome] = [
             ProgressLine("judge", f"warning: {finding.text}") for finding in self._warnings
         ]
@@ -598,6 +616,7 @@ class Founder:
         assert config is not None
         if any(peer is local_peer for peer in peers) and not self._acceptor.reserve(config.cluster):
             return self._yield_to_other_founder(local_peer)
+
         ids = {str(node.name): node.id for node in config.nodes}
         effects: list[Effect | Outcome] = []
         for peer in peers:
@@ -611,6 +630,7 @@ class Founder:
                     StoreNewCluster(self._store_ticket, config.cluster, id, secrets, snapshot)
                 )
                 continue
+
             message = {
                 "ask": "adopt",
                 "me": id,

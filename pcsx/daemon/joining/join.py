@@ -136,6 +136,7 @@ class BaseJoiner:
             case DialogueEnd.LOST if self.stage != "await":
                 text = f"lost the connection to the cluster node while {_ACTIVITIES[self.stage]}"
                 effects += self._fail(Failed(text, RETRY_HINT))
+
         if result.proven:
             self.stage = "ask"
             effects.append(ProgressLine("ask", "sending the join request"))
@@ -149,6 +150,7 @@ class BaseJoiner:
             return self._fail(Failed(str(answer["error"]), str(answer.get("hint", ""))))
         if self.stage != "ask":
             return []
+
         try:
             config = RingConfig.from_bytes(hex_bytes(answer["config"]))
             me, index, term = (natural(answer[name]) for name in ("me", "index", "term"))
@@ -161,12 +163,14 @@ class BaseJoiner:
                 raise ValueError("it is addressed to a different node")
         except (ValueError, KeyError, TypeError, StopIteration) as error:
             return self._fail(Failed(f"the response is invalid: {error}", RETRY_HINT))
+
         self._config = config
         self.stage = "adopt"
         self._store_ticket = next(self._numbers)
         secrets = tuple((f"psk{number}", key) for number, key in enumerate(keys))
         snapshot = Snapshot(index, term, config, state)
         store = StoreNewCluster(self._store_ticket, config.cluster, me, secrets, snapshot, boot)
+
         name = config.node(me).name
         line = ProgressLine(
             "adopt", f"this node is joining {config.name} as {name}, with node id {me}"
@@ -252,6 +256,7 @@ class Joiner(BaseJoiner):
             return self._end(
                 Failed(text, "To leave that cluster permanently, run: pcsx cluster destroy")
             )
+
         try:
             token = Token.from_text(self.request.token, self.me.suites)
         except UnusableToken as error:
@@ -267,6 +272,7 @@ class Joiner(BaseJoiner):
         except ValueError as error:
             hint = "To create a new token, run this on a cluster node: pcsx cluster token"
             return self._end(Failed(f"the token is not valid: {error}", hint))
+
         for address in self.request.addresses:
             if split_address(address, self.me.port) is None:
                 return self._end(
@@ -274,6 +280,7 @@ class Joiner(BaseJoiner):
                 )
         if not token.addresses:
             return self._end(self._unreachable_error("the token does not contain an address"))
+
         self._dialogue = Dialogue(
             self._numbers,
             token.addresses,

@@ -110,19 +110,23 @@ class KeyRecovery:
     def __init__(self, own: Credentials, numbers: Iterator[int]) -> None:
         self._credentials = own
         self._stream_ids = numbers
+
         self._dialogue: Dialogue | None = None
         self._config: RingConfig | None = None
         self._private_key = b""
         """The private key that this node uses in the current dialogue."""
+
         self._next_query_ms: int | None = None
         """When to query the next peer; 0 means at once, and None that no recovery is running."""
         self._reply_deadline_ms = 0
         self._tries = 0
         """The number of queries so far. A *round* asks each peer once, and links take turns."""
+
         self.coming = b""
         """The next private key of this node, which other nodes may already expect."""
         self.has_quorum = False
         """Whether this node has quorum, although it reaches no peer."""
+
         self._lost_links: tuple[int, ...] = ()
         """The links on which this machine no longer has its configured address."""
         self._nonce = 0
@@ -170,26 +174,31 @@ class KeyRecovery:
             self._next_query_ms = None
             self._tries = 0
             return self._close_dialogue()
+
         if self._next_query_ms is None:
             self._next_query_ms = now.ms + ISOLATION_DELAY_MS
         closing = self._close_dialogue() if now.ms >= self._reply_deadline_ms else []
         if self._dialogue is not None or now.ms < self._next_query_ms:
             return closing
+
         rounds, position = divmod(self._tries, len(others))
         node = others[position]
         link = rounds % len(node.addresses)
         self._tries += 1
+
         # A node that has moved backs off less, because its peers cannot connect to it.
         max_backoff_index = (
             RETRY_DELAYS_MS.index(MOVED_RETRY_MS) if self._lost_links else len(RETRY_DELAYS_MS) - 1
         )
         self._next_query_ms = now.ms + RETRY_DELAYS_MS[min(rounds, max_backoff_index)]
         self._reply_deadline_ms = now.ms + ANSWER_MS
+
         keys = [self._credentials.me.identity]
         if self.coming:
             keys.append(self.coming)
         # While this node's key is being rotated, alternate between both keys in each round.
         self._private_key = keys[self._tries // len(others) % len(keys)]
+
         question: dict[str, object] = {"ask": "recall", "lineage": config.lineage}
         if self._lost_links:
             address = self._credentials.me.address
@@ -200,6 +209,7 @@ class KeyRecovery:
                 "nonce": self._nonce,
                 "quorate": self.has_quorum,
             }
+
         self._config = config
         self._dialogue = Dialogue(
             self._stream_ids,

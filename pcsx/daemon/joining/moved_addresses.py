@@ -80,6 +80,7 @@ def moved(
         return {}
     if not 0 <= link < len(node.addresses):
         return {}
+
     old = node.addresses[link]
     zone = old.host.partition("%")[2]
     own_address = (
@@ -87,9 +88,11 @@ def moved(
         if isinstance(configured_host, str) and link == 0
         else ""
     )
+
     # Prefer the address in the node's settings (first link only), unless that is the lost one.
     new_host = own_address if own_address not in ("", old.host) else _normalize_host(host, zone)
     new = Address(new_host, old.port)
+
     addresses_in_use = {
         _without_zone(address) for other in config.nodes for address in other.addresses
     }

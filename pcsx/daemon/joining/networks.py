@@ -23,9 +23,10 @@ def choose_common_networks(
     networks = [ip_interface(candidate).network for candidate in interfaces]
     ranked = []
     for own_address in choices[me]:
-        for network in (
-            candidate for candidate in networks if ip_address(own_address.host) in candidate
-        ):
+        for network in networks:
+            if ip_address(own_address.host) not in network:
+                continue
+
             address_in_network = {
                 name: next(
                     (candidate for candidate in addresses if ip_address(candidate.host) in network),
@@ -42,6 +43,7 @@ def choose_common_networks(
                     for name, address in address_in_network.items()
                 }
                 ranked.append((len(nodes_outside), chosen))
+
     fewest = min((count for count, _ in ranked), default=0)
     return [chosen for count, chosen in ranked if count == fewest]
 

@@ -57,11 +57,13 @@ class NodeSearch:
         self._me = me
         self._numbers = numbers
         self._discovery = discovery
+
         self.found: list[dict[str, list[Address]]] = []
         """The addresses of all nodes, once for each network that they share, the best first."""
         self.faults: list[Finding] = []
         self.deadline_ms: int | None = None
         """When the current round of mDNS discovery ends."""
+
         # The addresses that were given, by node name, one for each link.
         self._explicit = {
             node.name: [
@@ -74,16 +76,19 @@ class NodeSearch:
             del self._explicit[me.name]
         if me.address not in ALL_ADDRESSES:
             self._explicit.setdefault(me.name, [Address(me.address, me.port)])
+
         self._without_address = [
             node.name for node in request.nodes if node.name not in self._explicit
         ]
         """The nodes without a given address."""
+
         self._resolved_hosts: dict[str, tuple[str, ...]] = {}
         """The resolver's answers."""
         self._is_resolved = False
         self._interfaces: tuple[str, ...] = ()
         """This machine's addresses with their prefix lengths, such as `192.0.2.1/24`."""
         self._discovered: list[NodeDiscovered] = []
+
         self._ticket = 0
         self._search_deadline_ms = 0
         self._last_progress = ""
@@ -127,12 +132,14 @@ class NodeSearch:
                 "n1=192.0.2.1."
             )
             return [Finding.error("unresolved", self._request.name, text, hint=hint)]
+
         choices = self._candidate_addresses()
         missing = [
             self._not_found_error(name) for name, addresses in choices.items() if not addresses
         ]
         if missing or not self._needing_mdns():
             return missing
+
         listing = "; ".join(
             f"{name} has {' '.join(address.host for address in addresses)}"
             for name, addresses in choices.items()
@@ -151,10 +158,12 @@ class NodeSearch:
         self._resolved_hosts |= dict(event.answers)
         self._interfaces = event.interfaces
         self._is_resolved = True
+
         for name, addresses in self._explicit.items():
             self._explicit[name] = [self._to_numeric(address) for address in addresses]
         if self.faults:
             return []
+
         needing_mdns = self._needing_mdns()
         if not needing_mdns and all(self._candidate_addresses().values()):
             self._choose(is_last=True)
@@ -162,6 +171,7 @@ class NodeSearch:
         if needing_mdns and not self._discovery and not self._request.patient:
             self.faults = self.obstacles()
             return []
+
         self.deadline_ms = now.ms + DISCOVER_MS
         if not needing_mdns or not self._discovery:
             return []
@@ -255,9 +265,11 @@ class NodeSearch:
                 for host in announcement.addresses
                 if is_reachable(host) or self._is_on_loopback()
             ]
+
         me = self._me.name
         if me in self._explicit or self._is_on_loopback():
             return choices
+
         interface_addresses = [
             Address(candidate.partition("/")[0], self._me.port) for candidate in self._interfaces
         ]
@@ -265,6 +277,7 @@ class NodeSearch:
         # The resolver may know this machine by an address that a router translates.
         preferred = [address for address in resolved_addresses if address in interface_addresses]
         choices[me] = list(dict.fromkeys(preferred + interface_addresses)) or resolved_addresses
+
         if len(choices) == 1 and not choices[me]:  # a single node needs no network
             return {me: [Address("127.0.0.1", self._me.port)]}
         return drop_shared_addresses(choices, me, needing_mdns) if needing_mdns else choices
@@ -340,12 +353,14 @@ class NodeSearch:
         if name == self._me.name:
             text = f"this machine ({name}) has no usable network address"
             return Finding.error("address", name, text, hint="Bring up a network interface.")
+
         if announcements := self._announcements_of(name):
             hosts = " ".join(announcements[0].addresses)
             text = f"{name} does not advertise a unique address that other nodes can reach: {hosts}"
             return Finding.error("address", name, text, hint=f"{advice}.")
         if hosts_here := self._resolved_hosts.get(name):
             return only_loopback(name, hosts_here[0])
+
         text = f"{name} was not found: the name does not resolve, and "
         if not self._discovery:
             text += "discovery is disabled in pcsx.toml"
@@ -353,6 +368,7 @@ class NodeSearch:
         text += "no node is advertising that name by mDNS"
         if others := self._describe_other_waiting_nodes():
             text += f" ({others})"
+
         check = (
             "Check that the pcsx daemon is running on that node, and that the node is not already "
             "in a cluster"

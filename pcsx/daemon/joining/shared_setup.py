@@ -137,12 +137,15 @@ class SharedSetup:
                 "an identical setup on another node failed or was interrupted, and was rolled back"
             )
             return [SetupFailed(Failed(text, "The reason is shown on that node."))]
+
         if adoption is None:
             self._founder = self._new_founder()
             self._followed = None
             return self._founder.begin(now)
+
         if not matches_request(self._request, adoption.config):
             return [SetupFailed(adopted_by_another(self._name))]
+
         if adoption is not self._followed or self._ring_wait is None:
             self._ring_wait = RingWait(adoption.config, now)
             self._followed = adoption
@@ -153,6 +156,7 @@ class SharedSetup:
                 f"(nodes: {', '.join(nodes)})"
             )
             return [ProgressLine("await", text)]
+
         if now.ms >= self._timeout_at_ms:
             return [SetupFailed(self._ring_wait.timed_out(self._request.timeout_ms))]
         return [*self._ring_wait.reminder(now)]

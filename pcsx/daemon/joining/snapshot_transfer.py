@@ -85,10 +85,12 @@ class SnapshotFetcher:
         result = self._dialogue.step(event)
         if result.end is not None:
             return [*result.effects, *self._end(failure=result.reason)]
+
         message = result.message
         payload = result.payload
         if message is None and payload is None:
             return list(result.effects)
+
         try:
             snapshot = (
                 snapshot_from_json(message)

@@ -82,6 +82,7 @@ class StartStop:
             now.ms + REPLY_TIMEOUT_MS, done, {str(node.name): node for node in nodes}
         )
         self._requests.append(request)
+
         question = {"ask": command, "lineage": config.lineage, "force": force}
         effects: list[Effect] = []
         for name, node in request.nodes.items():
@@ -97,6 +98,7 @@ class StartStop:
                 admission_proofs=chain_for(config, node.id, self._credentials.public_key),
             )
             effects += dialogue.connect()
+
         return effects + self._end_if_complete(request)
 
     def step(self, event: StreamEvent) -> list[Effect]:

@@ -49,18 +49,21 @@ def check_request(request: ClusterSetup, me: LocalEndpoint) -> Iterator[Finding]
             f"unknown profile {request.profile!r}",
             hint=f"Profiles: {', '.join(PROFILES)}.",
         )
+
     suite_names = [suite.value for suite in CipherSuite]
     if request.cipher and request.cipher not in suite_names:
         hint = f"Use {' or '.join(suite_names)}."
         yield Finding.no_such("cipher-suite", "cipher suite", request.cipher, suite_names, hint)
     elif request.cipher and request.cipher not in me.suites:
         yield _lacks_suite(me.name, CipherSuite(request.cipher))
+
     if not request.nodes:
         yield Finding.error("no-nodes", request.name, "a cluster needs at least one node")
     if len(request.nodes) > MAX_NODES:
         text = f"a cluster can have at most {MAX_NODES} nodes, not {len(request.nodes)}"
         yield Finding.error("too-many-nodes", request.name, text)
-    seen: dict[str, str] = {}
+
+    address_owners: dict[str, str] = {}
     names: set[str] = set()
     for node in request.nodes:
         if not _NAME.fullmatch(node.name):
@@ -73,11 +76,12 @@ def check_request(request: ClusterSetup, me: LocalEndpoint) -> Iterator[Finding]
         if node.name in names:
             yield Finding.error("node-twice", node.name, f"node {node.name} is listed twice")
         names.add(node.name)
+
         for address in node.addresses:
-            if address in seen:
-                text = f"{address} is the address of both {seen[address]} and {node.name}"
+            if address in address_owners:
+                text = f"{address} is the address of both {address_owners[address]} and {node.name}"
                 yield Finding.error("address-twice", address, text)
-            seen[address] = node.name
+            address_owners[address] = node.name
             if split_address(address, me.port) is None:
                 yield Finding.error(
                     "address",
@@ -85,6 +89,7 @@ def check_request(request: ClusterSetup, me: LocalEndpoint) -> Iterator[Finding]
                     f"{address!r} is not a valid address for {node.name}",
                     hint="Use HOST, HOST:PORT or [IPV6]:PORT.",
                 )
+
     if request.nodes and me.name not in names:
         yield Finding.error(
             "not-among-them",
@@ -114,6 +119,7 @@ def check_addresses(peers: dict[str, list[Address]]) -> Iterator[Finding]:
     if loopback and len(loopback) < len(peers):
         for name, host in sorted(loopback.items()):
             yield only_loopback(name, host)
+
     owners: dict[Address, str] = {}
     for name, addresses in peers.items():
         for address in addresses:
@@ -124,6 +130,7 @@ def check_addresses(peers: dict[str, list[Address]]) -> Iterator[Finding]:
                 )
                 yield Finding.error("address-twice", name, text)
             owners[address] = name
+
     counts = {len(addresses) for addresses in peers.values()}
     if len(counts) > 1:
         text = "the nodes have different numbers of addresses"
@@ -180,6 +187,7 @@ def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Fi
                 f"the daemon at the address of {name} reports its name as {survey.name}",
                 hint="Use that name, or change the name setting in that node's pcsx.toml.",
             )
+
         if survey.protocol != VERSION or survey.features[1] < FEATURES[0]:
             text = (
                 f"{name} is running pcsx {survey.version}, which is not compatible with this "
@@ -190,6 +198,7 @@ def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Fi
             )
         if survey.managers:
             yield refusal(name, survey.managers)
+
         key = survey.keys.get(suite)
         if key is None:
             yield _lacks_suite(name, suite)
@@ -197,6 +206,7 @@ def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Fi
             text = f"{name} has the same identity key as {first}, so one is a clone of the other"
             hint = f"On {name}, remove identity.key from the state directory and restart pcsx."
             yield Finding.error("cloned", name, text, hint=hint)
+
         skew_ms = abs(survey.wall_ms - survey.asked_ms)
         if skew_ms > SKEW_REFUSE_MS:
             yield Finding.error(

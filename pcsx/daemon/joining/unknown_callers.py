@@ -50,11 +50,13 @@ class UnknownCallers:
                 return []
             closing = self._dialogue.close()
             self._dialogue = None
+
         known = {node.id for node in config.nodes} | self._answered
         for id, address in callers.items():
             was_just_asked = id in self._asked_ms and now.ms < self._asked_ms[id] + RETRY_MS
             if id in known or was_just_asked:
                 continue
+
             self._caller = id
             self._config = config
             self._asked_ms[id] = now.ms

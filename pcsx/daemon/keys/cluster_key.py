@@ -226,12 +226,14 @@ class Rotation:
         effects: list[RotationEffect] = []
         if self._proposed is not None or not (trust.pending or trust.overlaps):
             return effects
+
         missing = self.waits_for(trust, nodes)
         if trust.pending:
             key = self._find_key(trust.pending)
             # This leader cannot distribute the key, so cancel, or the rotation would hang.
             if key is None:
                 return self._propose(KeyRetired(trust.active))
+
             # Activate only once every awaited node has stored the key, or it would be cut off.
             if not missing:
                 return self._propose(KeyActive(trust.pending))
@@ -239,12 +241,14 @@ class Rotation:
                 self._next_offer_ms = now.ms + OFFER_INTERVAL_MS
                 effects += [OfferKey(node, key) for node in missing if node in members]
             return effects
+
         # The overlap: offer the active key to nodes that do not use it, then retire the old one.
         key = self._find_key(trust.active)
         if now.ms >= self._next_offer_ms:
             self._next_offer_ms = now.ms + OFFER_INTERVAL_MS
             if key is not None:
                 effects += [OfferKey(node, key) for node in missing if node in members]
+
         if self._activated_ms is None:
             self._activated_ms = now.ms
         if not missing and now.ms >= self._activated_ms + OVERLAP_MS:

@@ -225,6 +225,7 @@ class Keys(MemberPart):
                     effects += self._member_port.multicast(messages.KeyHeld(digest, used), now)
                 case cluster_key.CommitKeyFact(fact):
                     effects += self._proposals.propose(fact, now, self._on_proposed)
+
         return effects
 
     def _on_proposed(self, proposed: port.Proposed, _: Now) -> list[Effect]:
@@ -263,6 +264,7 @@ class Keys(MemberPart):
                     if (leader := self._cluster_state.leader) in self._cluster_state.members:
                         request = messages.encode(messages.KeyChangeRequest(public))
                         effects += self._member_port.step_ring(port.SendTo(leader, request), now)
+
         return effects
 
     def _on_key_change_request(

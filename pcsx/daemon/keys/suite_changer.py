@@ -155,6 +155,7 @@ class SuiteChanger(MemberPart):
         effects = self._close_dialogues()
         self._is_polling = True
         self._due_ms = now.ms + ROUND_TIMEOUT_MS
+
         new_channel = self._credentials.by_node_key(config.cluster, prefer=target_suite(config))
         for machine in machines:
             question: dict[str, object] = {"ask": ASK_SUITE}
@@ -170,6 +171,7 @@ class SuiteChanger(MemberPart):
                 )
                 self._dialogues.append((machine.id, dialogue))
                 effects += dialogue.connect()
+
         return effects if self._dialogues else effects + self._end_round(now)
 
     def _on_stream(self, event: StreamEvent, now: Now) -> list[Effect]:

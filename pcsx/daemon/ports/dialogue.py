@@ -272,6 +272,7 @@ class Dialogue:
         channel = self._channel
         if channel is None:
             return DialogueStep()
+
         was_open = channel.open
         replies, payload = channel.take(data)
         effects: list[Effect] = [SendStream(self.stream, reply) for reply in replies]
@@ -281,6 +282,7 @@ class Dialogue:
         if channel.failure:
             ended = self._end(effects, DialogueEnd.REFUSED, channel.failure)
             return replace(ended, refusal=channel.refusal)
+
         if channel.open and not was_open:
             if not self._is_trusted_key(channel.peer_key):
                 reason = f"a different machine responded at {self._address.host}"
@@ -290,6 +292,7 @@ class Dialogue:
             if self._question is not None:
                 effects += self.ask(self._question)
             return DialogueStep(effects, proven=True)
+
         if payload is None or not payload.startswith(b"{"):
             return DialogueStep(effects, payload=payload)
         try:

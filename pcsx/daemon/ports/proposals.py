@@ -136,13 +136,17 @@ class Proposals:
                 config = edit(base)
             except PcsxError as error:  # an earlier edit made this one invalid
                 self._edits.popleft()
-                effects += then(port.Proposed(0, 0, str(error)), now) if then is not None else []
+                if then is not None:
+                    effects += then(port.Proposed(0, 0, str(error)), now)
                 continue
+
             # Only the leader can tell that nothing changes: another node's base may be outdated.
             if config == base and self._cluster_state.leading:
                 self._edits.popleft()
-                effects += then(port.Proposed(0, 0), now) if then is not None else []
+                if then is not None:
+                    effects += then(port.Proposed(0, 0), now)
                 continue
+
             self._is_editing = True
             self._ticket += 1
             self._callbacks[self._ticket] = self._on_edit_result

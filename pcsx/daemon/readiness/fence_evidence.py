@@ -70,6 +70,7 @@ class FenceEvidence(MemberPart):
         self._fencer = fencer
         self._own_report = own_report
         self._step_fencer = step_fencer
+
         self._evidence: dict[str, NodeEvidence] = {}
         self._stored = ""
         """The text that is on disk."""
@@ -77,8 +78,10 @@ class FenceEvidence(MemberPart):
         """The report from before the restart, until this node has caught up with the log."""
         self._is_caught_up = False
         self._hosts = self._read_hosts()
+
         self._readdressed_s: dict[int, int] = {}
         """When each node last replaced all of its addresses (`moved_s`), as Unix time."""
+
         self._report_ms: int | None = None
         self._retry_ms: int | None = None
         """When to query the devices again that did not list their target."""
@@ -114,6 +117,7 @@ class FenceEvidence(MemberPart):
         # The result says nothing about a device that was changed while the test ran.
         if device is None or name == state.name or known.devices.get(device.id) != device:
             return []
+
         metadata = known.metadata_of(device.id)
         is_power_off = result["state"] == "off" and cuts_power(device, metadata, name)
         node = state.node_table.nodes.get(state.id_of(name))
@@ -124,9 +128,11 @@ class FenceEvidence(MemberPart):
             is_online=is_power_off and (is_connected or state.is_online(state.id_of(name))),
         )
         self._evidence_for(name, now).record_test(device.id, outcome, result["reason"], now.wall_s)
+
         # Query the device again, or an earlier fault would stay in the status for many minutes.
         if outcome == PASSED:
             self._fencer.power.query_again(device.id, name, now)
+
         # Refresh the node list too: the fencer does not use a device that does not list the target.
         return [*self._step_fencer(AskDevices(name), now), *self._report(now)]
 
@@ -157,10 +163,12 @@ class FenceEvidence(MemberPart):
         """Rebuild the report from the fencer's state, publish it, and store its bad results."""
         state = self._cluster_state
         self._detect_address_changes(now)
+
         nodes = [(node.id, str(node.name)) for node in state.config.nodes]
         nodes += [(remote.id, remote.name) for remote in state.remotes]
         fencing_targets = {case.target for case in state.ledger.fencings.values()}
         self._evidence = {name: self._evidence_for(name, now) for _, name in nodes}
+
         report: dict[str, TargetEvidence] = {}
         reported_nodes = nodes if state.fencing else []
         for id, name in reported_nodes:
@@ -177,6 +185,7 @@ class FenceEvidence(MemberPart):
                     "passed_s": target.passed_s,
                     "devices": results,
                 }
+
             # `UNLISTED`: the device's list of nodes lacks the target. Query it until that changes.
             if any(last.result == UNLISTED for last in results.values()):
                 # Only the first query is immediate. Without quorum, the restored results stay
@@ -185,6 +194,7 @@ class FenceEvidence(MemberPart):
                 self._retry_ms = self._retry_ms or now.ms + (
                     0 if is_immediate else BASELINE_INTERVAL_MS
                 )
+
         self._is_caught_up = state.quorum.quorate and state.is_online(state.me)
         effects = self._own_report.send({FENCE_EVIDENCE: encoded(report) if report else ""}, now)
         return effects + (self._store(report) if self._is_caught_up else [])

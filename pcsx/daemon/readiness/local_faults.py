@@ -77,6 +77,7 @@ class LocalFaults:
         """Find the bad links in the heartbeat statistics of the *peers*, which are by node id."""
         state = self._cluster_state
         timers = state.config.timers
+
         # keep only the links that are still up
         previous = self._qualities
         self._qualities = {}
@@ -89,6 +90,7 @@ class LocalFaults:
                     if len(links) > 1:  # losing the only link is a node failure, not a link fault
                         faults["links"].append(_Fault("links", peer, number))
                     continue
+
                 path = (id, state.newest_boot(id), link["address"])
                 quality = self._qualities[path] = previous.get(path) or LinkQuality()
                 quality.observe(link, timers, now.ms)
@@ -96,6 +98,7 @@ class LocalFaults:
                     faults["narrow"].append(_Fault("narrow", peer, number))
                 if quality.is_lossy:
                     faults["lossy"].append(_Fault("lossy", peer, number))
+
         return [effect for key in faults for effect in self._update_faults(key, faults[key], now)]
 
     def record_disk_state(self, fault: DiskFault, now: Now) -> list[Effect]:

@@ -143,12 +143,14 @@ class ReachProbes(MemberPart):
             is_first_try = (
                 holder not in (0, self._cluster_state.me) and probe.attempts < ATTEMPTS_MAX
             )
+
             misses_max = MISSES_MAX if probe.has_reached else MISSES_AFTER_START_MAX
             is_closed = is_watched and probe.attempts >= misses_max
             if is_closed or not (is_watched and probe.has_reached):
                 verdict = self._format_verdict(id, probe) if is_closed else ""
                 effects += self._report(id, {_VERDICT + id: verdict}, now)
             effects += self._report_health(id, holder, now)
+
             probe.due_ms = now.ms + (RETRY_MS if holder else INTERVAL_MS)
             if holder and (is_watched or is_first_try):
                 effects += self._connect(self._find_endpoint(id), probe)
@@ -236,6 +238,7 @@ class ReachProbes(MemberPart):
         if not isinstance(event, StreamOpened):
             return []
         effects: list[Effect] = [CloseStream(event.stream)]
+
         for id, probe in list(self._probes.items()):
             is_optional = probe.optional_streams.pop(event.stream, None) is not None
             if not is_optional and probe.streams.pop(event.stream, None) is None:
@@ -243,12 +246,15 @@ class ReachProbes(MemberPart):
             # If the address has moved in the meantime, it is unknown which node has answered.
             if probe.streams or self._find_holder(id) != probe.holder:
                 continue
+
             is_own = probe.holder == self._cluster_state.me
             if self._endpoints[id].optional_ports and not (is_own or probe.optional_streams):
                 self._proven.add(_endpoint_key(_with_optional_ports(self._endpoints[id])))
+
             attributes = {_VERDICT + id: "" if is_own else self._format_verdict(id, probe)}
             if not (is_own or probe.has_reached):
                 attributes[REACHED] = f"{id} {probe.holder} {now.ms}"
+
             probe.attempts = 0
             probe.has_reached = True
             probe.due_ms = now.ms + INTERVAL_MS

@@ -71,22 +71,26 @@ class ReadinessChecks(MemberPart):
         self._local = local
         self._own_report = own_report
         self._jobs = job_ids(self._finish_round)
+
         self._due_ms: int | None = None
         self._roles_settled_ms = 0
         self._full_round_ms = 0
         """When the next full round is due; 0 until the first round has begun."""
         self._has_config_changed = False
         """Whether a configuration change is waiting for its round, which must not be postponed."""
+
         self._check_cache = CheckCache()
         self.runs = ServiceRuns(local)
         self._comparison = StandbyComparison()
         self._recovery = StartRecovery(local.attributes)
+
         self._changed_resources: set[str] = set()
         """The resources that were started, stopped or probed since the last round began."""
         self._is_retry = False
         """Whether the last result was discarded, so that the next one is reported in any case."""
         self._running_checksum: str | None = None
         """The checksum of the configuration that is being checked; None if no round is running."""
+
         self._next_round_clients: list[ReplyCallback] = []
         """The clients that wait for the next round."""
         self._round_clients: list[ReplyCallback] = []
@@ -202,15 +206,18 @@ class ReadinessChecks(MemberPart):
         """Begin a round."""
         state = self._cluster_state
         self._due_ms = None
+
         # In a full round, the cached results of recent checks are not reused.
         if now.ms >= self._full_round_ms:
             self._full_round_ms = now.ms + FULL_CHECK_INTERVAL_MS
             self._check_cache = replace(self._check_cache, recent_results={})
+
         self._running_checksum = readiness_basis(state.ledger.replica.cib)
         self._round_clients = self._next_round_clients
         self._next_round_clients = []
         self._has_config_changed = False
         self._changed_resources = set()
+
         host = self._local.executor.host
         activity = self.runs.activity()
         job = next(self._jobs)
@@ -238,6 +245,7 @@ class ReadinessChecks(MemberPart):
         else:
             report, self._check_cache = result
             self._probes.use_endpoints(self._check_cache.endpoints, now)
+
         # A start or stop during the round can cause a false failure, such as a port that is in use.
         # Retry once before reporting it.
         may_be_false = not self._changed_resources.isdisjoint(report["faults"])
@@ -248,6 +256,7 @@ class ReadinessChecks(MemberPart):
             self._round_clients = []
             self._running_checksum = None
             return effects
+
         report["basis"] = self._running_checksum or ""
         name = str(self._cluster_state.name)
         # In this order, or a service that this node cannot run would seem new after each round.
@@ -256,6 +265,7 @@ class ReadinessChecks(MemberPart):
         report = self.with_differences(report)
         attributes = {READINESS: encoded(report), **self._recovery.update(report)}
         effects += self._own_report.send(attributes, now)
+
         remarks = collect_remarks(readiness_of(self._cluster_state) | {name: report})
         is_ready = not report["fault"] and not any(
             remark.is_problem for remark in remarks if name in remark.nodes
@@ -264,6 +274,7 @@ class ReadinessChecks(MemberPart):
             interval_ms = QUICK_CHECK_INTERVAL_MS if is_ready else RETRY_MS
             interval_ms = min(interval_ms, self._recovery.recheck_ms(now.wall_s) or interval_ms)
             self._due_ms = min(self._full_round_ms, now.ms + interval_ms)
+
         clients = self._round_clients
         self._round_clients = []
         self._running_checksum = None

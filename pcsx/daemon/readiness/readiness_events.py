@@ -69,21 +69,26 @@ class ReadinessEvents(MemberPart):
                 readiness = self._verdict[1]
         except PcsxError:  # `pcsx status` reports this bug; it must not crash the leader
             return None, ""
+
         task = _TASKS.get(readiness["state"])
         recorded = self._history_writer.last_task(_TASKS.values(), EventTask.READINESS_LOST)
         if not task or task == recorded:
             return None, ""
+
         # The verdict counts a silent node until it is declared lost. The history would then show
         # "failover is ready" right after that node's failure.
         state = self._cluster_state
         if task == _TASKS["whole"] and Reach.SUSPECT in map(state.reaches, state.members):
             return None, ""
+
         reasons = dict.fromkeys(
             cause for node in readiness["nodes"] for cause in node["why"].split("; ") if cause
         )
         if facts and has_outage(facts):  # the verdict's text would repeat the event's headline
             return task, "; ".join(reasons)
-        return task, f"{readiness['text']} ({'; '.join(reasons)})" if reasons else ""
+        if not reasons:
+            return task, ""
+        return task, f"{readiness['text']} ({'; '.join(reasons)})"
 
     def tick(self, now: Now) -> list[Effect]:
         """Record a change of failover readiness."""

@@ -150,6 +150,7 @@ class ServiceObservers(MemberPart):
         for id, watch in [*self._watches.items()]:
             if watch.is_running or watch.due_ms > now.ms:
                 continue
+
             watch.due_ms = now.ms + INTERVAL_MS
             watch.is_outdated = False
             if invocation := self._build_invocation(id, watch):
@@ -157,6 +158,7 @@ class ServiceObservers(MemberPart):
                 on_exit = partial(self._on_observed, id, self._track_primaries(id))
                 effects.append(Spawn(next(self._job_ids(on_exit)), invocation))
                 continue
+
             is_active = self._local.history.may_run(id)
             watch.trusted_until_ms = 0
             # An agent that has taken the service over reports for itself.

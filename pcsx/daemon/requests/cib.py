@@ -110,8 +110,10 @@ def _visible_state(context: RequestContext, readable: Cib) -> DaemonFacts:
     if context.subject.node is not None:
         cluster["me"] = context.subject.node.name
     cluster["rest"] = idle_reply(cluster_state, member.controller, rested=member.controller.at_rest)
+
     facts = readiness_facts(cluster_state, member.fences.fencer.known, member.takeover)
     nodes = nodes_of(cluster_state)
+
     if is_limited(cluster_state.ledger.replica.cib, context.subject):
         ids = readable.tree.iterfind("configuration/resources//*[@id]")
         for fault in cluster["alert_faults"]:
@@ -125,6 +127,7 @@ def _visible_state(context: RequestContext, readable: Cib) -> DaemonFacts:
             node["health_fields"] = {
                 id: fields for id, fields in node["health_fields"].items() if id in readable_ids
             }
+
     return {"cluster": cluster, "nodes": nodes, "reserve_facts": facts}
 
 
@@ -199,6 +202,7 @@ def _commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
             if subject.node
             else context.origin or member.cluster_state.name,
         )
+
         try:
             then = partial(on_validated, member, is_dry_run_done)
             return when_checked(context, proposal, then, now)

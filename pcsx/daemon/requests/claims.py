@@ -16,7 +16,8 @@ from pcsx.values import Now
 
 def confirm_stopped(context: RequestContext, request: ConfirmStopped, now: Now) -> list[Effect]:
     """Release the claims of one resource on one node, on an administrator's word."""
-    resource, node = request.resource, request.node
+    resource = request.resource
+    node = request.node
 
     def serve(member: Member) -> list[Effect]:
         interlock = member.controller.runs.interlock

@@ -357,16 +357,20 @@ def ring(context: RequestContext, _request: RingStatus, now: Now) -> dict[str, o
         if node.id in member.cluster_state.reach
     }
     for peer in reach.values():
-        peer["reach"], peer["why"] = peer["reach"].name.lower(), peer["why"].name.lower()
+        peer["reach"] = peer["reach"].name.lower()
+        peer["why"] = peer["why"].name.lower()
+
     names = {node.id: str(node.name) for node in member.cluster_state.config.nodes}
     held_out = {names[id]: text for id, text in sorted(member.ring.held_out.items())}
     skew = {str(id): skew_s for id, skew_s in sorted(member.cluster_state.skew_s.items())}
+
     ring = member.ring
     feature = {
         "level": ring.log.committed_config.level,
         "speaks": ring.features,
         "held_back": {names[id]: text for id, text in sorted(ring.held_back.items())},
     }
+
     return {
         "log": asdict(ring.log.status(now)),
         "reach": reach,

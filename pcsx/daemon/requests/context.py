@@ -86,17 +86,13 @@ class RequestContext:
         """Return this node's `Member`; raise `NoCluster` if it is not running in a cluster."""
         member = self.life_cycle.member
         if member is None:
-            stopped = self.life_cycle.stopped_cluster_name
-            reason = (
-                f"the cluster {stopped} is not running on this node"
-                if stopped
-                else "this node is not in a cluster"
-            )
-            advice = (
-                "pcsx cluster start"
-                if stopped
-                else "To create one, run: pcsx cluster setup NAME NODE..."
-            )
+            if stopped := self.life_cycle.stopped_cluster_name:
+                reason = f"the cluster {stopped} is not running on this node"
+                advice = "pcsx cluster start"
+            else:
+                reason = "this node is not in a cluster"
+                advice = "To create one, run: pcsx cluster setup NAME NODE..."
+
             if self.life_cycle.superseded_reason:
                 reason = self.life_cycle.superseded_reason
                 advice = (

@@ -58,6 +58,7 @@ def events(context: RequestContext, request: ask.GetEvents, _now: Now) -> Histor
         and request.kind in ("", event.kind)
         and (not request.about or event.kind == EventKind.GAP or request.about in names_in(event))
     )
+
     page = [*islice(matching, PAGE_MAX + 1)]
     return {
         "events": [event_json(event) for event in page[:PAGE_MAX]],

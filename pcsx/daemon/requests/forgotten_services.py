@@ -20,14 +20,17 @@ def require_safe_cleanup(state: ClusterState, request: Cleanup, ids: Collection[
     """Raise `Refused` if cleaning up *ids* loses a service that no other name would find."""
     if not state.options.stop_removed_resources:
         return  # `change/rules/deletions.py` refuses the new name instead
+
     cib = state.ledger.replica.cib
     nodes = state.node_table.nodes.values()
     configured = service_ids(cib)
     running = {id.partition(":")[0] for node in nodes for id in node.history.active}
+
     for node_name, record in _list_forgotten(state, request):
         id = record.resource.partition(":")[0]
         if id in configured or {"", id, record.resource}.isdisjoint(ids):
             continue
+
         # A container may be released on purpose. An application's unit exists only for the cluster.
         replacements = find_replacements(cib, record.agent, configured - running)
         if record.agent in COMMAND_AGENTS or any(replacements):
@@ -55,12 +58,14 @@ def _list_forgotten(state: ClusterState, request: Cleanup) -> Iterator[tuple[str
         )
         if not (can_forget and node.present) or target not in (0, node_id):
             continue
+
         for id in node.history.active:
             record = node.history.newest(id)
             if record is None or record.agent not in NAMING_AGENTS:
                 continue
             if record.task == "stop" and failed(record):
                 continue  # a cleanup is the only way to confirm that it was stopped manually
+
             has_fail_count = any(key.startswith(f"fail-count-{id}#") for key in node.attributes)
             if request.refresh or has_fail_count or node.history.has_failed(id):
                 yield name, record

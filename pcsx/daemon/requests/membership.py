@@ -389,6 +389,7 @@ def rotate_own(context: RequestContext, request: NodeKeyRotate, now: Now) -> lis
         config_changes.require_settled_suite(config, "change a node's key")
         if member.keys.rekeying.coming:
             raise Failed(f"the key of {member.cluster_state.name} is already being rotated")
+
         offline = [
             node
             for node in member.cluster_state.config.nodes
@@ -401,6 +402,7 @@ def rotate_own(context: RequestContext, request: NodeKeyRotate, now: Now) -> lis
                 f"key of {member.cluster_state.name}",
                 "Start the offline nodes, or remove them: pcsx cluster node remove NODE",
             )
+
         key = context.life_cycle.own.entropy(32)
         result = {
             "node": str(member.cluster_state.name),
@@ -417,8 +419,15 @@ def key_status(context: RequestContext, _request: KeyStatus, now: Now) -> dict[s
     member = context.member
     trust = member.ledger.trust
     config = member.cluster_state.config
+
     is_preparing = trust.pending or member.keys.needs_rotation
-    stage = "prepare" if is_preparing else "overlap" if trust.overlaps else "settled"
+    if is_preparing:
+        stage = "prepare"
+    elif trust.overlaps:
+        stage = "overlap"
+    else:
+        stage = "settled"
+
     waits: list[str] = []
     offline: list[str] = []
     if stage != "settled":
@@ -428,6 +437,7 @@ def key_status(context: RequestContext, _request: KeyStatus, now: Now) -> dict[s
             for id in member.keys.rotation.waits_for(trust, awaited)
         ]
         offline = [str(node.name) for node in config.nodes if node.id not in awaited]
+
     return {
         "stage": stage,
         "waits_for": waits,

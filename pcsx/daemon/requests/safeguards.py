@@ -42,6 +42,7 @@ def as_safeguard(
     cib = state.ledger.replica.cib
     visible = readable(state.document(), subject)
     visible_ids = set(read.resource_ids(visible))
+
     match request:
         case LockAcquire(name) if name in LOCKS:
             # Anyone else could only use the lock to block the administrators.
@@ -79,6 +80,7 @@ def as_safeguard(
                     force=("*",),
                 )
             )
+
             whole = without_histories(with_configuration(state.document(), replica.tip))
             if set(read.resource_ids(readable(whole, subject))).issuperset(ids):
                 return replace(request, cib=whole.to_bytes().decode())

@@ -205,6 +205,7 @@ def _node_facts(member: Member, node: RingNode | RemoteEntry) -> NodeFacts:
     stored = node_state.attributes if node_state is not None else {}
     if node.id == member.me:
         stored = member.local.attributes
+
     attributes: dict[str, str] = {}
     keys: dict[str, str] = {}
     for stored_name, value in merged(stored, member.attributes, node.id).items():
@@ -214,6 +215,7 @@ def _node_facts(member: Member, node: RingNode | RemoteEntry) -> NodeFacts:
         attributes[name] = value
         if name != stored_name:
             keys[name] = stored_name
+
     online = node.id in cluster_state.members
     if isinstance(node, RemoteEntry):
         online = node_state is not None and node_state.present

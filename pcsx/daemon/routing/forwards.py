@@ -160,8 +160,10 @@ class Forwards(MemberPart):
                     direct_reply, reply=json.dumps({"error": error.to_json()}).encode()
                 )
                 payload = messages.encode(direct_reply)
+
             self._direct_requests.cache_reply(node, direct_reply)
             return self._member_port.step_ring(port.SendTo(node, payload), now)
+
         answer = messages.ForwardReply(
             node, request.ticket, text, self._cluster_state.ledger.index, last
         )

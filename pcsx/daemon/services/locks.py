@@ -209,4 +209,5 @@ class LockService(Service):
                         effects += answer(error, True)
                     elif answer is not None:
                         effects += answer({"released": name}, True)
+
         return effects

@@ -62,6 +62,7 @@ class Services:
         )
         boot_id = f"{boot.counter}.{boot.nonce:x}"
         self.context = context
+
         self.groups = GroupService(context)
         self.store = StoreService(context, boot_id)
         self.locks = LockService(context)
@@ -71,6 +72,7 @@ class Services:
             QuorumFeed(context, boot_id),
             *(service(context) for service in OTHERS),
         )
+
         self._by_request = {
             request: service for service in self._all for request in service.REQUESTS
         }
@@ -78,6 +80,7 @@ class Services:
             message: (service,) for service in self._all for message in service.MESSAGES.values()
         }
         self._listeners[ServiceState] = with_shared_state
+
         self._quorum: QuorumProgress | None = None
         self._clients: dict[int, Process] = {}
 

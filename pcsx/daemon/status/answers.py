@@ -58,6 +58,7 @@ def cluster_of(
     config = cluster_state.config
     quorum = cluster_state.quorum
     waits = _dc_waits(cluster_state, controller)
+
     return {
         "schema": SCHEMA,
         "name": config.name,
@@ -201,10 +202,12 @@ def fencing_summary(
     """Return whether fencing is required, its open and failed cases, and its last success."""
     succeeded = [case for case in cluster_state.ledger.fencings.values() if case.verdict == "done"]
     last_success_s = max((case.ended_s for case in succeeded), default=0)
+
     open_cases = cluster_state.ledger.open_cases()
     solo = cluster_state.solo
     if solo is not None and solo.running is not None:
         open_cases.append(solo.running)
+
     return {
         "required": cluster_state.options.fencing_enabled,
         "devices": devices,
@@ -288,6 +291,7 @@ def nodes_of(cluster_state: ClusterState) -> list[DaemonNode]:
         is_cleanly_down = cluster_state.is_clean_down(node.id)
         present = node_state is not None and node_state.is_shown
         attributes = node_state.attributes if present and node_state else {}
+
         nodes.append(
             {
                 "name": node.name,

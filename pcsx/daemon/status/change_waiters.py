@@ -101,6 +101,7 @@ class ChangeWaiters:
             for remote in cluster_state.remotes
             if (node_state := cluster_state.node_table.nodes.get(remote.id)) is not None
         ]
+
         cluster = cluster_of(cluster_state, self._controller, devices=Devices(), version="")
         reports = [
             [

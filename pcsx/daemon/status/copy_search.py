@@ -175,17 +175,20 @@ class CopySearch(MemberPart):
     def _continue_search(self, search: _Round, now: Now) -> list[Effect]:
         if reason := self._unavailable_reason():
             return self._finish(search, reason, now)
+
         for action, probe in list(search.open.items()):
             if probe.until_ms <= now.ms:
                 search.unanswered.add(search.open.pop(action).node)
         if search.job or search.open:
             search.active_ms = now.ms
+
         busy = self._controller.busy_resources
         if busy is None or (busy and search.only is None):
             is_late = now.ms - search.active_ms >= BUSY_TIMEOUT_MS
             return self._finish(search, "the cluster is busy", now) if is_late else []
         if search.job:
             return []
+
         state = self._cluster_state
         version = state.ledger.replica.cib.version
         planned_for = (version, state.order_term, state.last_transition, busy)
@@ -197,16 +200,19 @@ class CopySearch(MemberPart):
             if search.only is not None and self._probes_planned_for == planned_for:
                 self._queue_probes(search, now)
                 return []
+
             search.job = next(self._jobs)
             situation = state.situation()
             wall = now.wall
             return [Search(search.job, "", lambda: search_probes(situation.document(), wall))]
+
         if busy:
             search.queue = [probe for probe in search.queue if self._is_settled(probe, busy)]
         if search.queue:
             return self._send_probes(search, now)
         if search.open:
             return []
+
         unanswered_nodes = ", ".join(sorted(search.unanswered))
         return self._finish(
             search, f"{unanswered_nodes} did not respond" if unanswered_nodes else "", now
@@ -245,6 +251,7 @@ class CopySearch(MemberPart):
         state = self._cluster_state
         deferred = list[GraphAction]()
         assert state.view is not None
+
         load = Counter(probe.node for probe in search.open.values())
         messages = []
         for probe in search.queue:
@@ -260,6 +267,7 @@ class CopySearch(MemberPart):
                 search.done.add((node, resource))
                 member = state.id_of(probe.router or node)
                 messages.append(Orders(order.term, state.view.id, member, (order,)))
+
         search.queue = deferred
         return [
             effect for message in messages for effect in self._member_port.multicast(message, now)

@@ -53,6 +53,7 @@ def explain_quorum(
         }
         for node in config.nodes
     ]
+
     return {
         "quorate": quorum.quorate,
         "votes": quorum.votes,
@@ -109,12 +110,14 @@ def describe_quorum(cluster_state: ClusterState, ring: Ring, pair: Pair, now: No
     voters = ring.log.voters
     quorum = cluster_state.quorum
     names = names_of(voters.newest)
+
     lines = []
     if quorum.quorate:
         lines.append(f"This partition has quorum, with {quorum.votes} of {quorum.expected} votes.")
     else:
         lines.append(f"This partition has no quorum: {quorum.reason}.")
     lines += address_advice(cluster_state)
+
     if cluster_state.left_out:
         lines.append(
             f"The other nodes have formed a membership without this one: {cluster_state.left_out}."
@@ -128,6 +131,7 @@ def describe_quorum(cluster_state: ClusterState, ring: Ring, pair: Pair, now: No
         lines.append(text)
     if text := pair.describe(now):
         lines.append(text[0].upper() + text[1:] + ".")
+
     for node in voters.newest.nodes:
         if quorum.quorate and node.id in cluster_state.members and node.votes:
             lines.append(

@@ -106,17 +106,20 @@ class WitnessLine:
             self._reconnect_ms = 0
         if self._witness is None:
             return effects
+
         self._silence_ms = max(config.timers.down_ms, 3 * PING_MS)
         if self._dialogue is not None and now.ms - self._last_reply_ms >= self._silence_ms:
             effects += self._schedule_reconnect("it is not responding", now)
         if self._dialogue is None:
             return [*effects, *self._connect(config, boot, now)]
+
         committed_index, committed_config = committed
         if self.is_reachable and committed_index > self._sent_index:
             self._sent_index = committed_index
             effects += self._dialogue.ask(
                 _config_message("config", committed_config, committed_index)
             )
+
         if self.is_reachable and now.ms >= self._ping_ms:
             self._ping_ms = now.ms + PING_MS
             effects += self._dialogue.ask({"ask": "ping"})

@@ -189,12 +189,14 @@ class WitnessServer:
         cluster = cluster_of(first_message)
         if token is None and cluster is None:
             return self._close(stream)
+
         client.credential_id = token or cluster or b""
         token_secret = self._tokens(token) if token is not None else None
         voter = self._voters.get(cluster.hex()) if cluster is not None else None
         suites = self._suites
         if voter is not None:
             suites = channel_suites(voter.witness.state.config, suites)
+
         client.channel = TrustChannel(
             opener=False,
             identity=self._identity,
@@ -202,6 +204,7 @@ class WitnessServer:
             entropy=self._entropy,
             suites=suites,
         )
+
         replies, _ = client.channel.take(first_message)
         effects: list[WitnessEffect] = [SendStream(stream, reply) for reply in replies]
         return [*effects, *self._close(stream)] if client.channel.failure else effects
@@ -248,6 +251,7 @@ class WitnessServer:
                     return list(self._send(stream, {"pong": True}))
         except (ValueError, KeyError, TypeError, AttributeError, StopIteration):
             pass
+
         return [*self._send(stream, error_answer(PeerError.UNKNOWN_QUESTION)), *self._close(stream)]
 
     def _enroll(
@@ -259,6 +263,7 @@ class WitnessServer:
         key = client.channel.peer_key
         if config.node_with_key(key) is None:
             return [*self._send(stream, {"error": "this node is not in that cluster"})]
+
         existing = self._voters.get(config.cluster)
         if existing is None:
             # A new voter: it has made no promise and given no vote.
@@ -273,6 +278,7 @@ class WitnessServer:
             return [*self._send(stream, {"error": text}), *self._close(stream)]
         else:
             existing.witness.reenroll(config, index)
+
         client.has_enrolled = True
         own_key = public_of(self._identity, client.channel.suite)
         enrolled = json.dumps({"key": own_key.hex(), "nonce": existing.witness.state.nonce})

@@ -106,21 +106,25 @@ class AbsentRemotes:
         retries = self._retry_releases(now)
         if self._due_ms > now.ms:
             return retries
+
         absent = self._absent
         self._due_ms = now.ms + (POLL_INTERVAL_MS if absent else IDLE_CHECK_INTERVAL_MS)
         if not absent:
             return retries
+
         effects: list[ConnectionEffect] = retries
         release_streams = {pending.stream for pending in self._releases}
         # Close the last round's calls: a machine that has lost power never closes its connections.
         for stream in self._calls.keys() - release_streams:
             effects += self._calls.pop(stream)[1].close()
+
         self._round += 1
         # A path is a source of stream ids: an id determines whether its stream is relayed.
         paths = [self._numbers]
         if self._cluster_state.in_charge:
             paths += self._relays.paths(self._round, 1, self._on_stream_event)
         former_identity = self._credentials.former_identity()
+
         for remote in absent:
             address = address_of(remote.name, self._cluster_state.implied[remote.name].params)
             if question := self._question_for(remote, now):
@@ -128,9 +132,11 @@ class AbsentRemotes:
                 for numbers in paths:
                     effects += self._call(remote, address, question, numbers)[1]
                     if former_identity and remote.id in self._refusing:
-                        effects += self._call(remote, address, question, numbers, former_identity)[
-                            1
-                        ]
+                        _, call_effects = self._call(
+                            remote, address, question, numbers, former_identity
+                        )
+                        effects += call_effects
+
         self._refusing.clear()
         return effects
 
@@ -203,13 +209,16 @@ class AbsentRemotes:
         """Handle an event of a call. A remote node that answers is reported."""
         if event.stream not in self._calls:
             return [CloseStream(event.stream)] if isinstance(event, StreamOpened) else []
+
         remote, call = self._calls[event.stream]
         result = call.step(event)
         effects: list[ConnectionEffect] = list(result.effects)
         if call.stream not in (event.stream, 0):  # the dialogue has moved to a new stream
             self._calls[call.stream] = self._calls.pop(event.stream)
             for pending in self._releases:
-                pending.stream = call.stream if pending.stream == event.stream else pending.stream
+                if pending.stream == event.stream:
+                    pending.stream = call.stream
+
         answer = result.message or {}
         if "error" in answer:
             self._refusing.add(remote.id)
@@ -218,6 +227,7 @@ class AbsentRemotes:
             for stream, (called, other) in list(self._calls.items()):
                 if called == remote and other is not call:
                     effects += self._calls.pop(stream)[1].close()
+
         if result.end is not None or result.message is not None:
             del self._calls[event.stream]
             effects += call.close()

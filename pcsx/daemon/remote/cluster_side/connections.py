@@ -247,9 +247,11 @@ class Connections:
                 "add-remote"
             ).encode()
             return [ConnectionEnded(child, Exit(code=6, stderr=text))]
+
         old = self._connections.get(order.resource)
         effects = self._drop(old) if old is not None else []
         connection = _Connection(remote, order.id, last_reply_ms=now.ms, child=child)
+
         machine = remote
         params = dict(order.params)
         # A node without a key is in a container, and is reached through the daemon of its host.
@@ -257,11 +259,13 @@ class Connections:
             connection.inside = order
             machine = host
             params = self._cluster_state.implied[host.name].params
+
         call = partial(self._new_dialogue, connection, address_of(machine.name, params), machine)
         connection.dialer = Dialer(
             call, self._numbers, self._relays, partial(self._on_stream_event, connection)
         )
         connection.dialer.begin(now, relays_ms=now.ms + RELAY_MS)
+
         connection.is_probe = order.task == "monitor"
         connection.is_guest = bool(dict(order.meta).get("container"))
         if connection.is_probe:
@@ -271,6 +275,7 @@ class Connections:
             # Its machine was just started, and is booting.
             connection.start_ms = max(START_MS, order.timeout_ms)
             connection.machine = dict(order.meta)["container"]
+
         self._connections[order.resource] = connection
         return [*effects, *self._check_connection(connection, now)]
 
@@ -351,6 +356,7 @@ class Connections:
         silent_ms = now.ms - connection.last_reply_ms
         last_ended_boot = self._cluster_state.ledger.boots.over.get(connection.remote.id, 0)
         limit_ms = self._loss_timeout_ms(connection)
+
         if limit_ms is not None and silent_ms >= limit_ms:
             return self._declare_lost(connection, now)
         if (
@@ -363,6 +369,7 @@ class Connections:
             return self._declare_lost(connection, now)
         if connection.boot.counter and last_ended_boot >= connection.boot.counter:
             return self._declare_lost(connection, now)
+
         effects: list[ConnectionEffect] = []
         if (
             self._is_leaving(connection)
@@ -370,6 +377,7 @@ class Connections:
             and self._is_in_maintenance(connection)
         ):
             effects += self._allow_exit(connection)
+
         if (
             connection.dialogue is not None
             and now.ms - max(connection.last_reply_ms, connection.opened_ms) >= self._silent_ms
@@ -385,6 +393,7 @@ class Connections:
             connection.redial_ms = now.ms + REDIAL_MS
             connection.dialer.begin(now, relays_ms=now.ms + (0 if connection.relay else RELAY_MS))
         effects += connection.dialer.poll(now)
+
         if connection.is_attached:
             return [*effects, *self._ping(connection, now)]
         left_ms = PING_MS if limit_ms is None else limit_ms - silent_ms
@@ -414,8 +423,9 @@ class Connections:
         Without fencing, its resources may start elsewhere only once it must have stopped them
         itself.
         """
-        gone_ms = max(GONE_MS, self._cluster_state.config.timers.down_ms)
-        default_ms = connection.start_ms if connection.child else gone_ms
+        silence_ms = max(GONE_MS, self._cluster_state.config.timers.down_ms)
+        default_ms = connection.start_ms if connection.child else silence_ms
+
         id = connection.remote.id
         if connection.has_exited and (
             not self._cluster_state.fencing or self._is_in_maintenance(connection)
@@ -431,6 +441,7 @@ class Connections:
         if connection.dialer.is_refused:
             # The machine is up without its daemon, so nothing there would stop its resources.
             return None
+
         state = self._cluster_state.node_table.nodes.get(id)
         beat_ms = self._cluster_state.config.timers.beat_ms
         wait_ms = self._takeover.wait_for(id, state, beat_ms=beat_ms).wait_ms
@@ -524,6 +535,7 @@ class Connections:
                     access_lists=is_enabled(cib),
                 ),
             )
+
         inside = tuple((node.name, node.id) for node in self._cluster_state.ledger.remotes.inside)
         if inside != self._rules[1].inside:
             self._rules = (cib, replace(self._rules[1], inside=inside))
@@ -607,6 +619,7 @@ class Connections:
         if "ended" in message:
             connection.dialer.fault = "its container has exited"
             return self._declare_lost(connection, now)
+
         if "error" in message:
             # A node that has missed a key rotation knows only the former key. It learns the new
             # one from `attend`, and from then on refuses the former.
@@ -614,6 +627,7 @@ class Connections:
         if "over" in message or "error" in message:
             fault = str(message.get("error", "it was fenced, and is restarting"))
             return self._reconnect(connection, fault, now)
+
         connection.last_reply_ms = now.ms
         try:
             received = decode(FromRemote, message)
@@ -662,20 +676,25 @@ class Connections:
         status = report_of(received["status"], connection.remote.id)
         if not isinstance(status, NodeStatus):
             raise TypeError("it did not send its status")
+
         if status.boot != connection.boot:
             connection.unconfirmed = UnconfirmedOrders()
         lost = connection.unconfirmed.lost_orders(received.get("running", ()))
+
         connection.is_attached = True
         connection.boot = status.boot
         connection.dialer.failures = 0
         connection.has_exited = False
+
         effects: list[ConnectionEffect] = [Report(self._wrap_reports(connection, [status, *lost]))]
         effects += self._send_lease(connection, received["stamp"], now)
         effects += self._ping(connection, now)
+
         unsent = connection.unconfirmed.unsent
         connection.unconfirmed.unsent = []
         if unsent:
             effects += self._send(connection, unsent)
+
         if connection.child:
             child = connection.child
             connection.child = 0
@@ -762,11 +781,13 @@ class Connections:
             state = self._cluster_state.node_table.nodes.get(connection.remote.id)
             if connection.child or state is None:
                 continue
+
             if connection.is_attached and connection.dialogue is not None:
                 # The reply is the newest status.
                 effects += connection.dialogue.ask({"ask": "anew"})
             elif self._cluster_state.attended.get(connection.remote.id) != self._cluster_state.me:
                 continue
+
             status = NodeStatus(
                 state.boot,
                 now.wall_s,

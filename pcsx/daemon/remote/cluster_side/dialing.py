@@ -102,9 +102,11 @@ class Dialer:
         call = self._calls.get(event.stream)
         if call is None:
             return [CloseStream(stream)] if isinstance(event, StreamOpened) else [], None
+
         result = call.step(event)
         if call.stream not in (stream, 0):  # the dialogue has moved to a new stream
             self._calls[call.stream] = self._calls.pop(stream)
+
         if result.proven:
             del self._calls[stream]
             effects = [*result.effects, *self.end()]
@@ -113,6 +115,7 @@ class Dialer:
             # On a relayed stream, keep trying to return to the direct path.
             self._direct_ms = now.ms + DIRECT_RETRY_MS if stream < 0 else None
             return effects, call
+
         if result.end is not None:
             del self._calls[stream]
             if stream < 0:

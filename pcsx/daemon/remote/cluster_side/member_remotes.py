@@ -71,6 +71,7 @@ class MemberRemotes(MemberPart):
         self._member_port = member_port
         self._own = own
         self._numbers = numbers
+
         self.relays = Relays(cluster_state, self._numbers_for, boot)
         self.connections = Connections(
             cluster_state,
@@ -85,6 +86,7 @@ class MemberRemotes(MemberPart):
         self.absent = AbsentRemotes(
             cluster_state, ring, own, self._numbers_for, self.relays, deadlines
         )
+
         facts = ContainerFacts(
             lambda name: cluster_state.ledger.remotes.named(name),
             cluster_state.last_known,
@@ -96,6 +98,7 @@ class MemberRemotes(MemberPart):
         local.is_counted = lambda id: all(
             id != node.name for node in cluster_state.ledger.remotes.inside
         )
+
         self._adoption: Adoption | None = None
         """The machine that was last asked to be a remote node of this cluster."""
 

@@ -132,15 +132,19 @@ class RemoteContainers:
                 stream,
                 {"error": (f"its host has not received the configuration of {order.resource} yet")},
             )
+
         connection = self._connections.setdefault(node.name, _Connection(node.id))
         if claim < connection.claim:
             return send(stream, {"stale": True})
+
         effects = send(connection.stream, {"stale": True}) if claim > connection.claim else []
-        effects += [CloseStream(connection.stream)] if connection.stream else []
+        if connection.stream:
+            effects.append(CloseStream(connection.stream))
         connection.node = node.id
         connection.claim = claim
         connection.stream = stream
         connection.last = (inside["boot"], inside["attributes"])
+
         status = self.containers.status(node.name, now)
         # Offline, or recorded as down: begin a new boot. `_on_start_result` then sends the reply.
         if status is None or status.boot.counter <= received["over"]:
@@ -148,6 +152,7 @@ class RemoteContainers:
                 return effects
             connection.start = next(self._start_ids)
             return effects + self._apply(self.containers.run(connection.start, order, now), now)
+
         connection_effects = self.containers.drop_pending_orders(node.name, now)
         if received["boot"] == status.boot.counter:  # messages for an earlier boot are obsolete
             for text in received["repeated"]:
@@ -188,6 +193,7 @@ class RemoteContainers:
                 )
             case "anew":
                 connection_effects = self.containers.drop_pending_orders(name, now)
+
         effects = self._apply(connection_effects, now)
         wants_status = received["ask"] == "anew" or received.get("status")
         if wants_status and (status := self.containers.status(name, now)) is not None:

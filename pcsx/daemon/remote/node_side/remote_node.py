@@ -329,7 +329,9 @@ class RemoteNode:
                     calls.append(effect)
                 case _:
                     effects.append(effect)
-        effects += self._report({"told": reports}) if reports else ()
+
+        if reports:
+            effects += self._report({"told": reports})
         # Do this after the reports, because a call for a container may report its result at once.
         return effects + [effect for call in calls for effect in self.inside.run(call, now)]
 
@@ -348,9 +350,11 @@ class RemoteNode:
         if is_first and cluster_of(data) != bytes.fromhex(self.credentials.config.cluster):
             text = f"{self.me.name} is the remote node {self.credentials.name} of the cluster "
             replies = [channel.refuse(text + self.credentials.config.name)]
+
         effects: list[Effect] = [SendStream(stream, reply) for reply in replies]
         if channel.failure or (channel.open and channel.way is not TrustMethod.NODE):
             return [*effects, CloseStream(stream)]
+
         is_known = (
             channel.open and self.credentials.config.node_with_key(channel.peer_key) is not None
         )
@@ -358,6 +362,7 @@ class RemoteNode:
             return [*effects, TrustStream(stream)] if is_known else effects
         if not is_known:
             return self._send(stream, {"error": "this node does not recognize the caller's key"})
+
         try:
             return [
                 *effects,
@@ -373,6 +378,7 @@ class RemoteNode:
             return self.inside.attend(stream, received, now)
         if name := self.inside.name_of(stream):
             return self.inside.on_message(name, received, now)
+
         effects = self._update_config(received)
         if received.get("over", 0) >= self.boot.counter:  # the cluster has recorded it as down
             return [
@@ -380,6 +386,7 @@ class RemoteNode:
                 *self._send(stream, {"over": True}),
                 *self._restart_after_fencing(now),
             ]
+
         match request_type:
             case "present":
                 return [*effects, *self._send(stream, {"present": self.boot.counter})]
@@ -393,6 +400,7 @@ class RemoteNode:
                 return [*effects, *self._send(stream, {"accepted": is_accepted})]
             case "release":
                 return [*effects, *self._release(stream, now)]
+
         if stream != self._active_stream:
             return [*effects, *self._send(stream, {"stale": True})]
         match request_type:
@@ -460,26 +468,30 @@ class RemoteNode:
         claim = received["claim"]
         if claim < self.claim:
             return self._send(stream, {"stale": True})
+
         effects: list[Effect] = []
         if self._active_stream and self._active_stream != stream:
             # With the same claim, this stream may be the older one, so its member must reconnect.
-            effects += (
-                self._send(self._active_stream, {"stale": True}) if claim > self.claim else []
-            )
+            if claim > self.claim:
+                effects += self._send(self._active_stream, {"stale": True})
             effects.append(CloseStream(self._active_stream))
         self.claim = claim
         self._active_stream = stream
+
         # Only a member knows whether the boot whose attributes were inherited has been fenced.
         if (carryover := self.local.carryover).origin:
             is_fenced = carryover.is_recovered(received.get("over", 0))
             self.local.set(carryover.settle(is_fenced=is_fenced))
+
         effects += self._update_rules(received, now)
         effects += self._run(DropPendingOrders(), now)
         if received.get("boot") == self.boot.counter:  # messages for an earlier boot are obsolete
             for text in received["repeated"]:
                 effects += self._handle_message(decode_message(text), now)
+
         if self._quit_ms is not None:
             self._quit_ms = None
+
         status: FromRemote = {
             "attending": claim,
             "status": encode_message(self._status(now)),
@@ -489,6 +501,7 @@ class RemoteNode:
         effects += self._send(stream, status)
         if self._quitting:
             effects += self._report({"leaving": True})
+
         effects += self._fail_requests(lambda pending: not pending.is_tool)
         for pending in self._pending_requests.values():
             effects += self._report({"asks": pending.forwarded})
@@ -670,10 +683,12 @@ class RemoteNode:
             return self._refuse(event, Failed("process groups are not available on a remote node"))
         if request.get("do") == "destroy":
             return self._destroy(event, now)
+
         is_tool = request.get("do") == "tool"
         if not self._active_stream and not is_tool:
             text = f"no cluster node is connected to the remote node {self.credentials.name}"
             return self._refuse(event, NoCluster(text, "On a cluster node, run: pcsx status"))
+
         open_sizes = (
             item.size
             for item in self._pending_requests.values()
@@ -681,6 +696,7 @@ class RemoteNode:
         )
         if refusal := check_request_limits(request, event.size, open_sizes):
             return self._refuse(event, refusal)
+
         ticket = next(self._tickets)
         forwarded = RemoteClientRequest(
             ticket=ticket,
