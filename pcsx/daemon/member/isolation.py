@@ -123,11 +123,11 @@ class Isolation(MemberPart):
             has_failed = failure is not None and failure.call == call
 
             # The start has not ended, or what it has left behind must be stopped first.
-            if history.may_run(resource) and not history.is_running(resource):
+            if history.may_run(resource) and (has_failed or not history.is_running(resource)):
                 continue
 
             del self._isolated_starts[resource]
-            if has_failed and not history.may_run(resource):
+            if has_failed:
                 text = f"forgetting the start of {resource} that failed while this node was cut off"
                 effects.append(port.Note("node", text))
                 cleaned = self._local.forget_failed_start(resource)

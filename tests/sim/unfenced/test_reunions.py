@@ -187,6 +187,7 @@ def test_start_that_failed_with_quorum_still_counts_after_a_split():
 
     reunite(cluster)
     assert problems_on(cluster, 1, "its start failed on n2")
+    assert sum("n2 executor front start failed" in line for line in cluster.story) == 1
 
 
 @pytest.mark.slow
@@ -219,3 +220,14 @@ def test_status_is_critical_while_services_wait_after_a_power_cut():
 
     (waiting,) = problems_on(cluster, 1, "Services will start after a wait")
     assert waiting["severity"] == "critical" and not cluster.active("db")
+
+
+@pytest.mark.slow
+def test_start_whose_stop_outlasts_the_split_is_forgotten_too():
+    cluster = serving()
+    cluster.scripted_agents.failing.add((2, "front", "start"))
+    cluster.delays_ms[2, "front", "stop"] = 14_000
+    split(cluster, 2)
+
+    calls = reunite(cluster)
+    assert problems_on(cluster, 1, "front") == [] and "n1 proxy stop" not in calls.lines

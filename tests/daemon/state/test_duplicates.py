@@ -1,0 +1,37 @@
+"""The scheduler is told about copies only while a duplicable resource runs more than once."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from pcsx.agents import OperationStatus, Outcome
+from pcsx.daemon.executor.unprobed import probe
+from pcsx.daemon.state.duplicates import ISOLATION, copy_attributes
+from pcsx.daemon.state.make_record import record_of
+from pcsx.daemon.state.node_states import NodeHistory, NodeStatusTable
+from pcsx.ring.transport.frames import Boot
+
+
+def node_after(task: str, rc: int = 0, isolation: str = "0") -> NodeStatusTable:
+    order = replace(probe("vip", ("ocf", "pcsx", "dummy"), ()), task=task, target_rc=0)
+    outcome = Outcome(rc, OperationStatus.DONE)
+    record = record_of(order, outcome, None, call=1, changed_s=100, exec_ms=0, queue_ms=0)
+    return NodeStatusTable(Boot(1, 1), NodeHistory([record]), {ISOLATION: isolation}, present=True)
+
+
+def test_each_copy_is_described_with_its_health_and_isolation():
+    nodes = {1: node_after("start"), 2: node_after("start", rc=1, isolation="3")}
+    assert copy_attributes(nodes, {"vip"}) == {
+        1: {"#copy:vip": "1 0 100"},
+        2: {"#copy:vip": "0 3 100"},
+    }
+    assert copy_attributes(nodes, {"other"}) == {}
+
+
+def test_single_copy_is_not_described():
+    assert copy_attributes({1: node_after("start"), 2: node_after("stop")}, {"vip"}) == {}
+
+
+def test_copy_that_failed_to_stop_is_left_to_its_on_fail():
+    nodes = {1: node_after("start"), 2: node_after("stop", rc=1)}
+    assert copy_attributes(nodes, {"vip"})[2] == {}
