@@ -6,7 +6,7 @@ to the *fields* that programs act on. For a line without fields, which comes fro
 an earlier release, `released_texts` provides them.
 
 The fields include `ReplicaState`, the contract for replicated services. For a stock agent, an
-adapter reports in its place (`agents/bundled/adapters/`).
+adapter reports in its place (a service's `adapter.py`).
 
 The bundled agents import this module at every action, so its own imports must stay cheap.
 """

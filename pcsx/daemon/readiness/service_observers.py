@@ -1,6 +1,6 @@
 """Runs the adapters that ask this node's replicated services for their state.
 
-An adapter (`agents/bundled/adapters/`) reports in place of a stock agent, in the same attributes
+An adapter (a service's `adapter.py`) reports in place of a stock agent, in the same attributes
 that a bundled agent sets. Its observation also overrules the agent's recurring monitor: while the
 service itself shows that it serves in its role, a failed monitor is only a warning. The cause is
 then usually one that all instances share, such as a changed password, and recovery would stop them.
