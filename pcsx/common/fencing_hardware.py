@@ -42,6 +42,10 @@ class WatchdogFault(StrEnum):
     FAILED_TEST = "failed-test"
 
 
+DEVICE_FAULTS: Final = (WatchdogFault.FAILING, WatchdogFault.HANGING, WatchdogFault.FAILED_TEST)
+"""The faults of a watchdog that exists."""
+
+
 class WatchdogHealth(NamedTuple):
     """What a node reports about its watchdog, in the transient attribute `WATCHDOG_HEALTH`."""
 

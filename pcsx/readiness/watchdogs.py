@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from pcsx.common.fencing_hardware import (
+    DEVICE_FAULTS,
     SOFTDOG_LIMITS,
     FencingHardware,
     WatchdogFault,
@@ -34,7 +35,7 @@ _HOLDER_HINTS: Final = {
 
 def describe_device_fault(fault: str) -> str:
     """Return what is wrong with a watchdog that exists, or "" if *fault* is not about that."""
-    return "" if fault == WatchdogFault.UNARMED else FAULT_TEXTS.get(fault, "")
+    return FAULT_TEXTS[fault] if fault in DEVICE_FAULTS else ""
 
 
 def advise_on_fault(node: str, fault: str) -> str:

@@ -19,7 +19,7 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
     fencing = status["cluster"]["fencing"]
     if "doubt" in fencing or (fencing.get("all_duplicable") and not fencing["required"]):
         return
-    armed = [node for node in status["nodes"] if node.get("watchdog_ms")]
+    armed = [node for node in status["nodes"] if node.get("watchdog_ms") or _watchdog_failure(node)]
     watchdog_timeout_ms = fencing.get("watchdog_timeout_ms", 0)
     lacks_device = fencing["required"] and not fencing["devices"] and status["resources"]
     disabled = [

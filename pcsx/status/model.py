@@ -8,6 +8,7 @@ descriptions from their docstrings. Times that end in `_s` are in seconds since 
 from collections.abc import Iterable, Iterator
 from typing import Literal, NotRequired, TypedDict, final
 
+from pcsx.common.fencing_hardware import DEVICE_FAULTS
 from pcsx.common.health import HealthFields, ReplicaState
 from pcsx.common.problem_kinds import ProblemSeverity
 from pcsx.common.problems import Problem, StopCode
@@ -524,8 +525,7 @@ def leaves(resources: Iterable[StatusResource]) -> Iterator[StatusPrimitive]:
 
 def resets_without_quorum(node: NodeDetails) -> bool:
     """Return whether *node* might reset itself. A fault of its watchdog does not prevent that."""
-    has_faulty_device = node.get("watchdog_fault", "") not in ("", "unarmed")
-    return bool(node.get("watchdog_bites")) or has_faulty_device
+    return bool(node.get("watchdog_bites")) or node.get("watchdog_fault") in DEVICE_FAULTS
 
 
 def node_named(status: Status, name: str) -> StatusNode | None:

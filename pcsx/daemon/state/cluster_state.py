@@ -54,7 +54,7 @@ from pcsx.cib.state.status import (
 )
 from pcsx.cib.state.tickets import State
 from pcsx.cib.state.uncommitted_tickets import UncommittedChange, apply_changes, changes_in
-from pcsx.common.fencing_hardware import WATCHDOG_HEALTH, WatchdogHealth
+from pcsx.common.fencing_hardware import DEVICE_FAULTS, WATCHDOG_HEALTH, WatchdogHealth
 from pcsx.common.lean import dataclass
 from pcsx.daemon.state.duplicates import copy_attributes
 from pcsx.daemon.state.fence_limits import (
@@ -689,9 +689,15 @@ class ClusterState:
 
     @property
     def has_watchdog(self) -> bool:
-        """Return whether a member has an armed watchdog, so that fencing can rely on watchdogs."""
+        """Return whether a member has a watchdog, without which the scheduler acts on nothing.
+
+        A faulty one counts, or a restart of all BMCs would end the recovery of failed resources.
+        A lost node is fenced only by what that node has announced.
+        """
         return any(
-            node.is_shown and WATCHDOG in node.attributes for node in self.node_table.nodes.values()
+            WATCHDOG in node.attributes or node.attributes.get(WATCHDOG_HEALTH) in DEVICE_FAULTS
+            for node in self.node_table.nodes.values()
+            if node.is_shown
         )
 
     def _configuration(self, remotes: Iterable[RemoteEntry]) -> Cib:

@@ -60,16 +60,19 @@ def enable_watchdog_fencing(run: Run, search: WatchdogSearch) -> None:
     options = cluster_options(run.cib())
     status = run.source.call(GetStatus())
     search = max(search, options.watchdog_search)  # a node may depend on softdog already
+
     nodes = status["nodes"]
     hardware = read_hardware(run, nodes)
     findings = [NEEDS_WITNESS] if status["cluster"].get("freezes_alone") else []
     run.judge([*findings, *_check_nodes(nodes, hardware, search), *_check_remote_nodes(run)])
+
     names = listed([*hardware])
     run.mark_no_change()
     is_relied_on = options.fencing_enabled and options.watchdog_timeout_ms
     if not (is_relied_on and search is options.watchdog_search):
         if not run.acts(f"arm the watchdogs of {names}, and use them for fencing"):
             return
+
         with _restoring_options(run):
             _set_options(run, {ARM_WATCHDOG: search.name.lower()})
             _await_nodes(run, lambda node: node["watchdog_ms"] > 0, "could not arm a watchdog")
@@ -78,6 +81,7 @@ def enable_watchdog_fencing(run: Run, search: WatchdogSearch) -> None:
             _await_reliance(run)
     else:
         _await_reliance(run)
+
     run.print(f"Watchdog fencing is enabled on {names}. A node that loses quorum is reset.")
     if software := [name for name in hardware if uses_softdog(hardware[name], search)]:
         run.warn(f"{listed(software)} will use softdog. Note that {SOFTDOG_LIMITS}.")
@@ -90,10 +94,12 @@ def disable_watchdog_fencing(run: Run) -> None:
     if not options.watchdog_timeout_ms and not options.watchdog_search:
         run.print("Watchdog fencing is already disabled.")
         return
+
     # If fencing stayed enabled without any device, no service would be started or recovered.
     ends_fencing = options.fencing_enabled and not devices_of(run.cib()).devices
     if not run.acts("disable watchdog fencing"):
         return
+
     with _restoring_options(run):
         _set_options(run, {_TIMEOUT: ""})
         _await_nodes(
@@ -102,6 +108,7 @@ def disable_watchdog_fencing(run: Run) -> None:
             "did not stop using a watchdog for fencing",
         )
         _set_options(run, {ARM_WATCHDOG: ""} | ({_ENABLED: "false"} if ends_fencing else {}))
+
     run.print("Watchdog fencing is disabled.")
     if ends_fencing:
         text = "there is no fence device, so fencing is now off, and a service can run twice"
@@ -128,18 +135,22 @@ def _check_new_member(run: Run) -> Iterator[Finding]:
     devices = devices_of(run.cib())
     if not (options.fencing_enabled and options.watchdog_timeout_ms):
         return
+
     name = run.source.call(GetStatus())["cluster"]["me"]
     if not devices.watchdog_ms(name) or _is_armed_soon(run, name):
         return
+
     text = f"{name} has not armed a watchdog"
     hint = "For the reason, run `journalctl -u pcsx -g watchdog`."
     if not (search := options.watchdog_search):  # the others name theirs in pcsx.toml
         hint = f"To arm one, run `{ENABLE_COMMAND}`."
+
     hardware = run.source.call(GetHardware(name))
     softdog = f"`{ENABLE_COMMAND} --softdog`"
     if fault := next(check_watchdog(name, hardware, search, softdog), None):
         text = fault.text
         hint = fault.hint if search else f"{fault.hint} {hint}"
+
     condition = " and no fence device can fence it" if devices.devices else ""
     yield Finding.warning(
         fault.code if fault else "watchdog-missing",

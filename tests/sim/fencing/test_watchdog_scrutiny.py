@@ -87,6 +87,19 @@ def test_faulty_watchdog_is_not_relied_on_until_it_works_again(typed, fault, tex
     assert place_of(cluster, "db") == 3 and not bites(cluster)
 
 
+@pytest.mark.slow
+def test_services_are_still_managed_while_all_watchdogs_fail(typed):
+    cluster = start_cluster()
+    for id in cluster.machines:
+        cluster.watchdogs.devices[id].has_lost_timer = True
+        cluster.watchdogs.devices[id].fails_until_ms = cluster.now_ms + 600_000
+    cluster.run(3000)
+
+    assert typed(cluster, 1, "resource move db n1 --keep-constraint").status == 0
+    cluster.until(lambda: cluster.active("db") == ["n1"], 5000)
+    assert typed(cluster, 1, "status").out.count("is rejecting feeds, so") == 3
+
+
 @pytest.mark.parametrize("is_mixed", [False, pytest.param(True, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("is_withdrawal_received", [False, True])
 def test_service_of_a_cut_off_node_with_a_dead_watchdog_never_runs_twice(
@@ -163,6 +176,19 @@ def test_watchdog_that_fails_its_test_is_not_trusted_until_it_passes(typed, fire
     assert ran.status == 0, ran.err
     cluster.until(lambda: cluster.active("db") == ["n3"], 10_000)
     assert notes_of(cluster, 3) == RELIED_ON
+
+
+@pytest.mark.slow
+def test_advice_after_a_failed_test_restores_the_trust(typed):
+    cluster = start_cluster()
+    cluster.watchdogs.devices[3].fires_after = 100
+    typed(cluster, 1, "stonith watchdog test n3")
+    cluster.run(1000)
+
+    advice = "node attribute n3 pcsx-watchdog-test="
+    assert advice in typed(cluster, 1, "stonith watchdog status").err
+    assert typed(cluster, 1, advice).status == 0
+    cluster.until(lambda: notes_of(cluster, 3) == RELIED_ON, 5000)
 
 
 @pytest.mark.slow
