@@ -312,11 +312,12 @@ def test_missing_failover_slot_lowers_the_score_and_its_loss_is_reported(node):
     assert "has lost" not in inspect(None)
 
 
-def test_server_of_the_last_release_gets_settings_without_a_restart(node, tmp_path):
-    unpack_released(tmp_path, "0.3.0")
+@pytest.mark.parametrize("release", ["0.3.0", "0.6.0"])
+def test_server_of_an_earlier_release_gets_settings_without_a_restart(node, tmp_path, release):
+    unpack_released(tmp_path, release)
     present = node.package
-    node.package = node.place / "postgresql"
-    shutil.copytree(tmp_path / "pcsx/services/postgresql/agent", node.package)
+    node.package = node.place / "released/pcsx/agents/bundled/postgresql"
+    shutil.copytree(tmp_path / "pcsx", node.place / "released/pcsx")
     node.create_database()
     node.bring_up()
     started = node.sql("SELECT pg_postmaster_start_time()")
