@@ -29,9 +29,9 @@ from tests.bench.figures import compared, median
 from tests.bench.saturation import saturated, timing_feeds
 from tests.bench.virtual_ip import POWER, downtime_s, measure_keepalived
 from tests.live import shop
-from tests.live.blows import come_back
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, Machine
+from tests.live.node_loss import come_back
 from tests.live.systemd import SystemdMachine
 from tests.released.tree import compiled_release
 

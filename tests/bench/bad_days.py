@@ -22,9 +22,9 @@ from typing import Final
 from tabulate import tabulate
 
 from tests.bench.saturation import saturated
-from tests.live.blows import lose
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, Machine, until
+from tests.live.node_loss import lose
 
 AGENT: Final = Path(__file__).with_name("slow_agent.sh")
 HANGING: Final = (

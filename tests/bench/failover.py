@@ -17,9 +17,9 @@ from typing import Final
 from tests.bench.figures import Row, compared, median
 from tests.bench.footprint import idle_rows
 from tests.bench.peers import absent, measured, pacemaker
-from tests.live.blows import come_back, lose
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, Machine
+from tests.live.node_loss import come_back, lose
 
 SETTINGS: Final = (
     (3, "standard", "default", 5.0),

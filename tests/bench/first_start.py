@@ -60,7 +60,7 @@ class Timed(Cluster):
             1, nodes, faults=faults, resources=text, properties=(("stonith-action", "off"),)
         )
         self.judge = _NoJudge(self)
-        self.looks_ms = 300
+        self.power_poll_ms = 300
         self.switch.report({})
         self.is_timed = False
         self._owed_ms: defaultdict[tuple[int, str], float] = defaultdict(float)
@@ -81,8 +81,8 @@ class Timed(Cluster):
         for _ in range(plans):
             self._loop.run_until_complete(asyncio.to_thread(wait_for_first, self.worker))
 
-    def _born(self, machine: Machine) -> None:
-        super()._born(machine)
+    def _on_member_created(self, machine: Machine) -> None:
+        super()._on_member_created(machine)
         assert machine.node is not None and machine.node.member is not None
         member = machine.node.member
         stopped = Outcome(7, OperationStatus.DONE)
@@ -101,12 +101,12 @@ class Timed(Cluster):
         machine.hung_ms[who] = self.now_ms + whole_ms
         return whole_ms
 
-    def _heart(self, machine: Machine, event: Any) -> None:
+    def _step_heart(self, machine: Machine, event: Any) -> None:
         began_s = time.perf_counter()
-        super()._heart(machine, event)
+        super()._step_heart(machine, event)
         self._charge(machine, "heart", began_s)
 
-    def _node(self, machine: Machine, event: events.Event) -> None:
+    def _step_node(self, machine: Machine, event: events.Event) -> None:
         assert machine.node is not None
         now = machine.clock.now(self.now_ms)
         more = self._has_more(machine)
@@ -130,7 +130,7 @@ class Timed(Cluster):
             self._planner.submit(effect)
             planned = self._loop.run_until_complete(self._answers.get())
             took_ms = round((time.perf_counter() - began_s) * 1000) if self.is_timed else 20
-            self._give(machine, took_ms, self._node, planned)
+            self._schedule_event(machine, took_ms, self._step_node, planned)
             return
         if self.is_timed and isinstance(effect, out.Spawn) and "start" in effect.invocation.argv:
             self.seen_ms.setdefault("start", self.now_ms)

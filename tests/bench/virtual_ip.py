@@ -26,9 +26,9 @@ from typing import Final
 
 from tests.bench.figures import Row, compared, median
 from tests.bench.saturation import saturated
-from tests.live.blows import come_back, lose
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, Machine, until
+from tests.live.node_loss import come_back, lose
 from tests.released.tree import COMMITS, compiled_release
 
 POWER: Final = "power failure"

@@ -44,7 +44,7 @@ def talk(seed: int) -> list[list[dict]]:
         elif draw < 0.06:
             cluster.ask_as(id, client, StoreSet("view.shared.x", "str", str(number)))
         elif draw < 0.07:
-            cluster.hand(cluster.machines[id], events.ClientGone(client))
+            cluster.deliver(cluster.machines[id], events.ClientGone(client))
             clients.remove((id, client))
             cluster.ask(id, GroupJoin("a"))
             clients.append((id, cluster._clients))
@@ -91,7 +91,7 @@ def sender(cluster: Cluster, id: int, caller: events.Caller):
         number = len(cluster.calls) + 2
         request = GroupSend("g", b"x")
         call = cluster.calls[client, number] = Call(id, request.to_json())
-        cluster._node(machine, events.Requested(client, number, request, caller))
+        cluster._step_node(machine, events.Requested(client, number, request, caller))
         return call
 
     for _ in range(3):

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from tests.live.blows import come_back, lose
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, Machine, until
+from tests.live.node_loss import come_back, lose
 
 pytestmark = pytest.mark.live
 

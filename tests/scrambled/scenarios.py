@@ -21,7 +21,7 @@ from pcsx import cli
 from pcsx.protocol import GetEvents, GetState
 from pcsx.web.incidents import incidents_in, incidents_json
 from pcsx.web.overview import overview_of
-from tests.daemon.joining.town import Town
+from tests.daemon.joining.setup_network import Town
 from tests.shell.support import AGENTS
 from tests.sim.clock import START
 from tests.sim.conftest import Terminal
@@ -257,5 +257,5 @@ def transcript_of(name: str) -> list[str]:
     with _isolated() as patch:
         session = Session(patch)
         scenario(session)
-    daemons = session.cluster.story if session.cluster else []
+    daemons = session.cluster.trace if session.cluster else []
     return [*session.transcript, *map(json.dumps, session.outside.messages), *daemons]

@@ -38,8 +38,8 @@ from pcsx.ring.config import RingConfig
 from pcsx.ring.port import Snapshot
 from pcsx.ring.transport.first_trust import public_of
 from tests.sim.cluster import Call, identity_of, set_property
+from tests.sim.cluster_faults import Scene, set_standby
 from tests.sim.machine import Disk, Machine
-from tests.sim.trouble import Scene, set_standby
 
 MACHINES_MAX: Final = 7
 """No more machines than that come to be in one run."""
@@ -428,7 +428,7 @@ class Administrators:
 
         def stop(_: Call) -> None:
             if machine.is_up:
-                self.cluster.hand(machine, events.Terminate())
+                self.cluster.deliver(machine, events.Terminate())
             self.cluster.at(after_ms, lambda: mode("false") and None)
             self.cluster.at(after_ms + 6000, lambda: self._boot(machine))
 

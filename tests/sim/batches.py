@@ -99,7 +99,7 @@ def run_job(job: Job, *, is_verbose: bool = False) -> Result:
     except Exception as error:
         result.failure = (str(error).partition("\n")[0] or type(error).__name__)[:FAILURE_MAX]
     result.cpu_s = round(time.process_time() - began_s, 2)
-    story = "\n".join((*chaos.cluster.story, job.scenario, "")) if chaos is not None else ""
+    story = "\n".join((*chaos.cluster.trace, job.scenario, "")) if chaos is not None else ""
     if result.failure:
         result.story = story
     if is_verbose:

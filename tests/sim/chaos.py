@@ -9,6 +9,7 @@ from typing import Final
 from lxml import etree
 
 from tests.sim.cluster import Cluster
+from tests.sim.cluster_faults import Scene
 from tests.sim.configurations import DB, EXCLUSIVE, POWER, RESOURCES, SECOND, set_meta
 from tests.sim.faults import Faults
 from tests.sim.judge import Violation
@@ -18,7 +19,6 @@ from tests.sim.swarm.recovery import Recovery
 from tests.sim.swarm.scenario import Scenario, Step
 from tests.sim.swarm.traits import Feature
 from tests.sim.swarm.workloads import holds
-from tests.sim.trouble import Scene
 
 __all__ = ["EXCLUSIVE", "RESOURCES", "SECOND", "Chaos"]
 
@@ -46,7 +46,7 @@ class Chaos:
         try:
             self._start()
             for step in self.scenario.steps:
-                self._take(step)
+                self._take_step(step)
             self._finish()
         except Violation:
             raise
@@ -83,7 +83,7 @@ class Chaos:
             lambda: cluster.at_rest() and not cluster.judge.services.shortfall(), SET_UP_MS
         )
 
-    def _take(self, step: Step) -> None:
+    def _take_step(self, step: Step) -> None:
         scene = self.scene
         cluster = self.cluster
         event = TRAITS[step.event]

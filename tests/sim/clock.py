@@ -51,7 +51,7 @@ class Clock:
         self._at_ms = max(self._at_ms, world_ms + for_ms)
         self._now = Now(-1, START)
 
-    def go_on(self, world_ms: int) -> None:
+    def resume(self, world_ms: int) -> None:
         """End a standstill: the machine was switched off, and runs again."""
         self._at_ms = min(self._at_ms, world_ms)
         self._now = Now(-1, START)

@@ -89,7 +89,7 @@ TICKS_AT_ONCE_MAX: Final = 1000
 """More ticks of one part in one millisecond come from a deadline that never passes."""
 OPERATOR_MS: Final = 5_000
 """When an operator switches on a machine that an abandoned fencing left without power."""
-Take = Callable[[Machine, Any], None]
+Handler = Callable[[Machine, Any], None]
 NEW: Final[Range] = FEATURES
 """The feature levels of this version."""
 PREVIOUS: Final[Range] = (OLDEST_LEVEL - 1, OLDEST_LEVEL)
@@ -176,7 +176,7 @@ class Cluster(Provisioning):
         }
         self.machines = Machines(machines)
         self.now_ms = 1000
-        self.story: list[str] = []
+        self.trace: list[str] = []
         self.network = Network(Random(f"network {seed}"))
         self.switch = Switch(self)
         self.streams = Streams(self)
@@ -192,7 +192,7 @@ class Cluster(Provisioning):
         self.witness: SimulatedWitness | None = None
         self.credentials: dict[int, bytes] = {}
         """What the disk of each remote node says of its place."""
-        self.dark: set[int] = set()
+        self.unpowered: set[int] = set()
         """Machines that have no power, whatever a switch does."""
         self.guests: dict[str, Machine] = {}
         """Machines that have power while a resource with this id runs."""
@@ -206,19 +206,19 @@ class Cluster(Provisioning):
         """The source and target of each migrating service; the end of either ends the transfer."""
         self.migration_failures: dict[str, str] = {}
         """How the present migration of each service fails; empty if it succeeds."""
-        self.disturbed = 0
+        self.disturbances = 0
         """How often anything was done to a machine or the network that nodes must get over."""
         self.lost_disks: set[int] = set()
         """The machines whose disks have lost what they had."""
         self.upgrading: Random | None = None
         """Whether each start may find another program installed, by this chance."""
-        self.snares: list[Callable[[Machine, Invocation], bool]] = []
+        self.spawn_hooks: list[Callable[[Machine, Invocation], bool]] = []
         """Asked of each child that begins, until one answers that this was what it waited for."""
         self.trial_ms = 20
         """How long the child takes that tests a machine's addresses."""
-        self.looks_ms = 0
+        self.power_poll_ms = 0
         """How often daemons look whether to ask for the power of nodes, if not as they do."""
-        self._heap: list[tuple[int, int, Machine | None, int, str, Take, Any]] = []
+        self._heap: list[tuple[int, int, Machine | None, int, str, Handler, Any]] = []
         """When, in which order, in which boot of which machine's part, and what is to happen."""
         self._order = 0
         self._clients = 0
@@ -260,16 +260,16 @@ class Cluster(Provisioning):
         until_ms = self.now_ms + for_ms
         heap = self._heap
         while heap and heap[0][0] <= until_ms:
-            at_ms, order, machine, boots, who, take, event = heapq.heappop(heap)
+            at_ms, order, machine, boots, who, handler, event = heapq.heappop(heap)
             self.now_ms = at_ms
             if machine is None:
                 event()
             elif machine.boots == boots and machine.powered and machine.node is not None:
                 held_ms = machine.held_ms(who)
                 if held_ms > at_ms:  # it keeps its place among all that waits
-                    heapq.heappush(heap, (held_ms, order, machine, boots, who, take, event))
+                    heapq.heappush(heap, (held_ms, order, machine, boots, who, handler, event))
                 else:
-                    take(machine, event)
+                    handler(machine, event)
         self.now_ms = until_ms
 
     def until(self, true: Callable[[], bool], within_ms: int, step_ms: int = 50) -> int:
@@ -283,15 +283,15 @@ class Cluster(Provisioning):
     @property
     def activity(self) -> int:
         """Return a number that rises whenever anything is done or scheduled."""
-        return self._order + len(self.story)
+        return self._order + len(self.trace)
 
     def tail(self, lines: int = 60) -> str:
         """Return the end of the story."""
-        return "\n".join(self.story[-lines:])
+        return "\n".join(self.trace[-lines:])
 
-    def tell(self, machine: Machine, who: str, text: str) -> None:
+    def log_line(self, machine: Machine, who: str, text: str) -> None:
         """Add a line to the story."""
-        self.story.append(f"{self.now_ms:>8} {machine.name} {who} {text}")
+        self.trace.append(f"{self.now_ms:>8} {machine.name} {who} {text}")
 
     # --- machines ---------------------------------------------------------------------------------
 
@@ -322,8 +322,8 @@ class Cluster(Provisioning):
         """Give *machine* a new address in place of those that it had."""
         machine.host = f"10.0.99.{machine.id}"
         self._addresses[Address(machine.host, 5450)] = machine.id
-        self.disturbed += 1
-        self.tell(machine, "sim", f"its address is {machine.host}")
+        self.disturbances += 1
+        self.log_line(machine, "sim", f"its address is {machine.host}")
 
     def add(self, identity: bytes = b"") -> Machine:
         """Return a new machine in no cluster, off; *identity*: it was copied from another."""
@@ -336,7 +336,7 @@ class Cluster(Provisioning):
         self._receivers[id] = [machine]
         return machine
 
-    def scrap(self, machine: Machine) -> None:
+    def remove_clone(self, machine: Machine) -> None:
         """Take a copy away for good."""
         self.power_off(machine.id)
         del self.machines[machine.id]
@@ -351,9 +351,9 @@ class Cluster(Provisioning):
 
     def _start(self, machine: Machine) -> None:
         machine.boots += 1
-        self.disturbed += 1
+        self.disturbances += 1
         if machine.disk.failing:
-            self._later_start(machine, 1000)
+            self._schedule_start(machine, 1000)
             return
         if self.upgrading is not None and machine.id not in self.credentials:
             releases = (PREVIOUS, NEW)
@@ -385,9 +385,9 @@ class Cluster(Provisioning):
             away=machine.disk.newest_config if machine.out else None,
             discovery=False,
         )
-        self.tell(machine, "sim", f"daemon starts, boot {machine.disk.hard.boot_counter}")
+        self.log_line(machine, "sim", f"daemon starts, boot {machine.disk.hard.boot_counter}")
         effects = machine.node.begin(machine.clock.now(self.now_ms))
-        self._born(machine)
+        self._on_member_created(machine)
         self._perform(machine, effects)
         if self.watchdog_ms:
             self._pulse(machine)
@@ -403,7 +403,7 @@ class Cluster(Provisioning):
         nonce = chance.getrandbits(56)
         node = self.remote_node(me, credentials, nonce, host=host, entropy=chance.randbytes)
         machine.node = node  # type: ignore[assignment]
-        self.tell(machine, "sim", f"remote daemon starts, boot {credentials.boot}")
+        self.log_line(machine, "sim", f"remote daemon starts, boot {credentials.boot}")
         self._perform(machine, node.begin(machine.clock.now(self.now_ms)))
 
     def _store_credentials(self, machine: Machine, data: bytes) -> None:
@@ -420,19 +420,19 @@ class Cluster(Provisioning):
         attributes = machine.saved_attributes
         return replace(HOST, node=machine.name, saved_attributes=attributes, started=started)
 
-    def _born(self, machine: Machine) -> None:
-        self.judge.born(machine)
-        if self.looks_ms and machine.node is not None and machine.node.member is not None:
+    def _on_member_created(self, machine: Machine) -> None:
+        self.judge.on_member_created(machine)
+        if self.power_poll_ms and machine.node is not None and machine.node.member is not None:
             power = machine.node.member.fences.fencer.power
-            power.every_ms = self.looks_ms
+            power.every_ms = self.power_poll_ms
             power.late_ms = 1000 * (LATE_S + 1)
 
     def _pulse(self, machine: Machine) -> None:
         """Tell the heart that the brain lives, as the world does where it has nothing to say."""
-        self._heart(machine, heart_port.FromBrain((Pulse(),)))
-        self._later(machine, 1000, lambda: self._pulse(machine))
+        self._step_heart(machine, heart_port.FromBrain((Pulse(),)))
+        self._schedule_call(machine, 1000, lambda: self._pulse(machine))
 
-    def _later_start(self, machine: Machine, delay_ms: int) -> None:
+    def _schedule_start(self, machine: Machine, delay_ms: int) -> None:
         boots = machine.boots
 
         def again() -> None:
@@ -444,7 +444,7 @@ class Cluster(Provisioning):
     def power_off(self, id: int) -> None:
         """Cut the power: daemon and services end at once, what was not synced is lost."""
         machine = self.machines[id]
-        self.tell(machine, "sim", "power off")
+        self.log_line(machine, "sim", "power off")
         # A prefix of what waits may have reached the disk: order is kept, completeness is not.
         pending = list(machine.pending)
         whole = self.random.randint(0, len(pending))
@@ -454,13 +454,13 @@ class Cluster(Provisioning):
             machine.disk.write_hard(order)
         machine.powered = False
         self.migrating = {name: ends for name, ends in self.migrating.items() if id not in ends}
-        machine.clock.go_on(self.now_ms)
+        machine.clock.resume(self.now_ms)
         machine.out = "" if machine.out == "boots" else machine.out
-        machine.bites_ms = None
+        machine.watchdog_fires_ms = None
         machine.services.clear()
         machine.saved_attributes = ""
         machine.start_records.clear()
-        self._end(machine)
+        self._end_daemon(machine)
         for resource, guest in self.guests.items():
             if guest.id == id:  # what ran as the resource has ended
                 for machine in self.machines.values():
@@ -470,11 +470,11 @@ class Cluster(Provisioning):
     def switch_off(self, machine: Machine) -> None:
         """Cut the power of *machine*; a fencing that reboots it leaves it without power."""
         self.power_off(machine.id)
-        self.dark.add(machine.id)
+        self.unpowered.add(machine.id)
 
     def switch_on(self, machine: Machine) -> None:
         """Give *machine* power again."""
-        self.dark.discard(machine.id)
+        self.unpowered.discard(machine.id)
         self.power_on(machine.id)
 
     def end_container(self, name: str) -> None:
@@ -499,14 +499,14 @@ class Cluster(Provisioning):
 
     def terminate(self, id: int) -> None:
         """Send SIGTERM to the daemon of machine *id*."""
-        self.hand(self.machines[id], events.Terminate())
+        self.deliver(self.machines[id], events.Terminate())
 
     def panic(self, id: int) -> None:
         """Have the kernel panic: all ends as without power, and the crash kernel tells of it."""
         machine = self.machines[id]
         notices = machine.notices if machine.is_up else None
         self.power_off(id)
-        self.tell(machine, "sim", "kernel panic")
+        self.log_line(machine, "sim", "kernel panic")
         for turn in range(panic.ROUNDS if notices is not None else 0):
             self.at(200 + 50 * turn, partial(self._tell_of_panic, machine, notices))
 
@@ -520,13 +520,13 @@ class Cluster(Provisioning):
 
     def kill(self, id: int) -> None:
         """End the daemon alone, by SIGKILL: services stay."""
-        self.tell(self.machines[id], "sim", "daemon killed")
-        self._end(self.machines[id])
+        self.log_line(self.machines[id], "sim", "daemon killed")
+        self._end_daemon(self.machines[id])
 
-    def _end(self, machine: Machine) -> None:
+    def _end_daemon(self, machine: Machine) -> None:
         machine.heart = machine.node = None
         machine.boots += 1
-        self.disturbed += 1
+        self.disturbances += 1
         machine.pending.clear()
         machine.children.clear()
 
@@ -538,22 +538,22 @@ class Cluster(Provisioning):
         if clock:
             machine.clock.stand(self.now_ms, for_ms)
             machine.stood_until_ms = machine.paused_until_ms
-        self.tell(machine, "sim", f"pauses {for_ms} ms{', its clock too' if clock else ''}")
+        self.log_line(machine, "sim", f"pauses {for_ms} ms{', its clock too' if clock else ''}")
 
     def hang_disk(self, id: int, for_ms: int) -> None:
         """Let no write of machine *id* complete for so long, or until its daemon starts again."""
         machine = self.machines[id]
         machine.hung_ms["disk"] = max(machine.hung_ms.get("disk", 0), self.now_ms + for_ms)
         machine.pauses_end_ms.add(machine.hung_ms["disk"])
-        self.tell(machine, "sim", f"its disk hangs for {for_ms} ms")
+        self.log_line(machine, "sim", f"its disk hangs for {for_ms} ms")
 
-    def go_on(self, machine: Machine) -> None:
+    def resume(self, machine: Machine) -> None:
         """Let a machine that stands still move at once, and all that has waited for it."""
         ends = {*machine.pauses_end_ms, *machine.hung_ms.values()}
         machine.pauses_end_ms.clear()
         machine.paused_until_ms = min(machine.paused_until_ms, self.now_ms)
         machine.stood_until_ms = min(machine.stood_until_ms, self.now_ms)
-        machine.clock.go_on(self.now_ms)
+        machine.clock.resume(self.now_ms)
         machine.hung_ms.clear()
         # In place: this may happen within an event.
         self._heap[:] = [
@@ -569,7 +569,7 @@ class Cluster(Provisioning):
 
     def partition(self, *sides: tuple[int, ...]) -> None:
         """Cut every link between nodes of different *sides*; no sides: heal all."""
-        self.disturbed += 1
+        self.disturbances += 1
         self.network.heal()
         self.network.cut = {
             frozenset((a, b))
@@ -579,7 +579,7 @@ class Cluster(Provisioning):
             for a in one
             for b in other
         }
-        self.story.append(f"{self.now_ms:>8} sim partition {sides or 'healed'}")
+        self.trace.append(f"{self.now_ms:>8} sim partition {sides or 'healed'}")
 
     # --- heart and brain --------------------------------------------------------------------------
 
@@ -589,11 +589,13 @@ class Cluster(Provisioning):
             is_direct = frame.__class__ is Transmit and frame.direct
             frames += self._send_direct(machine, frame) if is_direct else (frame,)
         if frames:
-            self._give(machine, 0, self._heart, heart_port.FromBrain(tuple(frames)), "heart")
+            self._schedule_event(
+                machine, 0, self._step_heart, heart_port.FromBrain(tuple(frames)), "heart"
+            )
         for effect in effects:
             if effect.__class__ is not out.SendToHeart:
                 self._perform_one(machine, effect)
-        self._mind(machine, "node")
+        self._schedule_tick(machine, "node")
         self.judge.after(machine)
         self.remote_judge.after(machine, effects)
         for observe in self.observers:
@@ -607,13 +609,13 @@ class Cluster(Provisioning):
                 self._persist(machine, effect)
             case out.WriteKeys(_, keys):
                 machine.disk.keys = keys
-                self._give(machine, 2, self._node, events.KeysWritten(keys))
+                self._schedule_event(machine, 2, self._step_node, events.KeysWritten(keys))
             case out.WriteIdentity(identity, former, coming):
                 disk = machine.disk
                 disk.identity = identity
                 disk.former = former
                 disk.coming = coming
-                self._give(machine, 2, self._node, events.IdentityWritten(coming))
+                self._schedule_event(machine, 2, self._step_node, events.IdentityWritten(coming))
             case (
                 out.DistrustLog()
                 | out.StoreNewCluster()
@@ -624,17 +626,19 @@ class Cluster(Provisioning):
                 self._storage.act(machine, effect)
             case out.StoreRemote(ticket, credentials):
                 self._store_credentials(machine, credentials)
-                self._give(machine, 2, self._node, events.Stored(ticket))
+                self._schedule_event(machine, 2, self._step_node, events.Stored(ticket))
             case out.ServeContainer(ticket) if machine.id not in self.containers.hung:
                 failure = self.containers.no_tools.get(machine.id, "")
-                self._give(machine, 2, self._node, events.Stored(ticket, failure=failure))
+                self._schedule_event(
+                    machine, 2, self._step_node, events.Stored(ticket, failure=failure)
+                )
             case out.ReadKey(ticket) if self.bootstrap_key is not None:
-                self.hand(machine, events.KeyRead(ticket, self.bootstrap_key))
+                self.deliver(machine, events.KeyRead(ticket, self.bootstrap_key))
             case out.ReadKey(ticket):
-                self.hand(machine, events.KeyRead(ticket, None, "there is no key"))
+                self.deliver(machine, events.KeyRead(ticket, None, "there is no key"))
             case out.Spawn(child, invocation) if is_trial(invocation):
                 ended = events.ChildExited(child, trial(machine, invocation))
-                self._give(machine, self.trial_ms, self._node, ended)
+                self._schedule_event(machine, self.trial_ms, self._step_node, ended)
             case out.Spawn(child, invocation):
                 self._begin_call(AgentCall(machine, child, invocation))
             case out.ForgetStart(file):
@@ -644,7 +648,9 @@ class Cluster(Provisioning):
             case out.Kill(child):
                 self.switch.end(machine, child)
                 if machine.children.pop(child, None) is not None:
-                    self._give(machine, 1, self._node, events.ChildExited(child, Exit(signal=9)))
+                    self._schedule_event(
+                        machine, 1, self._step_node, events.ChildExited(child, Exit(signal=9))
+                    )
             case out.WriteDecision(number, head, body, gone):
                 kept = machine.disk.decisions
                 kept[number] = (head, kept[number][1] if body is None else body)
@@ -657,37 +663,50 @@ class Cluster(Provisioning):
             case out.WriteState(job, still):
                 for _ in still.slices():
                     pass
-                self._give(machine, 3, self._node, events.StateWritten(job, still.to_bytes()))
+                self._schedule_event(
+                    machine, 3, self._step_node, events.StateWritten(job, still.to_bytes())
+                )
             case out.Search(job, _, work):
                 try:
                     result = pickle.loads(pickle.dumps(work()))
                 except PcsxError as error:
                     result = error
-                self._give(machine, 10, self._node, events.Searched(job, result))
+                self._schedule_event(machine, 10, self._step_node, events.Searched(job, result))
             case out.ReadState(job, state):
-                self._give(machine, 3, self._node, events.StateRead(job, Ledger.restored(state)))
+                self._schedule_event(
+                    machine, 3, self._step_node, events.StateRead(job, Ledger.restored(state))
+                )
             case out.ComputeStatus(job, cib, live, wall):
-                self._give(
-                    machine, 5, self._node, events.StatusComputed(job, state_of(cib, live, wall))
+                self._schedule_event(
+                    machine,
+                    5,
+                    self._step_node,
+                    events.StatusComputed(job, state_of(cib, live, wall)),
                 )
             case out.Forecast(job) if self.makes_forecasts:
                 result = update_forecast(effect.read(), effect.wall, effect.unfit, effect.previous)
-                self._give(machine, 50, self._node, events.LossesSimulated(job, result))
+                self._schedule_event(
+                    machine, 50, self._step_node, events.LossesSimulated(job, result)
+                )
             case out.CheckStarts(job) if self.makes_forecasts:
                 result = self.check_starts(machine, effect)
-                self._give(machine, 50, self._node, events.StartsChecked(job, result))
+                self._schedule_event(
+                    machine, 50, self._step_node, events.StartsChecked(job, result)
+                )
             case out.CheckStarts(job, resources=resources) if resources:
                 result = RoundResult(empty_report(), effect.cache)
-                self._give(machine, 2, self._node, events.StartsChecked(job, result))
+                self._schedule_event(machine, 2, self._step_node, events.StartsChecked(job, result))
             case out.TryPlan(job, cib, before, wall):
                 try_plan(before.sections, cib.sections, wall)
-                self._give(machine, 2, self._node, events.PlanTried(job, ""))
+                self._schedule_event(machine, 2, self._step_node, events.PlanTried(job, ""))
             case out.PlanTransition(job) if machine.name in self.hung_workers:
                 self.hung_workers.remove(machine.name)  # it is replaced at its time limit
-                self._give(machine, HANG_MS, self._node, events.Planned(job, None, "no answer"))
+                self._schedule_event(
+                    machine, HANG_MS, self._step_node, events.Planned(job, None, "no answer")
+                )
             case out.PlanTransition(job, situation, wall, busy):
                 planned = planned_of(job, situation.document(), wall, busy)
-                self._give(machine, 20, self._node, planned)
+                self._schedule_event(machine, 20, self._step_node, planned)
             case out.PrepareLoss():
                 machine.prepared = effect
             case out.PackedReplies(client, data):
@@ -708,47 +727,47 @@ class Cluster(Provisioning):
                 call.ended_ms = self.now_ms
                 self.judge.replied(machine, call)
             case Note(who, text):
-                self.tell(machine, who, text)
+                self.log_line(machine, who, text)
             case out.OpenStream() | out.SendStream() | out.CloseStream():
                 self.streams.act(machine, effect)
             case out.InspectHardware(ticket):
-                self.hand(
+                self.deliver(
                     machine, events.HardwareInspected(ticket, self.watchdogs.hardware_of(machine))
                 )
             case out.ResetMachine(why):
-                self.tell(machine, "sim", f"reset: {why}")
+                self.log_line(machine, "sim", f"reset: {why}")
                 self.at(0, lambda: self.power_off(machine.id))
             case out.ExitDaemon(status):
                 machine.quits.append(status)
-                self.tell(machine, "sim", f"daemon quits with {status}")
+                self.log_line(machine, "sim", f"daemon quits with {status}")
                 boots = machine.boots
-                self.at(0, lambda: self._end(machine) if machine.boots == boots else None)
+                self.at(0, lambda: self._end_daemon(machine) if machine.boots == boots else None)
                 if status:
-                    self.at(500, lambda: self._again(machine, boots + 1))
+                    self.at(500, lambda: self._restart_if_unchanged(machine, boots + 1))
 
     def check_starts(self, machine: Machine, order: out.CheckStarts) -> RoundResult:
         """Return what the readiness checks find on *machine*."""
         return RoundResult(empty_report(), order.cache)
 
-    def _again(self, machine: Machine, boots: int) -> None:
+    def _restart_if_unchanged(self, machine: Machine, boots: int) -> None:
         if machine.powered and machine.boots == boots:
             self._start(machine)
 
-    def _give(
-        self, machine: Machine, delay_ms: int, take: Take, event: Any, who: str = "node"
+    def _schedule_event(
+        self, machine: Machine, delay_ms: int, handler: Handler, event: Any, who: str = "node"
     ) -> None:
-        """Let *take* have *event* in *delay_ms*, or when *who* of the machine moves again."""
+        """Let *handler* have *event* in *delay_ms*, or when *who* of the machine moves again."""
         self._order += 1
-        item = (self.now_ms + delay_ms, self._order, machine, machine.boots, who, take, event)
+        item = (self.now_ms + delay_ms, self._order, machine, machine.boots, who, handler, event)
         heapq.heappush(self._heap, item)
 
-    def _later(
+    def _schedule_call(
         self, machine: Machine, delay_ms: int, act: Callable[[], None], who: str = "node"
     ) -> None:
         """Do *act* in *delay_ms*, or when the machine, and *who* of it, moves again."""
-        self._give(machine, delay_ms, _call, act, who)
+        self._schedule_event(machine, delay_ms, _call, act, who)
 
-    def _heart(self, machine: Machine, event: heart_port.HeartEvent) -> None:
+    def _step_heart(self, machine: Machine, event: heart_port.HeartEvent) -> None:
         assert machine.heart is not None
         for effect in machine.heart.step(event, machine.clock.now(self.now_ms)):
             match effect:
@@ -763,19 +782,21 @@ class Cluster(Provisioning):
                 ):
                     self.watchdogs.call(machine, effect)
                 case heart_port.ResetWithoutWatchdog():
-                    self.tell(machine, "sim", "reset: the watchdog has not fired")
+                    self.log_line(machine, "sim", "reset: the watchdog has not fired")
                     self.at(0, lambda: self.power_off(machine.id))
                 case heart_port.Bind(addresses) if addresses:
                     self._bind(machine, addresses)
                 case heart_port.ReportToBrain(DirectSessions() as frame):
-                    self._later(machine, 0, partial(machine.direct.use, frame))
+                    self._schedule_call(machine, 0, partial(machine.direct.use, frame))
                 case heart_port.ReportToBrain(HeartStats() as frame) if machine.host:
-                    self._give(machine, 0, self._node, events.HeartSays(with_errors(frame)))
+                    self._schedule_event(
+                        machine, 0, self._step_node, events.HeartSays(with_errors(frame))
+                    )
                 case heart_port.ReportToBrain(frame):
                     if self.judge.removals:
                         self.judge.reported(machine, frame)
-                    self._give(machine, 0, self._node, events.HeartSays(frame))
-        self._mind(machine, "heart")
+                    self._schedule_event(machine, 0, self._step_node, events.HeartSays(frame))
+        self._schedule_tick(machine, "heart")
 
     def awaits_configuration(self, machine: Machine) -> bool:
         """Return whether a new configuration is on its way to the heart of *machine*."""
@@ -792,7 +813,7 @@ class Cluster(Provisioning):
         for address in addresses:
             self._addresses.setdefault(address, machine.copies or machine.id)
 
-    def _node(self, machine: Machine, event: events.Event) -> None:
+    def _step_node(self, machine: Machine, event: events.Event) -> None:
         assert machine.node is not None
         now = machine.clock.now(self.now_ms)
         before = machine.node.member
@@ -803,9 +824,9 @@ class Cluster(Provisioning):
         # It may have entered and been refused at once.
         if enters or (isinstance(event, events.Stored) and event.boot_record is not None):
             machine.entered += 1
-            self.disturbed += 1
+            self.disturbances += 1
         if enters:
-            self._born(machine)
+            self._on_member_created(machine)
         self._perform(machine, effects)
 
     def _has_more(self, machine: Machine) -> bool:
@@ -827,11 +848,11 @@ class Cluster(Provisioning):
         host = self.machines[id].host
         return (host,) if host else tuple(address.host for address in self._sources[id])
 
-    def hand(self, machine: Machine, event: events.Event) -> None:
+    def deliver(self, machine: Machine, event: events.Event) -> None:
         """Give a living daemon *event* now, or when it moves again."""
-        self._give(machine, 0, self._node, event)
+        self._schedule_event(machine, 0, self._step_node, event)
 
-    def _mind(self, machine: Machine, who: str) -> None:
+    def _schedule_tick(self, machine: Machine, who: str) -> None:
         """Put the next tick of heart or node on the heap, once."""
         part = machine.heart if who == "heart" else machine.node
         due = self._dues[who][machine.id] = part.deadline_ms if part is not None else None
@@ -843,15 +864,15 @@ class Cluster(Provisioning):
         if ticks.get(machine.id, NEVER_MS) > due_ms:
             ticks[machine.id] = due_ms
             tick = self._tick_heart if who == "heart" else self._tick_node
-            self._give(machine, due_ms - self.now_ms, tick, due_ms, who)
+            self._schedule_event(machine, due_ms - self.now_ms, tick, due_ms, who)
 
     def _tick_heart(self, machine: Machine, at_ms: int) -> None:
         if self._is_due(machine, "heart", at_ms):
-            self._heart(machine, Tick())
+            self._step_heart(machine, Tick())
 
     def _tick_node(self, machine: Machine, at_ms: int) -> None:
         if self._is_due(machine, "node", at_ms):
-            self._node(machine, Tick())
+            self._step_node(machine, Tick())
 
     def _is_due(self, machine: Machine, who: str, at_ms: int) -> bool:
         """Return whether the tick that was meant for *at_ms* is wanted; if later, put it there."""
@@ -889,12 +910,12 @@ class Cluster(Provisioning):
                 continue
             path = (sender.id, receiver.id)
             for delay_ms, arrived in self.network.carry(path, link, data, self.faults, self.now_ms):
-                take = self._heart if arrived is data else self._forged
+                handler = self._step_heart if arrived is data else self._receive_corrupted
                 event = heart_port.Datagram(link, source, arrived)
                 if data[packets.TYPE_AT] == packets.DIRECT:
-                    self._give(receiver, delay_ms, self._receive_direct, event)
+                    self._schedule_event(receiver, delay_ms, self._receive_direct, event)
                 else:
-                    self._give(receiver, delay_ms, take, event, "heart")
+                    self._schedule_event(receiver, delay_ms, handler, event, "heart")
 
     def _send_direct(self, machine: Machine, frame: Transmit) -> list[ToHeart]:
         """Send what the brain can send itself; return the frames for the heart."""
@@ -907,9 +928,9 @@ class Cluster(Provisioning):
     def _receive_direct(self, machine: Machine, event: heart_port.Datagram) -> None:
         message = machine.direct.receive(event.link, event.data, self.now_ms)
         if message is not None:
-            self._node(machine, events.HeartSays(message))
+            self._step_node(machine, events.HeartSays(message))
 
-    def _forged(self, machine: Machine, event: heart_port.Datagram) -> None:
+    def _receive_corrupted(self, machine: Machine, event: heart_port.Datagram) -> None:
         """Give the heart a packet that was damaged on its way: it must not come to anything.
 
         Only what a caller has sealed of itself is reported, because the damage may lie elsewhere.
@@ -919,7 +940,7 @@ class Cluster(Provisioning):
         self.judge.forged(machine, effects)
         for effect in effects:
             if isinstance(effect, heart_port.ReportToBrain):
-                self._give(machine, 0, self._node, events.HeartSays(effect.frame))
+                self._schedule_event(machine, 0, self._step_node, events.HeartSays(effect.frame))
 
     def _persist(self, machine: Machine, order: Persist) -> None:
         self.judge.asked(machine, order)
@@ -931,16 +952,16 @@ class Cluster(Provisioning):
                 first = machine.pending.popleft()
                 if machine.disk.failing or machine.disk.failed:
                     machine.disk.failed = True
-                    self._node(machine, events.DiskFailed(first.ticket, machine.disk.failing))
+                    self._step_node(machine, events.DiskFailed(first.ticket, machine.disk.failing))
                 else:
                     self.judge.written(machine, first)
                     machine.disk.write(first)
-                    self._node(machine, events.DiskPersisted(first.ticket))
+                    self._step_node(machine, events.DiskPersisted(first.ticket))
                 if first is order or not machine.is_up:
                     return
 
         delay_ms = self.random.randint(*self.faults.sync_ms) + machine.disk.slow_ms
-        self._later(machine, delay_ms, synced, "disk")
+        self._schedule_call(machine, delay_ms, synced, "disk")
 
     def _begin_call(self, call: AgentCall) -> None:
         machine = call.machine
@@ -960,7 +981,7 @@ class Cluster(Provisioning):
         machine.record_begin(invocation.recorded)
         machine.children[child] = invocation
         self._spawn(machine, child, invocation)
-        self.snares = [each for each in self.snares if not each(machine, invocation)]
+        self.spawn_hooks = [each for each in self.spawn_hooks if not each(machine, invocation)]
 
     def _spawn(
         self, machine: Machine, child: int, invocation: Invocation, *, is_connected: bool = False
@@ -968,14 +989,16 @@ class Cluster(Provisioning):
         """Begin a child: an order to the power switch, or an agent's operation."""
         faults = self.faults
         chance = self.random
-        if self.now_ms < machine.barren_until_ms:
+        if self.now_ms < machine.spawn_fails_until_ms:
             none = Exit(errno=errno.EAGAIN)
-            self._later(machine, 0, lambda: self._ended(machine, child, none))
+            self._schedule_call(machine, 0, lambda: self._child_exited(machine, child, none))
             return
         switch = is_of_switch(invocation)
         if switch and not is_connected and self.switch.keeps_waiting(invocation):
             proceed = partial(self._spawn, machine, child, invocation, is_connected=True)
-            self.switch.connect(machine, child, proceed, partial(self._ended, machine, child))
+            self.switch.connect(
+                machine, child, proceed, partial(self._child_exited, machine, child)
+            )
             return
         delay_ms = chance.randint(*(faults.fence_ms if switch else faults.agent_ms))
         hangs = faults.fence_hangs if switch else faults.agent_hangs
@@ -983,7 +1006,7 @@ class Cluster(Provisioning):
             self.observed.add("fence_hangs" if switch else "agent_hangs")
             exit = Exit(timed_out=True, took_ms=invocation.timeout_ms)
             hung_ms = invocation.timeout_ms
-            self._later(machine, hung_ms, lambda: self._ended(machine, child, exit))
+            self._schedule_call(machine, hung_ms, lambda: self._child_exited(machine, child, exit))
             return
         if switch and faults.fence_late_ms is not None and self.switch.is_switching(invocation):
             delay_ms = chance.randint(*faults.fence_late_ms)
@@ -998,18 +1021,20 @@ class Cluster(Provisioning):
 
             self.at(delay_ms, switched)
             done = Exit(code=0, took_ms=delay_ms)
-            self._later(machine, delay_ms + 1, lambda: self._ended(machine, child, done))
+            self._schedule_call(
+                machine, delay_ms + 1, lambda: self._child_exited(machine, child, done)
+            )
             return
         moves.begin(self, machine, invocation)
-        self._later(machine, delay_ms, lambda: self._child(machine, child))
+        self._schedule_call(machine, delay_ms, lambda: self._continue_child(machine, child))
 
-    def _child(self, machine: Machine, child: int) -> None:
+    def _continue_child(self, machine: Machine, child: int) -> None:
         invocation = machine.children.get(child)
         if invocation is None:
             return
         call = AgentCall(machine, child, invocation)
         if delay_ms := sum(model.delay_ms(call) for model in self.agent_models):
-            self._later(machine, delay_ms, partial(self._finish_call, call))
+            self._schedule_call(machine, delay_ms, partial(self._finish_call, call))
         else:
             self._finish_call(call)
 
@@ -1022,15 +1047,15 @@ class Cluster(Provisioning):
         if is_of_switch(invocation):
             exit = self.switch.run(machine, invocation)
             if self.faults.fence_lingers_ms and self.switch.is_switching(invocation):
-                end = partial(self._ended, machine, child, exit)
-                self._later(machine, self.faults.fence_lingers_ms, end)
+                end = partial(self._child_exited, machine, child, exit)
+                self._schedule_call(machine, self.faults.fence_lingers_ms, end)
                 return
         else:
             exit = self._run_agent(call)
             # The daemon may start a guest's services elsewhere as soon as it has this result.
             if call.resource in self.guests and not self.active(call.resource):
                 self.guests[call.resource].services.clear()
-        self._ended(machine, child, exit)
+        self._child_exited(machine, child, exit)
         self._follow_hosts()
 
     def _run_agent(self, call: AgentCall) -> Exit:
@@ -1044,17 +1069,17 @@ class Cluster(Provisioning):
             return moves.move(self, call.machine, call.invocation)
         return call.machine.run_agent(call.invocation)
 
-    def _ended(self, machine: Machine, child: int, exit: Exit) -> None:
+    def _child_exited(self, machine: Machine, child: int, exit: Exit) -> None:
         invocation = machine.children.pop(child, None)
         if invocation is not None and machine.is_up:
             machine.record_result(invocation.recorded, exit)
             self.judge.acted(machine)
-            self._node(machine, events.ChildExited(child, exit))
+            self._step_node(machine, events.ChildExited(child, exit))
 
     def can_have_power(self, id: int) -> bool:
         """Return whether machine *id* can run. A guest can only while its resource is running."""
         resources = (name for name, guest in self.guests.items() if guest.id == id)
-        return id not in self.dark and all(map(self.active, resources))
+        return id not in self.unpowered and all(map(self.active, resources))
 
     def power_on(self, id: int) -> None:
         """Boot machine *id*, if it is off."""
@@ -1073,7 +1098,7 @@ class Cluster(Provisioning):
         self.calls[(self._clients, 1)] = call
         caller = events.Caller(0, 0, 1, "root")
         asked = events.Requested(self._clients, 1, call.request, caller)
-        self._later(machine, 0, lambda: self._node(machine, asked))
+        self._schedule_call(machine, 0, lambda: self._step_node(machine, asked))
         return call
 
     def ask_as(self, id: int, client: int, request: Any) -> Call:
@@ -1082,9 +1107,9 @@ class Cluster(Provisioning):
         call = Call(id, request.to_json())
         number = 1 + sum(1 for known, _ in self.calls if known == client)
         self.calls[(client, number)] = call
-        wish = request if isinstance(request, GroupSend) else call.request
-        asked = events.Requested(client, number, wish, events.Caller(0, 0, 1, "root"))
-        self._later(machine, 0, lambda: self._node(machine, asked))
+        payload = request if isinstance(request, GroupSend) else call.request
+        asked = events.Requested(client, number, payload, events.Caller(0, 0, 1, "root"))
+        self._schedule_call(machine, 0, lambda: self._step_node(machine, asked))
         return call
 
     def commit(self, id: int, change: Callable[[Any], None], seq: int = 1) -> Call:
@@ -1133,14 +1158,14 @@ class Cluster(Provisioning):
         up = self.members()
         if any(len(machine.pending) > SYNCS_AT_REST for machine in up):
             return False
-        scenes = [m.node.member.cluster_state for m in up if m.node and m.node.member]
-        if len(scenes) < len(up) or not scenes:
+        states = [m.node.member.cluster_state for m in up if m.node and m.node.member]
+        if len(states) < len(up) or not states:
             return False
-        views = {cluster_state.view for cluster_state in scenes}
-        first = scenes[0]
-        if len(views) != 1 or not all(cluster_state.quorum.quorate for cluster_state in scenes):
+        views = {cluster_state.view for cluster_state in states}
+        first = states[0]
+        if len(views) != 1 or not all(cluster_state.quorum.quorate for cluster_state in states):
             return False
-        if len({cluster_state.ledger.index for cluster_state in scenes}) != 1:
+        if len({cluster_state.ledger.index for cluster_state in states}) != 1:
             return False
         if sorted(first.members) != sorted(machine.node_id for machine in up) or not first.leader:
             return False
@@ -1149,7 +1174,7 @@ class Cluster(Provisioning):
 
     def digest(self) -> str:
         """Return a digest of the whole story: equal runs have equal ones."""
-        return hashlib.sha256("\n".join(self.story).encode()).hexdigest()
+        return hashlib.sha256("\n".join(self.trace).encode()).hexdigest()
 
 
 def _call(_: Machine, act: Callable[[], None]) -> None:

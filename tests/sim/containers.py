@@ -99,4 +99,4 @@ class Containers(AgentModel):
         ended = [each for each in self._watches if each[2] not in living]
         self._watches = [each for each in self._watches if each[2] in living]
         for machine, child, _ in ended:
-            self._cluster._ended(machine, child, Exit(code=0))
+            self._cluster._child_exited(machine, child, Exit(code=0))

@@ -162,7 +162,7 @@ class Edits(AgentModel):
         self._dropped |= {link for link in self.in_force - links if names.issuperset(link)}
         self._is_edit_seen = False
         self.layouts.append(layout)
-        self.cluster.story.append(f"{self.cluster.now_ms:>8} edit {layout}")
+        self.cluster.trace.append(f"{self.cluster.now_ms:>8} edit {layout}")
         for _ in range(20):
             member = self.chance.choice(
                 [m for m in self.cluster.members() if m.node.member is not None]
@@ -279,5 +279,5 @@ def check(seed: int, *, is_verbose: bool = False) -> Counter[str]:
         workload.play()
     finally:
         if is_verbose:
-            print(*workload.cluster.story, sep="\n")
+            print(*workload.cluster.trace, sep="\n")
     return Counter(edits=len(workload.layouts) - 1)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from random import Random
 from typing import Final
 
-from tests.sim.trouble import Scene
+from tests.sim.cluster_faults import Scene
 
 DEVICE_MS: Final = ((3000, 3000), (200, 10_000), (9500, 10_000))
 """How long a device takes to cut the power. S17 allows 10 s."""

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping
 
 from tests.sim.cluster import Cluster
-from tests.sim.trouble import set_standby
+from tests.sim.cluster_faults import set_standby
 
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
 
@@ -36,7 +36,7 @@ class Hosts(Cluster):
         super().__init__(seed, count, profile="fast", resources=resources + POWER, **options)
         self.operations: list[tuple[str, str, str]] = []
         """The resource, the task and the host of each operation that has begun."""
-        self.snares.append(self._record)
+        self.spawn_hooks.append(self._record)
 
     def _record(self, machine, invocation) -> bool:
         env = dict(invocation.env)

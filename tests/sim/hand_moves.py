@@ -8,8 +8,8 @@ from typing import Final
 from lxml import etree
 
 from tests.sim.cluster import set_property
+from tests.sim.cluster_faults import Scene
 from tests.sim.machine import Machine
-from tests.sim.trouble import Scene
 
 PATIENCE_MS: Final = 60_000
 SCOPES: Final = ("cluster", "node", "resource", "unmanaged", "defaults")

@@ -25,7 +25,7 @@ from pcsx.ring.transport.frames import (
     UnknownCaller,
 )
 from pcsx.ring.transport.session import Attempt
-from tests.sim.chronicle import Chronicle
+from tests.sim.delivery_judge import DeliveryJudge
 from tests.sim.service_judge import ServiceJudge
 from tests.sim.switch import is_of_switch
 
@@ -71,7 +71,7 @@ class Judge:
         """Where each exclusive resource was started last: machine and boot, until it is stopped."""
         self._watched: dict[int, str] = {}
         self._tickets: dict[int, tuple[tuple[int, int], int]] = {}
-        self._chronicle = Chronicle(self.fail)
+        self._delivery_judge = DeliveryJudge(self.fail)
         self.acknowledged: list[str] = []
         self.fencings: list[tuple[int, str, str]] = []
         self.one_survives = False
@@ -87,13 +87,13 @@ class Judge:
         """Stop the run, with the end of its story."""
         raise Violation(f"{law}: {text}\n{self.cluster.tail(80)}")
 
-    def born(self, machine: Machine) -> None:
+    def on_member_created(self, machine: Machine) -> None:
         """Take notice of a new boot; what a failed disk could not keep does not bind it."""
         if machine.disk.failed:
             machine.disk.failed = False
             self._epochs.pop(machine.id, None)
         if machine.id in self.cluster.machines:  # a copy elsewhere has only views of its own
-            self._chronicle.follow(machine)
+            self._delivery_judge.follow(machine)
 
     def _count_decided(self, machine: Machine, member: Member) -> None:
         """Keep what is decided, and judge that it is the same for all, and for all lives."""
@@ -128,7 +128,7 @@ class Judge:
     def after(self, machine: Machine) -> None:
         """Judge what a step of *machine* left behind."""
         if machine.id in self.cluster.machines:
-            self._chronicle.follow_shortcut(machine)
+            self._delivery_judge.follow_shortcut(machine)
         member = _member(machine)
         if member is None:
             return
@@ -167,7 +167,7 @@ class Judge:
 
     def forgotten(self, machine: Machine) -> None:
         """Take notice that *machine* is a node of the cluster no more."""
-        self._chronicle.forget(machine)
+        self._delivery_judge.forget(machine)
 
     def restored(self, machine: Machine) -> None:
         """Forget what the disk of *machine* held: an older one was put in its place."""
@@ -409,7 +409,7 @@ class Judge:
 
     def final(self, contains: Any) -> None:
         """Judge, at rest: acknowledged changes are everywhere, and little is kept."""
-        self._chronicle.at_rest()
+        self._delivery_judge.at_rest()
         for machine in self.cluster.members():
             member = _member(machine)
             assert member is not None

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.daemon.joining.key_recovery import ISOLATION_DELAY_MS
 from pcsx.daemon.state.node_states import LOG
-from tests.sim.half_alive import awaits_fencing
-from tests.sim.trouble import RESTART_MAX_MS
+from tests.sim.cluster_faults import RESTART_MAX_MS
+from tests.sim.gray_failures import awaits_fencing
 
 if TYPE_CHECKING:
     from pcsx.daemon.member.member import Member
@@ -53,7 +53,7 @@ class Liveness:
         self._extra_ms = extra_ms
         """How much longer L4 may take."""
         self._since_ms = self._began_ms = cluster.now_ms
-        self._disturbed = cluster.disturbed
+        self._disturbances = cluster.disturbances
         self._views: dict[int, set[object]] = {}
         self.took_ms: dict[str, int] = {}
         """How long each law took, the longest time."""
@@ -63,8 +63,8 @@ class Liveness:
         cluster = self.cluster
         members = [m.node.member for m in cluster.members() if m.node is not None]
         known = [member for member in members if member is not None]
-        if cluster.disturbed != self._disturbed or len(known) < len(members):
-            self._disturbed = cluster.disturbed
+        if cluster.disturbances != self._disturbances or len(known) < len(members):
+            self._disturbances = cluster.disturbances
             self._since_ms = cluster.now_ms
             self._views.clear()
         if any(member.shutdown.verdict for member in known):
@@ -113,7 +113,7 @@ class Liveness:
         meanwhile: else nothing is said, and all may have to settle again.
         """
         down_ms = self.cluster.config.timers.down_ms
-        disturbed = self.cluster.disturbed
+        disturbances = self.cluster.disturbances
         self.cluster.run(max(0, self._since_ms + down_ms - self.cluster.now_ms))
         before = self._standing()
         has_leader = all(leader for _, _, leader in before)
@@ -121,7 +121,7 @@ class Liveness:
             return False  # L2 allows the election more time
         self.cluster.run(down_ms)
         after = self._standing()
-        if self.cluster.disturbed != disturbed:
+        if self.cluster.disturbances != disturbances:
             return False
         if after != before:
             self.cluster.judge.fail("L7 what is reached stays", f"{before}, then {after}")

@@ -102,6 +102,6 @@ def _trace(seed: int, node: str) -> None:
     print(cluster.members()[0].node.member.ledger.replica.cib.to_bytes().decode())
     print(f"failing starts: {cluster.unfit}; survives: {forecasts(cluster)}")
     print({machine.name: machine.services for machine in cluster.members()})
-    lines = len(cluster.story)
+    lines = len(cluster.trace)
     down = stays_down(cluster, node, is_expected=False)
-    print(*cluster.story[lines:], f"down: {down}", sep="\n")
+    print(*cluster.trace[lines:], f"down: {down}", sep="\n")

@@ -174,9 +174,9 @@ class Machine:
     pending: deque[Persist] = field(default_factory=deque)
     """Asked for and not synced yet: lost when the power goes."""
     children: dict[int, Invocation] = field(default_factory=dict)
-    barren_until_ms: int = 0
+    spawn_fails_until_ms: int = 0
     """Until when no process can be begun: there is no memory left, or no descriptor."""
-    bites_ms: int | None = None
+    watchdog_fires_ms: int | None = None
     """When the watchdog ends this machine, unless it is petted; None: it is not armed."""
     notices: StoreDeathNotices | None = None
     """What the heart of this boot has left for its supervisor, and for a crash kernel."""

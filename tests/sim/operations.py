@@ -121,11 +121,11 @@ def _settle(cluster: RandomCluster) -> None:
     """Wait for the last action. With a stopped or unfenced node, a cluster is never at rest."""
     cluster.run(300)
     for _ in range(20):
-        lines = len(cluster.story)
+        lines = len(cluster.trace)
         if cluster.at_rest():
             return
         cluster.run(2000)
-        if len(cluster.story) == lines:
+        if len(cluster.trace) == lines:
             return
 
 
@@ -232,6 +232,6 @@ def _trace(seed: int, number: int) -> None:
         _run(cluster, f"node drain {cluster.members()[0].name} --dry-run", is_verbose=False)
         print(_run(cluster, "configure show", is_verbose=False)["text"])
         print(f"failing starts: {cluster.unfit}", _services(cluster), sep="\n")
-        lines = len(cluster.story)
+        lines = len(cluster.trace)
         verdict = judge(cluster, _operation(cluster, seed, number), is_verbose=True)
-    print(*cluster.story[lines:], verdict, sep="\n")
+    print(*cluster.trace[lines:], verdict, sep="\n")

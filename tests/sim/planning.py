@@ -44,9 +44,9 @@ class Planning(Cluster):
         """Have each node look at its faults twice, as its world does every 5 s."""
         for _ in range(2):
             for machine in self.members():
-                self.hand(machine, events.Load(0, 1))
+                self.deliver(machine, events.Load(0, 1))
             for id, event in also:
-                self.hand(self.machines[id], event)
+                self.deliver(self.machines[id], event)
             self.run(4500)
 
     def test_fencing(self, *ids: int) -> None:

@@ -95,7 +95,7 @@ class Provisioning:
             call = self.ask(self.members()[0].id, RemoteAdd(machine.name, host))
             self.until(lambda: call.done, 20_000)
             if call.ok is None:
-                self.tell(machine, "sim", f"not added: {call.replies[-1]}")
+                self.log_line(machine, "sim", f"not added: {call.replies[-1]}")
             return call.ok is not None and call.ok["ready"] is True
 
         self.until(asked, 20_000, 300)

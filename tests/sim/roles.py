@@ -10,8 +10,8 @@ from lxml import etree
 
 from pcsx.agents.types import Invocation
 from tests.sim.cluster import Cluster
+from tests.sim.cluster_faults import Scene, set_standby
 from tests.sim.machine import Machine
-from tests.sim.trouble import Scene, set_standby
 
 RESOURCES: Final = """
 <clone id="stores"><meta_attributes id="stores-meta">
@@ -101,7 +101,7 @@ def _in_operation(run: Scene, tasks: tuple[str, ...], strike: Callable[[Machine]
     task = run.chance.choice(tasks)
     after_ms = run.chance.choice((0, 3, 300))
 
-    def is_it(machine: Machine, invocation: Invocation) -> bool:
+    def on_spawn(machine: Machine, invocation: Invocation) -> bool:
         name = _name_of(machine, invocation)
         if name[1] not in ("store", "app") or name[2] != task:
             return False
@@ -116,7 +116,7 @@ def _in_operation(run: Scene, tasks: tuple[str, ...], strike: Callable[[Machine]
     for _ in range(20):  # slow agents may not have promoted a node yet
         if not cluster.active("app"):
             cluster.run(1000)
-    cluster.snares.append(is_it)
+    cluster.spawn_hooks.append(on_spawn)
     run.note(f"operator: standby of the promoted node; a fault waits for a {task}")
     run.edit(change)
     cluster.run(run.chance.choice((3000, 12_000, 20_000)))

@@ -28,7 +28,7 @@ def soaked(
     cluster.judge.exclusive = set(EXCLUSIVE)
     cluster.boot()
     cluster.until(cluster.at_rest, 20_000)
-    cluster.story.clear()
+    cluster.trace.clear()
     chance = Random(seed)
     left_ms = int(hours * 3_600_000)
 
@@ -43,8 +43,8 @@ def soaked(
         left_ms -= SLICE_MS
         if cluster.judge.fencings:
             cluster.judge.fail("L6 no fencing", str(cluster.judge.fencings))
-        views = [line for line in cluster.story if " ring view " in line]
+        views = [line for line in cluster.trace if " ring view " in line]
         if views:
             cluster.judge.fail("L7 no change of view", views[0])
-        cluster.story.clear()
+        cluster.trace.clear()
     return cluster

@@ -63,7 +63,7 @@ class Storage:
                 chance = self._cluster.random.getrandbits(56)
                 boot_record = disk.open(machine.node_id, self._cluster.psk, chance)
         stored = events.Stored(order.ticket, boot_record, failure)
-        self._cluster._give(machine, STORED_MS, self._cluster._node, stored)
+        self._cluster._schedule_event(machine, STORED_MS, self._cluster._step_node, stored)
 
     def _begin(
         self, machine: Machine, snapshot: Snapshot, me: int, boot: int, keys: tuple[bytes, ...]
@@ -80,5 +80,5 @@ class Storage:
             slow_ms=old.slow_ms,
         )
         machine.number = me
-        self._cluster.disturbed += 1
+        self._cluster.disturbances += 1
         self._cluster.judge.restored(machine)

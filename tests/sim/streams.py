@@ -101,4 +101,4 @@ class Streams:
 
     def _give(self, end: End, event: events.Event) -> None:
         if self._lives(end):
-            self.cluster.hand(self.cluster.machines[end[0]], event)
+            self.cluster.deliver(self.cluster.machines[end[0]], event)

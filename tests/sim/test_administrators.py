@@ -14,10 +14,10 @@ from pcsx.ring.log.elections import Elections
 from tests.sim.administrators import ANSWER_MS, Administrators
 from tests.sim.chaos import RESOURCES, Chaos
 from tests.sim.cluster import Call, Cluster, set_property
+from tests.sim.cluster_faults import Scene
 from tests.sim.faults import Faults
 from tests.sim.judge import Violation
 from tests.sim.swarm.generator import draw
-from tests.sim.trouble import Scene
 
 pytestmark = pytest.mark.gate
 

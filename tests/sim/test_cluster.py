@@ -15,12 +15,12 @@ from pcsx.ring.port import Damage
 from pcsx.values import earlier
 from tests.sim.chaos import RESOURCES, Chaos
 from tests.sim.cluster import Cluster
+from tests.sim.cluster_faults import Scene
 from tests.sim.cluster_support import create_cluster
 from tests.sim.faults import Faults
 from tests.sim.judge import Judge, Violation
 from tests.sim.swarm.generator import draw
 from tests.sim.swarm.workloads import holds, write_note
-from tests.sim.trouble import Scene
 
 
 def runs(cluster: Cluster, resource: str) -> bool:
@@ -44,7 +44,7 @@ def test_a_lost_node_is_fenced_before_anything_of_it_runs_elsewhere():
     cluster.until(lambda: cluster.active("vip") not in ([where], []), 20_000)
     assert [(name, action) for _, name, action in cluster.judge.fencings] == [(where, "reboot")]
     started = next(
-        line for line in cluster.story if "executor vip start ok" in line and where not in line
+        line for line in cluster.trace if "executor vip start ok" in line and where not in line
     )
     assert cluster.judge.fencings[0][0] < int(started.split()[0])
 
@@ -54,11 +54,11 @@ def test_a_node_with_a_link_that_is_one_way_does_not_have_the_others_gather_for_
     cluster.until(cluster.at_rest, 10_000)
     cluster.power_off(4)
     cluster.run(5000)
-    before = len(cluster.story)
+    before = len(cluster.trace)
     cluster.network.deaf = {(2, 4)}
     cluster.boot(4)
     cluster.run(20_000)
-    assert sum("n1 ring view" in line for line in cluster.story[before:]) <= 2
+    assert sum("n1 ring view" in line for line in cluster.trace[before:]) <= 2
 
 
 def test_a_node_that_a_person_fences_is_fenced_once():
@@ -118,7 +118,7 @@ def test_a_daemon_that_died_and_comes_back_stops_nothing():
     cluster.run(20_000)
     assert cluster.active("vip") == [where]
     assert cluster.judge.fencings == []
-    assert not any("executor vip stop" in line for line in cluster.story)
+    assert not any("executor vip stop" in line for line in cluster.trace)
 
 
 @pytest.mark.parametrize("seed", range(1, 9))
@@ -134,7 +134,7 @@ def test_a_node_that_joins_and_has_not_heard_of_the_leader_yet_stops_nothing(see
     cluster.run(100 + 61 * seed % 900)
     cluster.power_on(5)
     cluster.run(5000)
-    assert not [line for line in cluster.story if " stop ok " in line]
+    assert not [line for line in cluster.trace if " stop ok " in line]
 
 
 def test_what_a_probe_finds_running_is_started_nowhere_else():
@@ -152,11 +152,11 @@ def test_what_a_probe_finds_running_is_started_nowhere_else():
     cluster.run(1)
     cluster.kill(3)
     cluster.at(1000, lambda: cluster.boot(3))
-    before = len(cluster.story)
+    before = len(cluster.trace)
     cluster.until(cluster.at_rest, 10_000)
     assert gone.ok is not None
     did = [
-        line.split("executor ")[1] for line in cluster.story[before:] if "executor db st" in line
+        line.split("executor ")[1] for line in cluster.trace[before:] if "executor db st" in line
     ]
     assert [words.split()[1] for words in did] == ["stop", "start"]
 
@@ -180,7 +180,7 @@ def test_sigterm_hands_resources_over_then_leaves():
     cluster.until(cluster.at_rest, 10_000)
     (where,) = cluster.active("vip")
     machine = cluster.machines[int(where[1:])]
-    cluster._node(machine, events.Terminate())
+    cluster._step_node(machine, events.Terminate())
     cluster.run(10_000)
     assert machine.quits == [0]
     assert cluster.active("vip") not in ([], [where])
@@ -191,7 +191,7 @@ def test_a_stop_under_way_is_waited_for_though_the_view_changes_and_its_node_lea
     cluster = create_cluster(constraints='<rsc_location id="l" rsc="db" node="n3" score="100"/>')
     cluster.until(cluster.at_rest, 10_000)
     cluster.faults.agent_ms = (8000, 8000)
-    cluster._node(cluster.machines[3], events.Terminate())
+    cluster._step_node(cluster.machines[3], events.Terminate())
     cluster.run(300)
     cluster.faults.agent_ms = (5, 60)
     cluster.kill(2)
@@ -207,7 +207,7 @@ def test_sigterm_in_maintenance_mode_stops_nothing():
     cluster = create_cluster(properties=(("maintenance-mode", "true"),))
     cluster.run(5000)
     cluster.machines[1].services["vip"] = "started"
-    cluster._node(cluster.machines[1], events.Terminate())
+    cluster._step_node(cluster.machines[1], events.Terminate())
     cluster.run(5000)
     assert cluster.machines[1].quits == [0]
     assert cluster.machines[1].services["vip"] == "started"
@@ -262,8 +262,8 @@ def test_an_acknowledgement_before_the_disk_is_caught(monkeypatch: pytest.Monkey
 def _acknowledge_at_once(self: Cluster, machine: object, order: object) -> None:
     machine.pending.append(order)  # type: ignore[attr-defined]
     done = events.DiskPersisted(order.ticket)  # type: ignore[attr-defined]
-    self._later(machine, 0, lambda: self._node(machine, done))  # type: ignore[arg-type]
-    self._later(machine, 60, lambda: _sync(machine, order))  # type: ignore[arg-type]
+    self._schedule_call(machine, 0, lambda: self._step_node(machine, done))  # type: ignore[arg-type]
+    self._schedule_call(machine, 60, lambda: _sync(machine, order))  # type: ignore[arg-type]
 
 
 def _sync(machine: object, order: object) -> None:
@@ -370,7 +370,7 @@ def test_a_node_restored_from_an_old_backup_votes_for_nothing_until_it_has_the_l
     cluster.judge.restored(cluster.machines[3])
     cluster.boot(3)
     cluster.until(cluster.at_rest, 120_000)
-    story = "\n".join(cluster.story)
+    story = "\n".join(cluster.trace)
     assert "other nodes have seen a newer state of this node" in story
     assert "copying the replicated log from the leader" in story
     node = cluster.machines[3].node

@@ -50,7 +50,7 @@ def test_drain_respects_the_limit_on_migrations_and_the_memory_of_each_host(coun
         assert all(sum(sizes[id] for id in used[host]) <= memory[host] for host in used)
         return False
 
-    hosts.snares.append(check)
+    hosts.spawn_hooks.append(check)
     hosts.faults = Faults(agent_ms=(50, 400))
     hosts.standby("n1")
     hosts.rest()

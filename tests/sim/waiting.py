@@ -21,7 +21,7 @@ from pcsx.daemon.member.shutdown import PROBE_WAIT_MS
 from pcsx.protocol import NodeStop
 from tests.sim.agents import AgentCall, AgentModel, running_calls
 from tests.sim.cluster import Cluster, set_property
-from tests.sim.trouble import set_standby
+from tests.sim.cluster_faults import set_standby
 
 SLOW_TASKS = (
     "start",
@@ -162,7 +162,7 @@ class SlowServices(AgentModel):
             self._wanted_slow.remove((service.name, call.task))
             self.slow_tasks[call.task] += 1
             self._slow[machine.id, machine.boots, call.child] = service.name
-            self.cluster.tell(machine, "sim", f"the {call.task} of {call.resource} is slow")
+            self.cluster.log_line(machine, "sim", f"the {call.task} of {call.resource} is slow")
 
     def delay_ms(self, call: AgentCall) -> int:
         is_slow = (call.machine.id, call.machine.boots, call.child) in self._slow
@@ -258,7 +258,7 @@ class SlowServices(AgentModel):
             set_standby(tree, f"n{node}", "on" if node == self._standby else "off")
 
     def _configure(self) -> None:
-        self.cluster.story.append(
+        self.cluster.trace.append(
             f"{self.cluster.now_ms:>8} edit standby={self._standby} {self.services}"
         )
         for _ in range(30):
@@ -298,7 +298,7 @@ class SlowServices(AgentModel):
         name = service.second or service.first
         if (running := self.cluster.active(name)) and not self._is_running(name, "migrate_to"):
             machine = self.cluster.machines[int(self.chance.choice(running)[1:])]
-            self.cluster.tell(machine, "sim", f"{name} crashes")
+            self.cluster.log_line(machine, "sim", f"{name} crashes")
             del machine.services[name]
             self.cluster.judge.acted(machine)
 
@@ -318,7 +318,9 @@ class SlowServices(AgentModel):
     def shut_down(self) -> None:
         if self._is_whole():
             self._stopped = self.chance.randint(1, 3)
-            self.cluster.tell(self.cluster.machines[self._stopped], "sim", "is told to shut down")
+            self.cluster.log_line(
+                self.cluster.machines[self._stopped], "sim", "is told to shut down"
+            )
             self.cluster.ask(self._stopped, NodeStop())
             machine = self.cluster.machines[self._stopped]
             member = machine.node.member
@@ -387,5 +389,5 @@ def check(seed: int, *, is_verbose: bool = False) -> Counter[str]:
         workload.play()
     finally:
         if is_verbose:
-            print(*workload.cluster.story, sep="\n")
+            print(*workload.cluster.trace, sep="\n")
     return workload.slow_tasks

@@ -32,7 +32,7 @@ RECHECK_MS: Final = 100
 
 @dataclass
 class Device:
-    """One machine's watchdog. `Machine.bites_ms` is when it fires."""
+    """One machine's watchdog. `Machine.watchdog_fires_ms` is when it fires."""
 
     timeout_ms: int = 0
     armed_in_boot: int = 0
@@ -86,7 +86,7 @@ class Watchdogs:
             act()
             return
         device.busy_until_ms = done_ms + 1
-        cluster._later(machine, done_ms - cluster.now_ms, act, "heart")
+        cluster._schedule_call(machine, done_ms - cluster.now_ms, act, "heart")
 
     def _arm(self, machine: Machine, call: ArmWatchdog) -> None:
         cluster = self._cluster
@@ -95,27 +95,27 @@ class Watchdogs:
 
         is_missing = any(check_watchdog("", self.hardware_of(machine), call.search))
         if not cluster.watchdog_ms or (is_discovered and (is_missing or not call.search)):
-            cluster._heart(machine, WatchdogArmed(0))
+            cluster._step_heart(machine, WatchdogArmed(0))
             return
         if cluster.now_ms < device.fails_until_ms:
-            cluster._heart(machine, WatchdogArmed(0, is_discovered, has_failed=True))
+            cluster._step_heart(machine, WatchdogArmed(0, is_discovered, has_failed=True))
             return
 
         device.timeout_ms = 1000 * call.timeout_s or cluster.watchdog_ms
         device.armed_in_boot = machine.boots
         self._restart_timer(machine)
-        cluster._heart(machine, WatchdogArmed(device.timeout_ms, is_discovered))
+        cluster._step_heart(machine, WatchdogArmed(device.timeout_ms, is_discovered))
 
     def _feed(self, machine: Machine) -> None:
         if self._cluster.now_ms < self.devices[machine.id].fails_until_ms:
-            self._cluster._heart(machine, WatchdogPetted("Input/output error"))
+            self._cluster._step_heart(machine, WatchdogPetted("Input/output error"))
             return
 
         self._restart_timer(machine)
-        self._cluster._heart(machine, WatchdogPetted())
+        self._cluster._step_heart(machine, WatchdogPetted())
 
     def _disarm(self, machine: Machine) -> None:
-        machine.bites_ms = None
+        machine.watchdog_fires_ms = None
 
     def _restart_timer(self, machine: Machine) -> None:
         cluster = self._cluster
@@ -124,16 +124,21 @@ class Watchdogs:
         delay_ms = int(device.timeout_ms * (device.fires_after or cluster.faults.watchdog_fires))
 
         # A check that is already scheduled serves for any later time.
-        if machine.bites_ms is None or cluster.now_ms + delay_ms < machine.bites_ms:
+        if (
+            machine.watchdog_fires_ms is None
+            or cluster.now_ms + delay_ms < machine.watchdog_fires_ms
+        ):
             cluster.at(delay_ms, lambda: self._fire_if_due(machine))
-        machine.bites_ms = cluster.now_ms + delay_ms
+        machine.watchdog_fires_ms = cluster.now_ms + delay_ms
 
     def _fire_if_due(self, machine: Machine) -> None:
         cluster = self._cluster
-        if machine.bites_ms is None:
+        if machine.watchdog_fires_ms is None:
             return
-        if cluster.now_ms < machine.bites_ms:
-            cluster.at(machine.bites_ms - cluster.now_ms, lambda: self._fire_if_due(machine))
+        if cluster.now_ms < machine.watchdog_fires_ms:
+            cluster.at(
+                machine.watchdog_fires_ms - cluster.now_ms, lambda: self._fire_if_due(machine)
+            )
             return
 
         device = self.devices[machine.id]
@@ -142,5 +147,5 @@ class Watchdogs:
             cluster.at(RECHECK_MS, lambda: self._fire_if_due(machine))
             return
 
-        cluster.tell(machine, "sim", "the watchdog bites")
+        cluster.log_line(machine, "sim", "the watchdog bites")
         cluster.power_off(machine.id)

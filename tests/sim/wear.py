@@ -85,7 +85,7 @@ class Workload:
         location = f'<rsc_location id="move" rsc="web" node="{target}" score="INFINITY"/>'
         self._replace("constraints", "move", location)
         self._settle(lambda: cluster.active("web") == [target])
-        del cluster.story[:-100]
+        del cluster.trace[:-100]
 
     def _replace(self, section: str, id: str, xml: str) -> None:
         def edit(root) -> None:
@@ -99,7 +99,7 @@ class Workload:
         self.cluster.until(lambda: call.done, 10_000, 10)
         assert call.ok is not None, call.replies
         (client, _), _ = self.cluster.calls.popitem()
-        self.cluster.hand(machine, events.ClientGone(client))
+        self.cluster.deliver(machine, events.ClientGone(client))
 
     def _settle(self, condition) -> None:
         self.cluster.until(lambda: condition() and self.cluster.at_rest(), 40_000)

@@ -63,4 +63,4 @@ class SimulatedWitness:
     def _to_node(self, end: tuple[int, int, int], event) -> None:
         machine = self._cluster.machines[end[0]]
         if machine.is_up and machine.boots == end[1]:
-            self._cluster._give(machine, 1, self._cluster._node, event)
+            self._cluster._schedule_event(machine, 1, self._cluster._step_node, event)

@@ -57,7 +57,7 @@ def test_other_members_use_the_fields_of_the_dc():
     )
     state = member.cluster_state
     devices = member.fences.fencer.known.devices
-    simulated.hand(simulated.machines[state.dc], events.Load(0, 1))  # the DC's periodic report
+    simulated.deliver(simulated.machines[state.dc], events.Load(0, 1))  # the DC's periodic report
     simulated.run(100)
     reported = state.node_table.nodes[state.dc].attributes
 

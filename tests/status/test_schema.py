@@ -100,7 +100,7 @@ def test_daemon_stopped_during_maintenance():
     simulated = running()
     simulated.commit(1, lambda tree: set_property(tree, "maintenance-mode", "true"))
     simulated.run(1000)
-    simulated.hand(simulated.machines[3], events.Terminate())
+    simulated.deliver(simulated.machines[3], events.Terminate())
     simulated.run(3000)
     assert {"maintenance", "left-running"} <= problem_codes(simulated)
 

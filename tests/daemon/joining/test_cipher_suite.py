@@ -9,7 +9,7 @@ import pytest
 from pcsx.daemon.ports.suite_report import decode_keys
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.transport.first_trust import public_of
-from tests.daemon.joining.town import Town
+from tests.daemon.joining.setup_network import Town
 
 DEFAULT, FIPS = CipherSuite
 

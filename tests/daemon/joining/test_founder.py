@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from pcsx.errors import PcsxError
-from tests.daemon.joining.town import Town
+from tests.daemon.joining.setup_network import Town
 
 
 def create_town() -> Town:

@@ -20,7 +20,7 @@ from pcsx.protocol import ClusterJoin, NodeInfo, NodeStart
 from pcsx.ring.transport.first_trust import Token
 from tests.daemon.joining.key_recovery_support import THREE, me, now
 from tests.daemon.joining.managers_support import asked
-from tests.daemon.joining.town import Town
+from tests.daemon.joining.setup_network import Town
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from pcsx.daemon.events import NodeDiscovered
-from tests.daemon.joining.town import Town
+from tests.daemon.joining.setup_network import Town
 
 NAMES = ("n1", "n2", "n3")
 

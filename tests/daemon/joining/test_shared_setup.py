@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from tests.daemon.joining.town import House, Town
+from tests.daemon.joining.setup_network import House, Town
 
 NAMES = ("n2", "n1", "n3")
 SEEDS = [*range(1, 41), *(pytest.param(s, marks=pytest.mark.slow) for s in range(41, 600))]

@@ -93,10 +93,10 @@ def test_key_of_a_removed_node_does_not_pass_for_a_new_node(monkeypatch):
                 return DialogueStep(message=reply)
 
         monkeypatch.setattr(unknown_callers, "Dialogue", Answered)
-        since = len(cluster.story)
-        cluster.hand(cluster.machines[1], HeartSays(UnknownCaller(id, "192.0.2.99", 5450)))
+        since = len(cluster.trace)
+        cluster.deliver(cluster.machines[1], HeartSays(UnknownCaller(id, "192.0.2.99", 5450)))
         cluster.run(4000)
-        return any("has a newer version of this cluster" in line for line in cluster.story[since:])
+        return any("has a newer version of this cluster" in line for line in cluster.trace[since:])
 
     assert not is_believed(7, old)
     assert is_believed(8, new)

@@ -95,7 +95,7 @@ def session_suites(cluster):
 def disturbances(cluster):
     """Return how often a view was installed, or an agent started or stopped something."""
     words = (" ring view ", "_start_0", "_stop_0", "witness is lost")
-    return sum(any(word in line for word in words) for line in cluster.story)
+    return sum(any(word in line for word in words) for line in cluster.trace)
 
 
 def unplug(cluster, id):
@@ -264,7 +264,9 @@ def test_backup_from_before_the_change_stays_out_and_says_why():
     cluster.power_off(3)
     cluster.machines[3].disk = backup
     cluster.lost_disks.add(3)
-    cluster.judge.after = cluster.judge.born = lambda _machine: None  # its counters went back
+    cluster.judge.after = cluster.judge.on_member_created = lambda _machine: (
+        None
+    )  # its counters went back
     cluster.boot(3)
     cluster.until(lambda: "rejected the cipher suite default" in cluster.tail(), 60_000)
     assert 3 not in member_of(cluster, 1).cluster_state.members

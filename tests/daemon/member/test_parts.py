@@ -53,7 +53,7 @@ def test_a_part_added_to_a_running_member_wakes_its_node_once():
     cluster.run(200)
     assert reminder.due_ms is None
     cluster.run(3000)
-    assert sum("the time has come" in line for line in cluster.story) == 1
+    assert sum("the time has come" in line for line in cluster.trace) == 1
 
 
 def test_only_parts_that_are_due_get_a_tick_and_in_their_order():

@@ -16,7 +16,7 @@ def asked(cluster, at, request, caller=ROOT):
     """Return the last reply to *request* of *caller* on the machine *at*."""
     client = -1 - len(cluster.calls)
     call = cluster.calls[client, 1] = Call(at, request.to_json())
-    cluster.hand(cluster.machines[at], events.Requested(client, 1, call.request, caller))
+    cluster.deliver(cluster.machines[at], events.Requested(client, 1, call.request, caller))
     cluster.until(lambda: call.done, 30_000)
     return call.replies[-1]
 

@@ -67,7 +67,7 @@ def test_odd_arguments_of_a_tool_get_its_own_refusal(single, words, status) -> N
 def test_a_bug_in_a_tool_ends_only_its_request(single, monkeypatch) -> None:
     monkeypatch.setattr("pcsx.tools.crm_node.shown", lambda *_: 1 // 0)
     assert answer_to(single, "crm_node", "-n")["error"]["code"] == "internal-error"
-    assert any("ZeroDivisionError" in line for line in single.story)
+    assert any("ZeroDivisionError" in line for line in single.trace)
     assert answer_to(single, "crm_mon", "-1")["status"] == 0
 
 

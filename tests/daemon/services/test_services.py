@@ -253,7 +253,9 @@ def test_what_clients_do_while_the_view_changes_counts_in_the_next_one(id: int) 
     def leave(call: Call) -> None:
         key = next(key for key, known in cluster.calls.items() if known is call)
         machine = cluster.machines[id]
-        cluster._later(machine, 0, lambda: cluster._node(machine, events.ClientGone(key[0])))
+        cluster._schedule_call(
+            machine, 0, lambda: cluster._step_node(machine, events.ClientGone(key[0]))
+        )
 
     member = cluster.ask(id, GroupJoin("old"))
     holder = cluster.ask(id, LockAcquire("held"))

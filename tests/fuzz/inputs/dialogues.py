@@ -17,7 +17,7 @@ from pcsx.protocol import ClusterJoin, ClusterToken, NodeStart, NodeStop, Remote
 from pcsx.ring.config import Address
 from pcsx.ring.messages import Vote, encode
 from pcsx.ring.transport.first_trust import TrustChannel
-from tests.daemon.joining.town import Town
+from tests.daemon.joining.setup_network import Town
 from tests.daemon.witness.witness_support import PAIR, TOKEN, Stand
 from tests.fuzz.inputs.odd import spoiled_bytes, spoiled_json
 from tests.sim.chaos import RESOURCES

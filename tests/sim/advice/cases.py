@@ -236,7 +236,7 @@ def abandoned_update(site):
 def deleted_state_directory(site):
     cluster = site.start()
     for _ in range(2):
-        cluster.hand(site.home, events.DiskChecked("gone"))
+        cluster.deliver(site.home, events.DiskChecked("gone"))
         cluster.run(4500)
     site.afterwards = lambda: cluster.switch_off(site.home)
 

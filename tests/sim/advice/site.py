@@ -75,7 +75,7 @@ class Site:
 
     def problems(self) -> list[Problem]:
         for machine in self.cluster.members():  # which makes a daemon look for its own faults
-            self.cluster.hand(machine, events.Load(0, 1))
+            self.cluster.deliver(machine, events.Load(0, 1))
         is_member = self.cluster.machines[self.desk].member is not None
         return problems_on(self.cluster, self.desk) if is_member else []
 

@@ -8,5 +8,5 @@ from tests.sim.cluster import Cluster
 
 def run_pacemaker(cluster: Cluster, *ids: int, is_running: bool = True) -> None:
     for id in ids:
-        cluster.hand(cluster.machines[id], PacemakerChecked(is_running))
+        cluster.deliver(cluster.machines[id], PacemakerChecked(is_running))
     cluster.run(2000)

@@ -46,21 +46,23 @@ class Site(Cluster):
         self.boot()
         self.until(self.at_rest, 60_000)
 
-    def _child(self, machine: Machine, child: int) -> None:
+    def _continue_child(self, machine: Machine, child: int) -> None:
         invocation = machine.children.get(child)
         name = invocation and dict(invocation.env).get("OCF_RESOURCE_INSTANCE")
         if not name:
-            return super()._child(machine, child)
+            return super()._continue_child(machine, child)
         step = f"{invocation.argv[-1]} {name}"
         if (machine.id, machine.boots, child) not in self._slowed:
             self._slowed.add((machine.id, machine.boots, child))
             self.events.append(step)
             self.timeouts[step] = invocation.timeout_ms
             if invocation.argv[-1] in ("stop", "demote"):
-                return self._later(machine, SLOW_MS, lambda: self._child(machine, child))
+                return self._schedule_call(
+                    machine, SLOW_MS, lambda: self._continue_child(machine, child)
+                )
         self.events.append(f"end of {step}")
         self.faults.agent_fails = float(step in self.failing)
-        return super()._child(machine, child)
+        return super()._continue_child(machine, child)
 
     def type(self, line: str, node: int = 1):
         ran = self._typed(self, node, line)

@@ -90,7 +90,7 @@ def losing_the_target():
         if invocation.argv[-1] == "migrate_from":
             hosts.partition((1, 2), (3,))
 
-    hosts.snares.append(cut_off_target)
+    hosts.spawn_hooks.append(cut_off_target)
     return hosts
 
 
@@ -176,7 +176,7 @@ def test_target_stops_only_after_a_source_in_maintenance_has_let_the_guest_go(ty
 
 def test_cluster_stop_fails_if_an_arriving_guest_cannot_migrate_on(typed):
     hosts = during(typed, "migrate_to")
-    hosts.snares.append(
+    hosts.spawn_hooks.append(
         lambda machine, _: machine.id == 3 and setattr(hosts, "faults", failing("refused"))
     )
     stopped = typed(hosts, 2, "cluster stop n3")

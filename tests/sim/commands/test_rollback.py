@@ -115,8 +115,8 @@ def test_service_that_was_down_does_not_undo_a_drain(site):
 def test_service_whose_failure_a_retry_has_just_cleared_does_not_undo_a_drain(site):
     site.must("resource update web fake=typo --force")
     site.cluster.run(1000)
-    story = site.cluster.story
-    since = len(site.cluster.story)
+    story = site.cluster.trace
+    since = len(site.cluster.trace)
     site.cluster.faults.agent_ms = (300, 300)
     site.cluster.until(lambda: any("probing the" in line for line in story[since:]), 10_000, 5)
     site.must("node drain {home}")
@@ -222,8 +222,8 @@ def test_drain_is_rolled_back_when_a_start_hangs(site, monkeypatch):
         if machine.name == site.home or invocation.argv[-1] != "start":
             return spawn(cluster, machine, child, invocation, **more)
         timeout = Exit(timed_out=True, took_ms=invocation.timeout_ms)
-        return cluster._later(
-            machine, timeout.took_ms, lambda: cluster._ended(machine, child, timeout)
+        return cluster._schedule_call(
+            machine, timeout.took_ms, lambda: cluster._child_exited(machine, child, timeout)
         )
 
     monkeypatch.setattr(Cluster, "_spawn", hang)

@@ -157,7 +157,7 @@ def test_slow_restart_is_not_cut_short(typed, monkeypatch, event):
         quick = replace(site.cluster.faults, agent_ms=(5, 5))
     site.must("resource restart web")
     assert site.configuration == before and not site.state.ledger.trials
-    assert not any("its command has ended" in line for line in site.cluster.story)
+    assert not any("its command has ended" in line for line in site.cluster.trace)
 
 
 @pytest.mark.sample(4)

@@ -85,4 +85,4 @@ def test_a_tool_records_no_password_and_stars_do_not_replace_one(cluster, typed)
     call_tool(cluster, "crm_resource -r db -p password -v ********")
     cluster.run(200)
     assert values(cluster)["password"] == "hunter2"
-    assert "hunter2" not in typed(cluster, 1, "history --changes").out + "".join(cluster.story)
+    assert "hunter2" not in typed(cluster, 1, "history --changes").out + "".join(cluster.trace)

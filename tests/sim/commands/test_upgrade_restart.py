@@ -68,7 +68,7 @@ def node_attributes(cluster: Cluster, name: str) -> dict[str, str]:
 def assert_undisturbed(cluster: Cluster, since: int) -> None:
     settle(cluster)
     assert not [
-        line for line in cluster.story[since:] if " stop ok" in line and "power" not in line
+        line for line in cluster.trace[since:] if " stop ok" in line and "power" not in line
     ]
     assert not cluster.judge.fencings
 
@@ -97,7 +97,7 @@ def test_upgrade_of_each_node_disturbs_nothing(upgrade, count, down, options, pr
     cluster = started(count, options=options, properties=properties)
     if down:
         stop_node(cluster, count)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     for id in range(1, count + 1 - down):
         upgrade(cluster, id)
         assert node_attributes(cluster, f"n{id}") == {}
@@ -122,7 +122,7 @@ def test_upgrade_that_would_cost_quorum_needs_maintenance_mode(
         assert typed(cluster, 1, f"quorum update {change} --force").status == 0
     if down:
         stop_node(cluster, count)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     boots = cluster.machines[1].boots
     with pytest.raises(Failed, match=f"old version, because {why}$") as refused:
         upgrade(cluster, 1)
@@ -264,7 +264,7 @@ def test_timed_maintenance_requested_during_the_restart_ends_on_time(typed, upgr
 def test_maintenance_of_a_killed_command_ends_once_the_node_is_back(upgrade, monkeypatch):
     cluster = started()
     monkeypatch.setattr(restarting, "REJOIN_TIMEOUT_S", 10)
-    since = len(cluster.story)
+    since = len(cluster.trace)
 
     def kill() -> None:
         raise Killed
@@ -294,12 +294,12 @@ def test_node_without_quorum_or_with_locks_keeps_its_daemon(upgrade):
 @pytest.mark.sample(2)
 def test_upgrade_of_a_remote_node_and_of_its_host_disturbs_nothing(upgrade, properties):
     cluster = served(properties=properties)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     upgrade(cluster, 4, is_busy_remote=True)
     cluster.run(3000)
     upgrade(cluster, cluster.host_of("n4").id)
     cluster.run(10_000)
-    assert not [line for line in cluster.story[since:] if "db stop" in line], cluster.tail(90)
+    assert not [line for line in cluster.trace[since:] if "db stop" in line], cluster.tail(90)
     assert cluster.active("db") == ["n4"] and not cluster.judge.fencings
 
 
@@ -318,13 +318,13 @@ def test_host_without_fencing_waits_until_its_dependents_are_drained(typed, upgr
 def test_remote_node_upgrades_itself_under_access_lists(upgrade):
     cluster = served()
     cluster.edit(lambda tree: set_property(tree, "enable-acl", "true"))
-    since = len(cluster.story)
+    since = len(cluster.trace)
     seen = {}
     upgrade(cluster, 4, lambda: seen.update(node_attributes(cluster, "n4")))
     assert seen["maintenance"] == "on" and restarts.MARK in seen
     cluster.run(3000)
     assert node_attributes(cluster, "n4") == {}
-    assert not [line for line in cluster.story[since:] if "db stop" in line]
+    assert not [line for line in cluster.trace[since:] if "db stop" in line]
 
 
 def test_daemon_is_not_restarted_in_a_cluster_before_the_last_release(upgrade):

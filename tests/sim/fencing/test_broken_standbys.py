@@ -96,14 +96,14 @@ class Site:
     def slow_down_standby(self) -> None:
         """Have each operation on the standby take another second."""
         cluster = self.cluster
-        finish = self.cluster._child
+        finish = self.cluster._continue_child
 
         def finish_later(machine, child):
             if machine.id != self.standby:
                 return finish(machine, child)
-            return cluster._later(machine, 1000, lambda: finish(machine, child))
+            return cluster._schedule_call(machine, 1000, lambda: finish(machine, child))
 
-        cluster._child = finish_later
+        cluster._continue_child = finish_later
 
     def run(self, line: str):
         return self._typed(self.cluster, self.cluster.members()[0].id, line)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from pcsx.agents import Exit
+from tests.sim.cluster_faults import set_standby
 from tests.sim.fencing.watchdog_support import place_of, watched
 from tests.sim.machine import Machine
 from tests.sim.outages import problems_on
-from tests.sim.trouble import set_standby
 
 
 def test_other_services_move_and_the_blocked_one_waits_for_its_node(monkeypatch):

@@ -30,4 +30,4 @@ def test_a_fenced_node_that_cannot_stop_a_resource_resets_its_machine():
     cluster.partition()
     cluster.until(lambda: not holder.powered, 60_000)
     assert len(cluster.active("db")) == 1
-    assert any("could not stop db" in line for line in cluster.story)
+    assert any("could not stop db" in line for line in cluster.trace)

@@ -48,8 +48,8 @@ def test_an_executor_that_is_back_leaves_the_case_to_the_one_that_has_it_now():
     cluster.until(lambda: len(fencers_of(cluster, lost)) == 2, 10_000)
     cluster.partition()
     met = f"n{first} ring view"
-    seen = len(cluster.story)
-    cluster.until(lambda: any(met in line for line in cluster.story[seen:]), 10_000)
+    seen = len(cluster.trace)
+    cluster.until(lambda: any(met in line for line in cluster.trace[seen:]), 10_000)
     cluster.run(200)
     (second,) = fencers_of(cluster, lost)
     assert second != first

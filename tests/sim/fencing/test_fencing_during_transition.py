@@ -12,11 +12,11 @@ def test_a_transition_goes_on_after_its_fencing():
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)
     (where,) = cluster.active("db")
-    began = len(cluster.story)
+    began = len(cluster.trace)
     cluster.power_off(int(where[1:]))
     cluster.until(lambda: cluster.active("db") != [], 30_000)
     cluster.run(2_000)
-    story = "\n".join(cluster.story[began:])
+    story = "\n".join(cluster.trace[began:])
     assert (
         "fencing of" in story and "stopped: the cluster's node configuration changed" not in story
     ), story

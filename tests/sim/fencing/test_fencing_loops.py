@@ -99,11 +99,11 @@ def test_on_fail_fence_of_a_monitor_ends_too():
 def test_a_stop_that_fails_on_all_nodes_leaves_none_off_and_keeps_quorum(count):
     cluster = start_cluster(count, CLONE)
     fail(cluster, "stop")
-    seen = len(cluster.story)
+    seen = len(cluster.trace)
     restart(cluster)
     settle(cluster, count)
     assert len(offs(cluster)) == 2
-    assert count == 2 or not any("has no quorum" in line for line in cluster.story[seen:])
+    assert count == 2 or not any("has no quorum" in line for line in cluster.trace[seen:])
     assert cluster.active("web")
 
 
@@ -162,7 +162,7 @@ def test_the_last_node_switches_on_what_a_lost_fencer_left_off(is_closed):
     cluster.power_off(fencer)
     cluster.switch.dead.add(fencer)
     cluster.until(lambda: cluster.machines[target].powered, 20_000 if is_closed else 120_000, 500)
-    assert any("without quorum, because its reboot" in line for line in cluster.story)
+    assert any("without quorum, because its reboot" in line for line in cluster.trace)
 
 
 def test_a_node_that_boots_alone_does_not_switch_on_what_was_fenced_long_ago():
@@ -184,7 +184,7 @@ def test_a_node_that_may_not_fence_does_not_plan_it_again_and_again():
     cluster.switch.dead.add(3)
     cluster.partition((1, 2), (3,))
     cluster.run(20_000)
-    assert sum(" n3 controller transition" in line for line in cluster.story) < 12
+    assert sum(" n3 controller transition" in line for line in cluster.trace) < 12
 
 
 def test_a_fenced_boot_that_runs_on_enters_no_view_and_has_no_quorum_again():
@@ -195,9 +195,9 @@ def test_a_fenced_boot_that_runs_on_enters_no_view_and_has_no_quorum_again():
     cluster.partition((1, 2), (3,))
     cluster.until(lambda: member(cluster, 1).cluster_state.config.node(3).over > 0, 20_000)
     fenced = member(cluster, 3)
-    seen = len(cluster.story)
+    seen = len(cluster.trace)
     cluster.faults = replace(cluster.faults, agent_ms=(2000, 2000))
     cluster.partition()
     cluster.until(lambda: not cluster.machines[3].is_up, 20_000)
     assert fenced.shutdown.verdict == "FENCED"
-    assert not [line for line in cluster.story[seen:] if "has quorum" in line or "n1 n2 n3" in line]
+    assert not [line for line in cluster.trace[seen:] if "has quorum" in line or "n1 n2 n3" in line]

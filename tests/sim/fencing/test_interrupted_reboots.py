@@ -43,6 +43,6 @@ def test_a_fencer_that_leaves_first_gives_the_power_back(count: int) -> None:
     cluster.pause(count, 20_000)
     cluster.until(lambda: not cluster.machines[count].powered, 30_000, 5)
     (fencer,) = (m for m in cluster.members() if m.node and m.node.member.fences.fencer.cases)
-    cluster._node(fencer, events.Terminate())
+    cluster._step_node(fencer, events.Terminate())
     cluster.until(lambda: not fencer.is_up, 30_000, 5)
     cluster.until(lambda: cluster.machines[count].powered, 3000)

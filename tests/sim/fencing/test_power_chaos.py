@@ -29,7 +29,7 @@ def trouble(seed: int) -> Cluster:
     )
     cluster.judge.exclusive = set(EXCLUSIVE)
     cluster.faults.fence_lingers_ms = Random(f"lingering {seed}").choice((0, 2000, 6000, 20_000))
-    cluster.looks_ms = 500
+    cluster.power_poll_ms = 500
     cluster.switch.report({side: chance.choice(HABITS) for side in ("", "2")})
     cluster.boot()
     cluster.until(cluster.at_rest, 20_000)

@@ -27,7 +27,7 @@ def runs_elsewhere(cluster: Cluster, where: str, resource: str = "db") -> bool:
     return cluster.active(resource) not in ([where], [])
 
 
-def blows(cluster: Cluster) -> list[tuple[str, str]]:
+def fence_actions(cluster: Cluster) -> list[tuple[str, str]]:
     return [(name, action) for _, name, action in cluster.judge.fencings if action != "on"]
 
 
@@ -48,7 +48,7 @@ def test_a_node_without_power_is_not_fenced_but_switched_on_again(count: int):
         took_ms = cluster.until(partial(runs_elsewhere, cluster, where, resource), 10_000)
         # A lost leader has promises that end only after the silence that its profile has.
         assert took_ms < (1600 if count == 2 or resource == "db" else 3500)
-        assert blows(cluster) == []
+        assert fence_actions(cluster) == []
         lost = cluster.machines[int(where[1:])]
         cluster.until(lambda lost=lost: lost.is_up, 10_000)
         asked = cluster.ask(
@@ -67,7 +67,7 @@ def test_virtual_machines_that_may_be_moved_have_all_the_time_of_their_profile()
     cluster.power_off(int(where[1:]))
     # The silence counts from the last heartbeat, which is up to 200 ms older.
     assert 7800 < cluster.until(partial(runs_elsewhere, cluster, where), 20_000) < 8500
-    assert blows(cluster) == []
+    assert fence_actions(cluster) == []
 
 
 def test_a_node_that_was_cut_off_is_fenced():
@@ -77,7 +77,7 @@ def test_a_node_that_was_cut_off_is_fenced():
     cut = int(where[1:])
     cluster.partition((cut,), tuple(id for id in cluster.machines if id != cut))
     cluster.until(partial(runs_elsewhere, cluster, where), 20_000)
-    assert blows(cluster) == [(where, "off")]
+    assert fence_actions(cluster) == [(where, "off")]
 
 
 @pytest.mark.parametrize("count", [2, 3])
@@ -91,7 +91,7 @@ def test_services_start_when_a_slow_device_reports_off_not_when_its_agent_ends(c
     yields_ms = 15_000 if count == 2 and role(cluster, where) == "leads" else 0
     cluster.pause(lost.id, 60_000)
     assert cluster.until(partial(runs_elsewhere, cluster, where), 30_000) < 9000 + yields_ms
-    assert blows(cluster) == [(where, "off")] and not lost.powered
+    assert fence_actions(cluster) == [(where, "off")] and not lost.powered
     cluster.until(lambda: lost.powered, 20_000)
 
 
@@ -105,7 +105,7 @@ def test_the_power_of_another_machine_is_not_believed():
         cluster.run(after_ms)
         cluster.partition((cut,), tuple(id for id in cluster.machines if id != cut))
         cluster.run(20_000)
-        assert f"n{cut}" in {name for name, _ in blows(cluster)}
+        assert f"n{cut}" in {name for name, _ in fence_actions(cluster)}
 
 
 def test_a_device_that_does_not_answer_is_tried_last():
@@ -116,7 +116,7 @@ def test_a_device_that_does_not_answer_is_tried_last():
     cut = int(where[1:])
     cluster.partition((cut,), tuple(id for id in cluster.machines if id != cut))
     cluster.until(partial(runs_elsewhere, cluster, where), 20_000)
-    assert any("power is not responding; trying supply first" in line for line in cluster.story)
+    assert any("power is not responding; trying supply first" in line for line in cluster.trace)
 
 
 def test_status_names_a_device_that_reports_another_machine():
@@ -154,4 +154,4 @@ def test_services_fail_over_once_a_refusing_device_reports_off(count: int, resou
     assert cluster.active(resource) == [where]
     cluster.power_off(lost.id)
     cluster.until(partial(runs_elsewhere, cluster, where, resource), 120_000)
-    assert blows(cluster) == []
+    assert fence_actions(cluster) == []

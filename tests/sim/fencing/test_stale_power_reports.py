@@ -12,7 +12,7 @@ from tests.sim.cluster import Cluster
 def test_a_node_that_has_just_booted_is_not_taken_for_off(cut_after_ms: int) -> None:
     cluster = Cluster(cut_after_ms, 2, resources=RESOURCES)
     cluster.judge.exclusive = {"vip", "web", "db"}
-    cluster.looks_ms = 300
+    cluster.power_poll_ms = 300
     cluster.switch.report({"": "late"})
     cluster.boot()
     cluster.until(cluster.at_rest, 20_000)

@@ -177,7 +177,7 @@ def test_a_pair_without_a_fence_device_holds_and_never_takes_over():
 def test_one_that_leaves_in_good_order_takes_its_vote_along_and_gets_it_back(leaver: int):
     cluster = pair()
     machine = cluster.machines[leaver]
-    cluster._node(machine, events.Terminate())
+    cluster._step_node(machine, events.Terminate())
     cluster.until(lambda: machine.quits == [0] and cluster.at_rest(), 30_000)
     assert all(cluster.active(r) == [f"n{3 - leaver}"] for r in EXCLUSIVE)
     cluster.boot(leaver)
@@ -191,7 +191,7 @@ def test_one_that_leaves_in_good_order_takes_its_vote_along_and_gets_it_back(lea
 def test_both_may_be_stopped_at_once():
     cluster = pair()
     for machine in cluster.machines.values():
-        cluster._node(machine, events.Terminate())
+        cluster._step_node(machine, events.Terminate())
     cluster.until(lambda: all(m.quits == [0] for m in cluster.machines.values()), 60_000)
     cluster.boot()
     cluster.until(lambda: len(cluster.members()) == 2 and cluster.at_rest(), 60_000)

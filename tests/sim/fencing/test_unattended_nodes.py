@@ -15,7 +15,7 @@ LEFT = "was stopped and left"
 def reporting_cluster(count: int = 3, habit: str = "true") -> Cluster:
     cluster = Cluster(1, count, resources=RESOURCES)
     cluster.judge.exclusive = set(EXCLUSIVE)
-    cluster.looks_ms = 300
+    cluster.power_poll_ms = 300
     cluster.switch.report({"": habit})
     cluster.boot()
     cluster.until(cluster.at_rest, 15_000)

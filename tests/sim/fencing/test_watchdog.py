@@ -8,12 +8,12 @@ import pytest
 
 from tests.sim.cluster import Cluster
 from tests.sim.fencing.watchdog_support import (
-    BITE_MS,
     UNFENCED,
-    bites,
+    WATCHDOG_MS,
     cut_off,
     notes_of,
     place_of,
+    watchdog_resets,
     watched,
 )
 
@@ -21,13 +21,13 @@ from tests.sim.fencing.watchdog_support import (
 def test_a_cut_off_node_is_ended_by_its_watchdog_before_anything_starts_elsewhere():
     cluster = watched(stonith_watchdog_timeout="-1")
     lost = place_of(cluster, "vip")
-    assert notes_of(cluster, lost) == f"{BITE_MS}:quorum"
+    assert notes_of(cluster, lost) == f"{WATCHDOG_MS}:quorum"
     cut_off(cluster, lost)
-    cluster.until(lambda: bool(bites(cluster)), 20_000, 10)
-    bitten_ms = cluster.now_ms
+    cluster.until(lambda: bool(watchdog_resets(cluster)), 20_000, 10)
+    fired_ms = cluster.now_ms
     cluster.until(lambda: bool(cluster.active("vip")), 60_000, 10)
-    assert place_of(cluster, "vip") != lost and cluster.now_ms > bitten_ms
-    assert len(bites(cluster)) == 1
+    assert place_of(cluster, "vip") != lost and cluster.now_ms > fired_ms
+    assert len(watchdog_resets(cluster)) == 1
     dc = next(m for m in cluster.members() if m.node.member.cluster_state.in_charge)
     (case,) = dc.node.member.ledger.fencings.values()
     assert (case.verdict, case.device) == ("done", "watchdog")
@@ -53,7 +53,7 @@ def test_a_daemon_that_comes_back_while_cut_off_does_not_keep_the_machine_alive(
     cluster.until(
         lambda: bool(cluster.active("vip")) and place_of(cluster, "vip") != lost, 60_000, 10
     )
-    assert len(bites(cluster)) == 1
+    assert len(watchdog_resets(cluster)) == 1
 
 
 def test_a_daemon_that_comes_back_in_its_cluster_keeps_its_machine():
@@ -62,13 +62,13 @@ def test_a_daemon_that_comes_back_in_its_cluster_keeps_its_machine():
     cluster.run(500)
     cluster.boot(2)
     cluster.until(cluster.at_rest, 40_000)
-    cluster.run(3 * BITE_MS)
-    assert not bites(cluster)
+    cluster.run(3 * WATCHDOG_MS)
+    assert not watchdog_resets(cluster)
 
 
 @pytest.mark.parametrize(
     ("properties", "message"),
-    [({}, f"{BITE_MS}"), ({"stonith_watchdog_timeout": "4s"}, f"{BITE_MS}")],
+    [({}, f"{WATCHDOG_MS}"), ({"stonith_watchdog_timeout": "4s"}, f"{WATCHDOG_MS}")],
     ids=["not-asked-for", "shorter-than-the-watchdog"],
 )
 def test_what_fencing_does_not_rely_on_ends_no_node_and_frees_nothing(
@@ -79,7 +79,7 @@ def test_what_fencing_does_not_rely_on_ends_no_node_and_frees_nothing(
     assert notes_of(cluster, lost) == message
     cut_off(cluster, lost)
     cluster.run(45_000)
-    assert not bites(cluster)
+    assert not watchdog_resets(cluster)
     assert not [where for where in cluster.active("vip") if where != f"n{lost}"]
 
 
@@ -93,7 +93,7 @@ def test_a_device_for_watchdogs_says_for_which_nodes_they_count():
         1,
         3,
         resources=UNFENCED + device,
-        watchdog_ms=BITE_MS,
+        watchdog_ms=WATCHDOG_MS,
         properties=(("stonith-watchdog-timeout", "-1"),),
     )
     cluster.boot()
@@ -111,10 +111,10 @@ def test_a_device_for_watchdogs_says_for_which_nodes_they_count():
 
 def test_neither_of_a_pair_ends_itself_with_the_link_between_them():
     cluster = watched(2, stonith_watchdog_timeout="-1")
-    assert notes_of(cluster, 1) == f"{BITE_MS}"
+    assert notes_of(cluster, 1) == f"{WATCHDOG_MS}"
     cut_off(cluster, 1)
     cluster.run(60_000)
-    assert not bites(cluster)
+    assert not watchdog_resets(cluster)
 
 
 def test_an_orderly_leave_disarms_the_watchdog():
@@ -122,11 +122,11 @@ def test_an_orderly_leave_disarms_the_watchdog():
 
     cluster = watched(stonith_watchdog_timeout="-1")
     leaver = cluster.machines[3]
-    cluster._node(leaver, events.Terminate())
+    cluster._step_node(leaver, events.Terminate())
     cluster.until(lambda: not leaver.is_up, 30_000)
-    assert leaver.bites_ms is None
-    cluster.run(3 * BITE_MS)
-    assert not bites(cluster)
+    assert leaver.watchdog_fires_ms is None
+    cluster.run(3 * WATCHDOG_MS)
+    assert not watchdog_resets(cluster)
 
 
 def _fails_to_stop(cluster: Cluster, id: int) -> None:
@@ -148,7 +148,7 @@ def test_without_fencing_a_stop_that_fails_is_ended_by_the_watchdog():
     lost = place_of(cluster, "vip")
     _fails_to_stop(cluster, lost)
     cut_off(cluster, lost)
-    cluster.until(lambda: bool(bites(cluster)), 40_000, 10)
+    cluster.until(lambda: bool(watchdog_resets(cluster)), 40_000, 10)
     cluster.until(lambda: bool(cluster.active("vip")), 60_000, 10)
     assert place_of(cluster, "vip") != lost
 
@@ -161,8 +161,8 @@ def test_one_that_leaves_and_cannot_stop_says_no_farewell():
     _fails_to_stop(cluster, lost)
     cut_off(cluster, lost)
     cluster.run(200)
-    cluster._node(cluster.machines[lost], events.Terminate())
-    cluster.until(lambda: bool(bites(cluster)), 40_000, 200)
+    cluster._step_node(cluster.machines[lost], events.Terminate())
+    cluster.until(lambda: bool(watchdog_resets(cluster)), 40_000, 200)
     cluster.until(lambda: bool(cluster.active("vip")), 40_000, 200)
     assert place_of(cluster, "vip") != lost
     dc = next(m for m in cluster.members() if m.node.member.cluster_state.in_charge)

@@ -8,14 +8,20 @@ from pcsx.protocol import ClusterJoin, ClusterToken
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
 from tests.sim.fencing.watchdog_commands_support import ENABLE, unarmed
-from tests.sim.fencing.watchdog_support import BITE_MS, bites, cut_off, notes_of, place_of
+from tests.sim.fencing.watchdog_support import (
+    WATCHDOG_MS,
+    cut_off,
+    notes_of,
+    place_of,
+    watchdog_resets,
+)
 from tests.sim.planning import Planning
 
 DISABLE = "stonith watchdog disable"
 
 
 def armed_nodes(cluster: Cluster) -> list[int]:
-    return [id for id, machine in cluster.machines.items() if machine.bites_ms is not None]
+    return [id for id, machine in cluster.machines.items() if machine.watchdog_fires_ms is not None]
 
 
 def options_of(cluster: Cluster):
@@ -30,7 +36,7 @@ def test_watchdogs_are_armed_only_between_enable_and_disable(typed):
     assert not armed_nodes(cluster)
 
     assert typed(cluster, 1, ENABLE).status == 0
-    assert [notes_of(cluster, id) for id in (1, 2, 3)] == [f"{BITE_MS}:quorum"] * 3
+    assert [notes_of(cluster, id) for id in (1, 2, 3)] == [f"{WATCHDOG_MS}:quorum"] * 3
     assert '"changed": false' in typed(cluster, 2, f"{ENABLE} --json").out
 
     assert "fencing is now off" in typed(cluster, 1, DISABLE).err
@@ -49,8 +55,8 @@ def test_enable_does_not_reset_a_node_whose_stop_was_late_in_an_earlier_split(ty
     cluster.until(cluster.at_rest, 40_000)
 
     assert typed(cluster, 1, ENABLE).status == 0
-    cluster.run(2 * BITE_MS)
-    assert not bites(cluster)
+    cluster.run(2 * WATCHDOG_MS)
+    assert not watchdog_resets(cluster)
 
 
 @pytest.mark.parametrize(
@@ -106,7 +112,7 @@ def test_softdog_resets_a_cut_off_node_before_its_service_fails_over(typed):
     assert typed(cluster, 1, "stonith test").status == 0
     cut_off(cluster, lost)
     cluster.until(lambda: cluster.active("db") not in ([], [f"n{lost}"]), 60_000)
-    assert len(bites(cluster)) == 1
+    assert len(watchdog_resets(cluster)) == 1
 
 
 @pytest.mark.slow
@@ -122,7 +128,7 @@ def test_new_node_arms_its_watchdog_as_soon_as_it_has_one(typed):
     cluster.until(lambda: join.done and cluster.at_rest(), 30_000)
     assert "n4 has no watchdog" in typed(cluster, 1, "stonith watchdog status").out
     cluster.hardware.clear()
-    cluster.until(lambda: notes_of(cluster, newcomer.id) == f"{BITE_MS}:quorum", 5000)
+    cluster.until(lambda: notes_of(cluster, newcomer.id) == f"{WATCHDOG_MS}:quorum", 5000)
 
 
 @pytest.mark.slow
@@ -132,8 +138,8 @@ def test_stopping_all_nodes_resets_none(typed, line):
     typed(cluster, 1, ENABLE)
     ran = typed(cluster, 1, line)
     assert ran.status == 0, ran.err
-    cluster.run(3 * BITE_MS)
-    assert not bites(cluster) and not armed_nodes(cluster)
+    cluster.run(3 * WATCHDOG_MS)
+    assert not watchdog_resets(cluster) and not armed_nodes(cluster)
 
 
 @pytest.mark.slow

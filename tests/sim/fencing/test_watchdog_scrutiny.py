@@ -9,10 +9,16 @@ import pytest
 from pcsx import protocol
 from tests.sim.cluster import PREVIOUS, Cluster
 from tests.sim.configurations import DB
-from tests.sim.fencing.watchdog_support import BITE_MS, bites, cut_off, notes_of, place_of
+from tests.sim.fencing.watchdog_support import (
+    WATCHDOG_MS,
+    cut_off,
+    notes_of,
+    place_of,
+    watchdog_resets,
+)
 from tests.sim.planning import Planning
 
-RELIED_ON = f"{BITE_MS}:quorum"
+RELIED_ON = f"{WATCHDOG_MS}:quorum"
 PREFERS_N3 = '<rsc_location id="home" rsc="db" node="n3" score="100"/>'
 
 
@@ -20,7 +26,7 @@ def start_cluster(*, reboots_after_ms: int | None = 8000, is_mixed: bool = False
     """Return three nodes that only watchdogs fence, with db on n3."""
     properties = (("stonith-watchdog-timeout", "-1"), ("arm-watchdog", "hardware"))
     cluster = Planning(
-        1, 3, resources=DB, constraints=PREFERS_N3, properties=properties, watchdog_ms=BITE_MS
+        1, 3, resources=DB, constraints=PREFERS_N3, properties=properties, watchdog_ms=WATCHDOG_MS
     )
     cluster.discovers_watchdogs = True
     cluster.judge.exclusive = {"db"}
@@ -84,7 +90,7 @@ def test_faulty_watchdog_is_not_relied_on_until_it_works_again(typed, fault, tex
     cluster.until(lambda: notes_of(cluster, 3) == RELIED_ON, 25_000)
     cluster.run(2000)
     assert typed(cluster, 1, "status --check").status == 0
-    assert place_of(cluster, "db") == 3 and not bites(cluster)
+    assert place_of(cluster, "db") == 3 and not watchdog_resets(cluster)
 
 
 @pytest.mark.slow
@@ -148,8 +154,8 @@ def test_watchdog_that_fires_in_time_is_tested(typed):
 
     ran = typed(cluster, 1, "stonith watchdog test n3 --json")
     assert ran.status == 0, ran.out + ran.err
-    assert BITE_MS - 200 <= json.loads(ran.out)["data"]["took_ms"] <= BITE_MS
-    assert len(bites(cluster)) == 1 and places_in_test in (["n1"], ["n2"])
+    assert WATCHDOG_MS - 200 <= json.loads(ran.out)["data"]["took_ms"] <= WATCHDOG_MS
+    assert len(watchdog_resets(cluster)) == 1 and places_in_test in (["n1"], ["n2"])
 
     cluster.until(lambda: cluster.active("db") == ["n3"], 10_000)
     assert rating_of_n3(typed, cluster, "fencing") == "tested"
@@ -203,8 +209,8 @@ def test_result_is_recorded_although_the_node_stays_off(typed):
 def test_crash_of_the_daemon_is_not_taken_for_a_reset(typed):
     cluster = start_cluster()
     cluster.watchdogs.devices[3].fires_after = 100
-    once(cluster, is_testing, lambda: cluster.at(BITE_MS, lambda: cluster.kill(3)))
-    once(cluster, is_testing, lambda: cluster.at(BITE_MS + 500, lambda: cluster.boot(3)))
+    once(cluster, is_testing, lambda: cluster.at(WATCHDOG_MS, lambda: cluster.kill(3)))
+    once(cluster, is_testing, lambda: cluster.at(WATCHDOG_MS + 500, lambda: cluster.boot(3)))
     ran = typed(cluster, 1, "stonith watchdog test n3")
     assert ran.status == 1 and "no result" in ran.err
 
@@ -234,8 +240,8 @@ def test_no_node_is_reset_if_that_would_do_harm(typed, obstacle, line, message):
 
     ran = typed(cluster, 1, f"stonith watchdog test {line}")
     assert ran.status == 1 and message in ran.err
-    cluster.run(3 * BITE_MS)
-    assert not bites(cluster) and cluster.active("db") == ["n3"]
+    cluster.run(3 * WATCHDOG_MS)
+    assert not watchdog_resets(cluster) and cluster.active("db") == ["n3"]
 
 
 @pytest.mark.slow
@@ -246,7 +252,7 @@ def test_dry_run_and_cancelled_test_reset_nothing(typed):
 
     for cancel, state in ((False, "running"), (True, "idle")):
         call = cluster.ask(1, protocol.TestWatchdog("n3", cancel))
-        cluster.run(BITE_MS // 2)
+        cluster.run(WATCHDOG_MS // 2)
         assert call.ok["state"] == state
-    cluster.run(3 * BITE_MS)
-    assert not bites(cluster)
+    cluster.run(3 * WATCHDOG_MS)
+    assert not watchdog_resets(cluster)

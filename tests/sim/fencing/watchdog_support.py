@@ -6,7 +6,7 @@ from pcsx.daemon.state.node_states import WATCHDOG
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 
-BITE_MS = 5000
+WATCHDOG_MS = 5000
 UNFENCED = RESOURCES.replace('<primitive id="power" class="stonith" type="fence_pcsx_demo"/>', "")
 
 
@@ -14,7 +14,7 @@ def watched(count: int = 3, *, seed: int = 1, **properties: str) -> Cluster:
     """Return a cluster at rest, where watchdogs are all that fences."""
     words = {name.replace("_", "-"): value for name, value in properties.items()}
     cluster = Cluster(
-        seed, count, resources=UNFENCED, properties=tuple(words.items()), watchdog_ms=BITE_MS
+        seed, count, resources=UNFENCED, properties=tuple(words.items()), watchdog_ms=WATCHDOG_MS
     )
     cluster.judge.exclusive = set(EXCLUSIVE)
     cluster.boot()
@@ -38,5 +38,5 @@ def notes_of(cluster: Cluster, id: int) -> str:
     return other.node.member.cluster_state.node_table.nodes[id].attributes.get(WATCHDOG, "")
 
 
-def bites(cluster: Cluster) -> list[str]:
-    return [line for line in cluster.story if "the watchdog bites" in line]
+def watchdog_resets(cluster: Cluster) -> list[str]:
+    return [line for line in cluster.trace if "the watchdog bites" in line]

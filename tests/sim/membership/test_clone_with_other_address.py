@@ -107,7 +107,7 @@ def test_a_copy_that_cannot_reach_its_original_is_not_followed_while_that_may_ru
     cluster.run(15_000)
     assert "pcsx stonith confirm n2" in copy.node.member.cluster_state.left_out
     assert hosts(cluster, 1)[1] == "10.0.0.2"
-    assert sum("might be a clone" in line for line in cluster.story) == 2 * (count - 1)
+    assert sum("might be a clone" in line for line in cluster.trace) == 2 * (count - 1)
 
 
 def test_a_node_without_quorum_does_not_make_one_with_a_copy():

@@ -42,7 +42,7 @@ def test_a_copy_at_the_same_address_stays_out_and_costs_no_view(id: int, age: st
     cluster.until(lambda: copy.out == "ever", 60_000)
     assert "is a clone" in copy.node.life_cycle.rejection_reason and not copy.services
     assert cluster.machines[2].node.member.cluster_state.view == view
-    cluster.scrap(copy)
+    cluster.remove_clone(copy)
     cluster.until(cluster.at_rest, 1000)
     members = [m.node.member for m in cluster.members()]
     assert len({member.ledger.replica.cib.digest for member in members}) == 1

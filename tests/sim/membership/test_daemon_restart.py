@@ -30,7 +30,7 @@ def attributes(cluster: Cluster, id: int) -> dict[str, str]:
 
 def disturbances(cluster: Cluster, since: int) -> list[str]:
     ended = ("web stop ok", "sql stop ok", "sql demote ok")
-    return [line for line in cluster.story[since:] if any(text in line for text in ended)]
+    return [line for line in cluster.trace[since:] if any(text in line for text in ended)]
 
 
 def restart(cluster: Cluster, id: int, absent_ms: int = 500) -> None:
@@ -48,7 +48,7 @@ def restart(cluster: Cluster, id: int, absent_ms: int = 500) -> None:
 def test_restart_in_maintenance_keeps_attributes_and_moves_nothing(properties):
     cluster = started(properties=properties)
     before = [attributes(cluster, id) for id in (2, 3)]
-    since = len(cluster.story)
+    since = len(cluster.trace)
     for id in (2, 3, 2):
         restart(cluster, id)
     assert [attributes(cluster, id) for id in (2, 3)] == before
@@ -58,7 +58,7 @@ def test_restart_in_maintenance_keeps_attributes_and_moves_nothing(properties):
 def test_crash_keeps_attributes_and_moves_nothing():
     cluster = started()
     before = attributes(cluster, 2)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     for _ in range(2):
         cluster.kill(2)
         cluster.boot(2)
@@ -72,7 +72,7 @@ def test_crash_keeps_attributes_and_moves_nothing():
 def test_restart_of_all_daemons_at_once_keeps_attributes():
     cluster = started()
     before = attributes(cluster, 2)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     maintain(cluster, "cluster", 0, on=True)
     for id in (1, 2, 3):
         stop_daemon(cluster, id)
@@ -119,7 +119,7 @@ def test_commands_delete_a_transient_attribute_that_would_override_them(typed):
 
 def test_long_absence_drops_what_agents_saw_but_keeps_the_primary():
     cluster = started()
-    since = len(cluster.story)
+    since = len(cluster.trace)
     restart(cluster, 3, FRESH_MS + 1000)
     assert attributes(cluster, 3) == {"pingd": "1", "fail-count-web#monitor_1000": "2"}
     restart(cluster, 2, FRESH_MS + 1000)
@@ -143,7 +143,7 @@ def test_crash_of_a_daemon_that_has_long_been_idle_is_no_long_absence():
     cluster = started()
     before = attributes(cluster, 3)
     cluster.run(FRESH_MS)
-    cluster.hand(cluster.machines[3], events.Load(0, 1))
+    cluster.deliver(cluster.machines[3], events.Load(0, 1))
     cluster.run(100)
     cluster.kill(3)
     cluster.boot(3)
@@ -201,7 +201,7 @@ def test_cluster_stop_discards_attributes(typed, restarts):
 def test_cluster_stop_that_leaves_services_running_keeps_the_primary(typed, restarts):
     cluster = started()
     before = attributes(cluster, 2)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     assert typed(cluster, 1, "maintenance on").status == 0
     assert typed(cluster, 1, "cluster stop --all").status == 0
     if restarts:

@@ -56,7 +56,7 @@ def test_a_pair_goes_on_after_one_disk_fails_and_nothing_is_stopped(role: str, f
     sound, sick = sound_and_sick(cluster, role)
     before = {resource: cluster.active(resource) for resource in EXCLUSIVE}
     cluster.machines[sick].disk.failing = "Read-only file system"
-    cluster.story.clear()
+    cluster.trace.clear()
     change(cluster, sound, 1)
     cluster.run(500)
     assert (
@@ -67,7 +67,7 @@ def test_a_pair_goes_on_after_one_disk_fails_and_nothing_is_stopped(role: str, f
     cluster.until(cluster.at_rest, 2000)
     assert "failed state disk" in shown(cluster, sound, sick)
     assert {resource: cluster.active(resource) for resource in EXCLUSIVE} == before
-    assert not cluster.judge.fencings and not any("no quorum" in line for line in cluster.story)
+    assert not cluster.judge.fencings and not any("no quorum" in line for line in cluster.trace)
 
 
 def test_the_node_with_the_failed_disk_is_fenced_when_it_is_lost():
@@ -131,10 +131,10 @@ def test_room_on_a_full_disk_restarts_the_daemon_at_once_unless_it_is_leaving(is
     cluster.run(2000)
     machine.disk.failing = ""
     if is_leaving:
-        cluster.hand(machine, Terminate())
+        cluster.deliver(machine, Terminate())
         cluster.run(100)
     assert not machine.quits
-    cluster.hand(machine, DiskHasRoom())
+    cluster.deliver(machine, DiskHasRoom())
     cluster.run(15_000)
     assert machine.quits == [0 if is_leaving else EXIT_RESTART_AT_ONCE]
     assert not cluster.judge.fencings
@@ -163,7 +163,7 @@ def test_disks_that_hang_together_cost_no_vote():
     assert "hung state disk" in shown(cluster, 1, 2) and "hung state disk" in shown(cluster, 2, 1)
     cluster.run(3000)
     assert call.ok and votes(cluster, 1) == [1, 2] and not shown(cluster, 1, 2)
-    assert not any("disk failed" in line for line in cluster.story)
+    assert not any("disk failed" in line for line in cluster.trace)
 
 
 def test_a_disk_that_hangs_and_is_not_needed_is_only_reported():

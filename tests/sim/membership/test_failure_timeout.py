@@ -7,10 +7,10 @@ import pytest
 from pcsx.protocol import QuorumUpdate
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
+from tests.sim.cluster_faults import _hang
 from tests.sim.fencing.watchdog_support import cut_off, place_of, watched
 from tests.sim.membership.feature_levels_support import member_of
 from tests.sim.remotes.remotes_support import served
-from tests.sim.trouble import _hang
 
 WITHOUT_DEVICES = pytest.mark.parametrize(
     "properties",
@@ -55,11 +55,11 @@ def test_shorter_pause_is_tolerated_and_a_loss_is_recovered(seconds, count, is_l
     set_timeout(cluster, f"{seconds}s")
     service = service_on(cluster, leader=is_leader)
     node = place_of(cluster, service)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.pause(node, (seconds - 2) * 1000)
     cluster.run((2 * seconds + 10) * 1000)
     assert not cluster.judge.fencings and cluster.at_rest()
-    assert not [line for line in cluster.story[since:] if " stop ok" in line]
+    assert not [line for line in cluster.trace[since:] if " stop ok" in line]
     cluster.power_off(node)
     assert wait_for_failover(cluster, service, node, (seconds + 20) * 1000) > (seconds - 1) * 1000
 

@@ -20,12 +20,12 @@ def without_leader(for_ms: int, **properties: str) -> tuple[Cluster, str]:
     for machine in cluster.machines.values():
         machine.disk.slow_ms = for_ms
     cluster.machines[lead].hung_ms["node"] = cluster.now_ms + 9_000
-    began = len(cluster.story)
+    began = len(cluster.trace)
     cluster.until(
-        lambda: any("no leader has been confirmed" in x for x in cluster.story[began:]), 12_000
+        lambda: any("no leader has been confirmed" in x for x in cluster.trace[began:]), 12_000
     )
     cluster.run(for_ms)
-    return cluster, "\n".join(cluster.story[began:])
+    return cluster, "\n".join(cluster.trace[began:])
 
 
 @pytest.mark.parametrize("policy", ["stop", "demote"])
@@ -62,7 +62,7 @@ def unfenced(profile: str) -> Cluster:
     cluster.judge.exclusive = set(EXCLUSIVE)
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)
-    cluster.story.clear()
+    cluster.trace.clear()
     return cluster
 
 
@@ -73,7 +73,7 @@ def test_without_fencing_a_restart_without_a_death_notice_stops_nothing(profile:
     cluster.boot(3)
     cluster.run(100)
     cluster.until(cluster.at_rest, 20_000)
-    assert not any(" stop ok" in line for line in cluster.story), cluster.tail()
+    assert not any(" stop ok" in line for line in cluster.trace), cluster.tail()
 
 
 @pytest.mark.parametrize("sync_ms", [0, 4300])

@@ -15,7 +15,7 @@ def test_a_daemon_that_is_ended_while_it_stops_its_node_ends():
     cluster = start_cluster()
     call = cluster.ask(2, NodeStop())
     cluster.run(1)
-    cluster.hand(cluster.machines[2], events.Terminate())
+    cluster.deliver(cluster.machines[2], events.Terminate())
     cluster.until(lambda: cluster.machines[2].quits == [0], 30_000)
     assert call.ok == {"stopped": "n2"}
 
@@ -75,10 +75,10 @@ def test_a_node_whose_probes_could_not_run_is_not_taken_for_empty_in_maintenance
     cluster.commit(other, lambda tree: set_property(tree, "maintenance-mode", "true"))
     cluster.run(500)
     cluster.kill(id)
-    cluster.machines[id].barren_until_ms = cluster.now_ms + 1500
+    cluster.machines[id].spawn_fails_until_ms = cluster.now_ms + 1500
     cluster.boot(id)
     cluster.run(1000)
-    cluster.hand(cluster.machines[id], events.Terminate())
+    cluster.deliver(cluster.machines[id], events.Terminate())
     cluster.run(5000)
     cluster.commit(other, lambda tree: set_property(tree, "maintenance-mode", "false"), seq=2)
     cluster.run(20_000)

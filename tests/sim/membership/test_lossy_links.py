@@ -11,7 +11,7 @@ from tests.sim.outages import problems_on, started
 def sample_links(cluster: Cluster, times: int, pause_ms: int = 0) -> None:
     for _ in range(times):
         for machine in cluster.members():
-            cluster.hand(machine, Load(0, 1))
+            cluster.deliver(machine, Load(0, 1))
         cluster.run(1000)
         if pause_ms:
             cluster.pause(2, pause_ms)

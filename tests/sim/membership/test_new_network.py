@@ -95,7 +95,7 @@ def test_single_node_reports_its_lost_address_and_issues_tokens_for_the_new_one(
         cluster.readdress(cluster.machines[1])
     assert "link update 0 n1=" in answer_to(cluster, 1, ClusterToken())["error"]["hint"]
     cluster.run(31_000)
-    cluster.hand(cluster.machines[1], Load(0, 1))
+    cluster.deliver(cluster.machines[1], Load(0, 1))
     cluster.run(100)
     assert problems_on(cluster, 1, "address 10.0.0.1 of node n1 (link 0) is not assigned")
     assert "ok" in update(cluster, 1)

@@ -28,7 +28,7 @@ def keys_in_use(cluster: Cluster, id: int) -> set[bytes]:
 
 
 def views_of(cluster: Cluster) -> int:
-    return sum(" ring view " in line for line in cluster.story)
+    return sum(" ring view " in line for line in cluster.trace)
 
 
 @pytest.mark.parametrize("id", [1, 2, 3])

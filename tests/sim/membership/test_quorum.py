@@ -73,7 +73,7 @@ def test_a_node_that_waits_for_all_goes_on_by_a_persons_word():
     assert shown["blocked"] and not shown["quorate"]
     assert asked(cluster, 1, QuorumUnblock())["ok"]["unblocked"]
     cluster.until(lambda: asked(cluster, 1, QuorumInfo())["ok"]["quorate"], 10_000)
-    assert any("root cancelled the wait for all voters" in line for line in cluster.story)
+    assert any("root cancelled the wait for all voters" in line for line in cluster.trace)
 
 
 @pytest.mark.slow
@@ -84,16 +84,16 @@ def test_later_leader_does_not_record_an_unblock_again():
     cluster.boot(1, 2)
     cluster.run(15_000)
     assert asked(cluster, 1, QuorumUnblock())["ok"]["unblocked"]
-    cluster.until(lambda: any("root cancelled the wait" in line for line in cluster.story), 10_000)
+    cluster.until(lambda: any("root cancelled the wait" in line for line in cluster.trace), 10_000)
     cluster.boot(3)
     cluster.until(cluster.at_rest, 40_000)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     leader = cluster.machines[1].node.member.cluster_state.leader
     cluster.machines[3].disk.slow_ms = 2000  # the other node that saw the order must be elected
     cluster.power_off(leader)
     cluster.until(lambda: cluster.machines[3 - leader].node.member.cluster_state.leading, 30_000)
     cluster.run(6000)
-    assert not any("root cancelled the wait" in line for line in cluster.story[since:])
+    assert not any("root cancelled the wait" in line for line in cluster.trace[since:])
 
 
 def test_what_a_loss_would_mean_is_told_by_the_same_arithmetic():

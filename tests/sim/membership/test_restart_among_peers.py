@@ -13,14 +13,14 @@ def test_a_restarted_node_does_not_displace_a_member_that_it_cannot_reach_yet(de
     cluster = start_cluster()
     cluster.kill(2)
     cluster.run(1100)
-    cluster.story.clear()
+    cluster.trace.clear()
     cluster.network.deaf |= deaf
     cluster.boot(2)
     cluster.run(lag_ms)
     cluster.network.heal()
     cluster.run(4000)
     assert "n3" not in {name for _, name, _ in cluster.judge.fencings}
-    views = [line for line in cluster.story if "n1 ring view" in line]
+    views = [line for line in cluster.trace if "n1 ring view" in line]
     assert views and all("n3" in line for line in views)
     cluster.until(cluster.at_rest, 30_000)
 

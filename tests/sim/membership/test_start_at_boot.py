@@ -23,10 +23,10 @@ def test_a_node_is_enabled_from_another_one(code: int, outcome: str):
         seen.append((machine.name, invocation.argv[1:]))
         child = next(c for c, i in machine.children.items() if i is invocation)
         exit = Exit(code=code, stderr=b"no such unit")
-        cluster.at(1, lambda: cluster.hand(machine, events.ChildExited(child, exit)))
+        cluster.at(1, lambda: cluster.deliver(machine, events.ChildExited(child, exit)))
         return True
 
-    cluster.snares.append(snare)
+    cluster.spawn_hooks.append(snare)
     call = cluster.ask(1, AtBoot("n2", False))
     cluster.until(lambda: call.done, 10_000, 10)
     assert seen == [("n2", ("disable", "pcsx.service"))]

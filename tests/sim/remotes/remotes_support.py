@@ -31,5 +31,5 @@ def boot_of(cluster: RemoteCluster, name: str) -> int:
 
 def calls_of(cluster: RemoteCluster, name: str, since: int) -> list[str]:
     """Return the starts, stops and probes that agents did on *name*, by its journal."""
-    lines = [line.split(maxsplit=3) for line in cluster.story[since:]]
+    lines = [line.split(maxsplit=3) for line in cluster.trace[since:]]
     return [text for _, who, part, text in lines if (who, part) == (name, "executor")]

@@ -35,10 +35,10 @@ class Measured(RemoteCluster):
     def kind(self, machine: Machine) -> str:
         return "remote node" if machine.id in self.credentials else "cluster node"
 
-    def _node(self, machine: Machine, event: Any) -> None:
+    def _step_node(self, machine: Machine, event: Any) -> None:
         began = time.process_time()
         kind = self.kind(machine)
-        super()._node(machine, event)
+        super()._step_node(machine, event)
         self.cpu_s[kind] += time.process_time() - began
 
     def _perform_one(self, machine: Machine, effect: out.Effect) -> None:

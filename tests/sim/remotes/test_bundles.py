@@ -47,14 +47,14 @@ def test_a_restart_of_the_host_s_daemon_touches_no_container():
     before = cluster.inside()
     (inside,) = promoted(cluster)
     host = host_of(cluster, inside)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.kill(host)
     cluster.run(500)
     cluster.boot(host)
     cluster.run(10_000)
     cluster.until(cluster.at_rest, 30_000)
     assert cluster.inside() == before and not cluster.judge.fencings
-    logged = [line.split(maxsplit=3)[3] for line in cluster.story[since:] if " executor " in line]
+    logged = [line.split(maxsplit=3)[3] for line in cluster.trace[since:] if " executor " in line]
     assert not [text for text in logged if " stop " in text or "demote" in text]
 
 
@@ -73,7 +73,7 @@ def test_a_container_without_tools_fails_to_start_and_its_node_stays(hangs: bool
     assert {host_of(cluster, inside) for inside in cluster.inside()} == {1, 3}
     assert not cluster.judge.fencings and len(cluster.quorate()) == 3
     why = "timed out writing the tools" if hangs else "no space left on device"
-    assert any(why in line for line in cluster.story)
+    assert any(why in line for line in cluster.trace)
 
 
 def test_fewer_replicas_and_none_leave_nothing_behind():
@@ -102,7 +102,7 @@ def test_a_removed_replica_is_demoted_and_stopped_before_its_container(replicas:
     cluster.until(lambda: len(cluster.inside()) == 2 and cluster.at_rest(), 20_000)
     assert promoted(cluster) == ["box-podman-1/sql"]
     cluster.faults.agent_ms = (5, 2000)
-    since = len(cluster.story)
+    since = len(cluster.trace)
 
     def remove(tree: Any) -> None:
         tree.find("configuration/resources").remove(tree.find(".//bundle"))
@@ -110,7 +110,7 @@ def test_a_removed_replica_is_demoted_and_stopped_before_its_container(replicas:
     cluster.add_bundle(replicas) if replicas else cluster.edit(remove)
     cluster.until(lambda: cluster.remote_id("box-1") == 0, 30_000)
     assert cluster.inside() == ({"box-podman-0/sql": "promoted"} if replicas else {})
-    logged = [line.split()[3:] for line in cluster.story[since:] if " executor " in line]
+    logged = [line.split()[3:] for line in cluster.trace[since:] if " executor " in line]
     assert [words[:3] for words in logged if {"box-1", "box-podman-1"} & {words[0], words[-1]}][
         :4
     ] == [
@@ -120,18 +120,18 @@ def test_a_removed_replica_is_demoted_and_stopped_before_its_container(replicas:
         ["box-podman-1", "stop", "ok"],
     ]
     assert replicas == 0 or not [w for w in logged if w[1] == "stop" and "box-0" in (w[0], w[-1])]
-    assert not [line for line in cluster.story[since:] if "fencing of" in line or "failed" in line]
+    assert not [line for line in cluster.trace[since:] if "fencing of" in line or "failed" in line]
 
 
 def test_a_scaled_bundle_keeps_its_replicas():
     cluster = bundled(replicas=1)
     before = cluster.inside()
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.add_bundle(3)
     cluster.until(lambda: len(cluster.inside()) == 3, 20_000)
     cluster.until(cluster.at_rest, 20_000)
     assert before.items() <= cluster.inside().items()
-    logged = [line.split(maxsplit=3)[3] for line in cluster.story[since:] if " executor " in line]
+    logged = [line.split(maxsplit=3)[3] for line in cluster.trace[since:] if " executor " in line]
     assert not [text for text in logged if " stop " in text or "demote" in text]
 
 
@@ -175,7 +175,7 @@ def test_removed_bundle_stops_after_its_dependents_and_before_its_successor(is_r
     cluster.edit(lambda tree: append_to(tree, "configuration/constraints", order))
     cluster.until(cluster.at_rest, 20_000)
     cluster.faults.agent_ms = (5, 2000)
-    since = len(cluster.story)
+    since = len(cluster.trace)
 
     def remove(tree: Any) -> None:
         bundle = tree.find(".//bundle")
@@ -189,7 +189,7 @@ def test_removed_bundle_stops_after_its_dependents_and_before_its_successor(is_r
 
     cluster.edit(remove)
     cluster.until(lambda: cluster.remote_id("box-0") == 0 and cluster.at_rest(), 120_000)
-    logged = [line.split()[3:5] for line in cluster.story[since:] if " executor " in line]
+    logged = [line.split()[3:5] for line in cluster.trace[since:] if " executor " in line]
     box = [n for n, (name, task) in enumerate(logged) if name.startswith("box") and task == "stop"]
     assert logged.index(["db", "stop"]) < logged.index(["sql", "demote"]) < box[0]
     assert all(n > box[-1] for n, (name, _) in enumerate(logged) if name.startswith("crate"))
@@ -204,7 +204,7 @@ def test_bundle_keeps_its_primary_and_fails_over_after_a_restart_in_maintenance(
     cluster = bundled(count=2, replicas=2)
     cluster.containers.scores_on_monitor = False
     (primary,) = promoted(cluster)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     host = host_of(cluster, primary)
     lines = [
         "maintenance on",
@@ -217,7 +217,7 @@ def test_bundle_keeps_its_primary_and_fails_over_after_a_restart_in_maintenance(
     for line in lines:
         assert typed(cluster, 1, line).status == 0, line
         cluster.run(2000)
-    assert not [line for line in cluster.story[since:] if " stop ok" in line or " demote " in line]
+    assert not [line for line in cluster.trace[since:] if " stop ok" in line or " demote " in line]
     assert promoted(cluster) == [primary]
     cluster.switch_off(cluster.machines[host])
     cluster.until(lambda: bool(promoted(cluster)), 30_000)

@@ -31,7 +31,7 @@ def fenced(cluster):
 
 def test_the_machine_is_not_probed_inside_its_own_guest():
     cluster = hosted()
-    since = len(cluster.story)
+    since = len(cluster.trace)
     delete(cluster, "vm-meta")
     wait_until_drained(cluster)
     assert {call.split()[1] for call in calls_of(cluster, "n4", since)} == {"stop"}
@@ -40,10 +40,10 @@ def test_the_machine_is_not_probed_inside_its_own_guest():
 def test_a_deleted_machine_stops_after_the_services_in_it():
     cluster = hosted()
     cluster.faults.agent_ms = (1000, 1000)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     delete(cluster, "vm")
     wait_until_drained(cluster)
-    stopped = [line.split()[3] for line in cluster.story[since:] if " stop ok" in line]
+    stopped = [line.split()[3] for line in cluster.trace[since:] if " stop ok" in line]
     assert set(stopped[:2]) == {"db", "sentry"} and stopped[2:] == ["n4", "vm"]
     assert not fenced(cluster)
 
@@ -55,7 +55,7 @@ def test_a_guest_that_is_lost_during_its_removal_needs_no_fence_device(fault, de
     cluster = hosted(properties=properties)
     cluster.faults.agent_ms = (500, 500)
     host = host_of(cluster)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     if fault == "hang":
         cluster.pause(4, 300_000)
     else:
@@ -64,8 +64,8 @@ def test_a_guest_that_is_lost_during_its_removal_needs_no_fence_device(fault, de
     wait_until_drained(cluster)
     assert fenced(cluster) == ({f"n{host}"} if fault == "host" and not properties else set())
     assert len(cluster.active("vm")) == (deleted != "vm")
-    assert sum("vm start ok" in line for line in cluster.story[since:]) == (deleted != "vm")
-    assert sum("db start ok" in line for line in cluster.story[since:]) == 1
+    assert sum("vm start ok" in line for line in cluster.trace[since:]) == (deleted != "vm")
+    assert sum("db start ok" in line for line in cluster.trace[since:]) == 1
 
 
 def test_an_earlier_failure_of_the_guest_does_not_restart_the_machine():
@@ -73,10 +73,10 @@ def test_an_earlier_failure_of_the_guest_does_not_restart_the_machine():
     cluster.pause(4, 15_000)
     cluster.until(lambda: not cluster.machines[4].powered, 30_000)
     cluster.until(lambda: cluster.active("db") == ["n4"] and cluster.at_rest(), 60_000)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     delete(cluster, "vm-meta")
     wait_until_drained(cluster)
-    assert not fenced(cluster) and not [line for line in cluster.story[since:] if "vm stop" in line]
+    assert not fenced(cluster) and not [line for line in cluster.trace[since:] if "vm stop" in line]
 
 
 def fail_stops(monkeypatch, resource):
@@ -104,10 +104,10 @@ def test_a_service_that_fails_to_stop_without_fencing_keeps_its_node(deleted, mo
     assert cluster.active("db") == ["n4"] and cluster.at_rest() and not is_released(cluster)
     monkeypatch.undo()
     cluster.faults.agent_ms = (500, 500)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.ask(1, Cleanup("db"))
     wait_until_drained(cluster)
-    stopped = [line.split()[3] for line in cluster.story[since:] if " stop ok" in line]
+    stopped = [line.split()[3] for line in cluster.trace[since:] if " stop ok" in line]
     assert stopped == (["db", "n4", "vm"] if deleted == "vm" else ["db", "n4"])
     assert is_released(cluster)
 
@@ -133,7 +133,7 @@ def test_the_services_of_a_hung_guest_wait_if_its_machine_fails_to_stop(monkeypa
     cluster.faults.fence_ms = (3000, 3000)
     cluster.pause(4, 300_000)
     delete(cluster, "vm-meta")
-    cluster.until(lambda: any("vm stop failed" in line for line in cluster.story[-20:]), 30_000)
+    cluster.until(lambda: any("vm stop failed" in line for line in cluster.trace[-20:]), 30_000)
     cluster.run(500)
     state = cluster.machines[1].node.member.cluster_state
     assert "db" in state.node_table.nodes[state.id_of("n4")].history.active
@@ -146,8 +146,8 @@ def test_a_removed_guest_stays_connected_for_its_probes():
     cluster.edit(lambda tree: set_meta(tree, "primitive", "sentry", "target-role", "Stopped"))
     cluster.until(lambda: not cluster.active("sentry") and cluster.at_rest(), 10_000)
     cluster.faults.agent_ms = (500, 500)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.ask(1, Cleanup("db", refresh=True))
     delete(cluster, "vm-meta")
     wait_until_drained(cluster)
-    assert [line.split()[3] for line in cluster.story[since:] if " stop ok" in line] == ["db", "n4"]
+    assert [line.split()[3] for line in cluster.trace[since:] if " stop ok" in line] == ["db", "n4"]

@@ -60,7 +60,7 @@ def test_a_machine_that_ends_is_started_again_with_its_resources():
 
 def test_a_killed_daemon_in_a_guest_comes_back_without_a_restart_of_the_machine():
     cluster = hosted()
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.kill(4)
     cluster.run(500)
     cluster.boot(4)
@@ -78,7 +78,7 @@ def test_a_guest_daemon_that_ends_in_order_leaves_its_machine_running():
     cluster.until(lambda: cluster.machines[4].quits[-1:] == [0], 20_000)
     cluster.until(cluster.at_rest, 20_000)
     assert len(cluster.active("db")) == 1 and "n4" not in cluster.active("db")
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.run(90_000)
     assert cluster.active("vm") and not cluster.judge.fencings
     assert not [
@@ -90,7 +90,7 @@ def test_a_guest_daemon_that_ends_in_order_leaves_its_machine_running():
 
 def test_a_guest_node_that_is_removed_leaves_its_machine():
     cluster = hosted()
-    since = len(cluster.story)
+    since = len(cluster.trace)
 
     def change(tree: Any) -> None:
         meta = tree.find(".//*[@id='vm-meta']")
@@ -115,7 +115,7 @@ def test_a_restart_of_the_host_s_daemon_leaves_the_guest_alone():
     cluster = hosted()
     host = host_of(cluster)
     boot = boot_of(cluster, "n4")
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.kill(host)
     cluster.run(500)
     cluster.boot(host)
@@ -123,7 +123,7 @@ def test_a_restart_of_the_host_s_daemon_leaves_the_guest_alone():
     cluster.until(cluster.at_rest, 30_000)
     cluster.until(lambda: cluster.online("n4"), 10_000)
     assert boot_of(cluster, "n4") == boot and cluster.active("db") == ["n4"]
-    logged = [line.split(maxsplit=3)[3] for line in cluster.story[since:] if " executor " in line]
+    logged = [line.split(maxsplit=3)[3] for line in cluster.trace[since:] if " executor " in line]
     assert not [text for text in logged if text.startswith(("vm st", "db st"))]
 
 

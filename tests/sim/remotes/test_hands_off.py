@@ -14,7 +14,7 @@ SCOPES = ["cluster", "node", "connection", "resource"]
 @pytest.mark.parametrize("scope", SCOPES)
 def test_a_restart_of_the_daemon_leaves_its_services_running(scope):
     cluster = ended(scope, properties=UNFENCED if scope == "cluster" else ())
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.boot(4)
     cluster.run(500)
     if not cluster.online("n4"):  # a second restart finds no cluster node, and stops nothing either
@@ -25,14 +25,14 @@ def test_a_restart_of_the_daemon_leaves_its_services_running(scope):
     cluster.run(5000)
     assert cluster.online("n4") and cluster.active("db") == ["n4"] and not cluster.judge.fencings
     assert not cluster.machines[1].node.member.ledger.tickets
-    assert not [line for line in cluster.story[since:] if "db st" in line]
+    assert not [line for line in cluster.trace[since:] if "db st" in line]
 
 
 @pytest.mark.parametrize("properties", [(), UNFENCED], ids=["fencing", "no fencing"])
 @pytest.mark.parametrize("scope", ["node", "resource"])
 def test_a_restart_of_a_guests_daemon_leaves_services_and_machine_running(scope, properties):
     cluster = hosted(properties=properties)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     maintain(cluster, scope, on=True)
     terminate(cluster)
     cluster.run(3000)
@@ -41,7 +41,7 @@ def test_a_restart_of_a_guests_daemon_leaves_services_and_machine_running(scope,
     maintain(cluster, scope, on=False)
     cluster.run(8000)
     assert cluster.online("n4") and cluster.active("db") == ["n4"] and not cluster.judge.fencings
-    assert not [line for line in cluster.story[since:] if "db st" in line or "vm st" in line]
+    assert not [line for line in cluster.trace[since:] if "db st" in line or "vm st" in line]
 
 
 @pytest.mark.slow
@@ -49,7 +49,7 @@ def test_a_restart_of_a_guests_daemon_leaves_services_and_machine_running(scope,
 @pytest.mark.parametrize("scope", ["node", "resource"])
 def test_services_of_a_guests_ended_daemon_end_with_its_machine(scope, properties):
     cluster = hosted(properties=properties)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     maintain(cluster, scope, on=True)
     terminate(cluster)
     cluster.run(3000)
@@ -58,8 +58,8 @@ def test_services_of_a_guests_ended_daemon_end_with_its_machine(scope, propertie
         cluster.run(90_000)
         assert cluster.active("db") == ["n4"]
         return
-    cluster.until(lambda: any("db start" in line for line in cluster.story[since:]), 200_000, 1000)
-    assert any("vm stop" in line for line in cluster.story[since:])
+    cluster.until(lambda: any("db start" in line for line in cluster.trace[since:]), 200_000, 1000)
+    assert any("vm stop" in line for line in cluster.trace[since:])
 
 
 @pytest.mark.parametrize("scope", SCOPES)

@@ -89,12 +89,12 @@ def test_a_migration_that_was_interrupted_long_ago_causes_no_restart() -> None:
     cluster.run(30_000)
     cluster.prefer("db", "n4", "0")
     cluster.until(lambda: cluster.active("db") == ["n2"] and cluster.at_rest(), 60_000)
-    known = len(cluster.story)
+    known = len(cluster.trace)
     cluster.switch_off(cluster.machines[4])
     cluster.power_off(1)  # the DC
     cluster.run(60_000)
     assert cluster.active("db") == ["n2"]
-    assert not [line for line in cluster.story[known:] if "executor db stop" in line]
+    assert not [line for line in cluster.trace[known:] if "executor db stop" in line]
 
 
 @pytest.mark.parametrize("target_hangs", [False, True])
@@ -121,11 +121,11 @@ def test_a_later_dc_does_not_probe_the_target_again() -> None:
     cluster = migrating_to_remote(3000)
     cluster.faults = Faults()
     for _ in range(2):
-        known = len(cluster.story)
+        known = len(cluster.trace)
         (dc,) = [each.id for each in cluster.members() if each.node.member.cluster_state.leading]
         cluster.kill(dc)
         cluster.run(300)
         cluster.boot(dc)
         cluster.run(20_000)
     assert cluster.active("db") == ["n4"]
-    assert not [line for line in cluster.story[known:] if "n4 executor db" in line]
+    assert not [line for line in cluster.trace[known:] if "n4 executor db" in line]

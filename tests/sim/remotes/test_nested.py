@@ -51,7 +51,7 @@ def test_another_replica_is_promoted_when_the_remote_node_is_cut_off(properties)
 def test_trouble_of_the_connection_touches_no_service_in_a_container(what: str):
     cluster, id = nested()
     member = cluster.host_of(f"n{id}").id
-    since = len(cluster.story)
+    since = len(cluster.trace)
     before = cluster.inside(), dict(cluster.containers.processes)
     if what == "path":
         cluster.partition((member,), (id,))
@@ -65,7 +65,7 @@ def test_trouble_of_the_connection_touches_no_service_in_a_container(what: str):
         cluster.run(500)
         cluster.boot(killed)
     cluster.run(30_000)
-    logged = cluster.story[since:]
+    logged = cluster.trace[since:]
     touched = [
         line for line in logged if "executor sql stop" in line or "executor sql demo" in line
     ]

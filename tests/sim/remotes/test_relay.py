@@ -19,7 +19,7 @@ def cut_from_host(cluster: RemoteCluster, name: str = "n4") -> int:
 
 def ways(cluster: RemoteCluster) -> list[str]:
     return [
-        line.partition(" is reachable ")[2] for line in cluster.story if " is reachable " in line
+        line.partition(" is reachable ")[2] for line in cluster.trace if " is reachable " in line
     ]
 
 
@@ -27,7 +27,7 @@ def ways(cluster: RemoteCluster) -> list[str]:
 @pytest.mark.parametrize("profile", ["fast", "standard"])
 def test_one_cut_path_touches_no_service_and_is_used_again_once_mended(properties, profile):
     cluster = served(properties=properties, profile=profile)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cut_from_host(cluster)
     cluster.run(25_000)
     assert cluster.online("n4") and ways(cluster)[-1].startswith("through n")
@@ -59,7 +59,7 @@ def test_orders_and_attributes_that_were_sent_on_the_cut_path_are_not_lost(monke
 def test_an_operation_that_runs_while_the_path_is_cut_is_done_once(agent_ms: int):
     cluster = served()
     cluster.faults = Faults(agent_ms=(agent_ms, agent_ms))
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.prefer("db", "n1", "1000")
     cluster.until(lambda: bool(cluster.machines[4].children), 2000, 5)
     cluster.faults = Faults()
@@ -73,7 +73,7 @@ def test_another_member_relays_when_the_relay_is_lost():
     cut_from_host(cluster)
     cluster.run(8000)
     lost = ways(cluster)[-1].removeprefix("through ")
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.switch_off(cluster.machines[int(lost[1:])])
     cluster.run(20_000)
     assert cluster.online("n4") and {name for _, name, _ in cluster.judge.fencings} == {lost}

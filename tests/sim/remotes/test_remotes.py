@@ -68,7 +68,7 @@ def test_a_connection_moves_without_touching_resources():
     cluster = served()
     (old,) = [cluster.host_of("n4").name]
     new = next(name for name in ("n1", "n2", "n3") if name != old)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.prefer("n4", new)
     cluster.until(lambda: cluster.online("n4") and cluster.host_of("n4").name == new, 10_000)
     cluster.until(cluster.at_rest, 10_000)
@@ -82,7 +82,7 @@ def test_loss_of_the_connection_host_stops_nothing_and_loses_no_attribute():
     call = cluster.ask(host.id, Tool("crm_attribute", words, ()))
     cluster.until(lambda: call.done, 5000)
     cluster.run(1000)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.power_off(host.id)
     cluster.until(lambda: cluster.online("n4"), 20_000)
     assert calls_of(cluster, "n4", since) == [] and cluster.active("db") == ["n4"]
@@ -144,7 +144,7 @@ def test_a_killed_daemon_comes_back_without_fencing():
 
 def test_a_remote_node_that_leaves_in_order_is_emptied_first():
     cluster = served()
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.terminate(4)
     cluster.until(lambda: cluster.machines[4].quits[-1:] == [0], 20_000)
     cluster.until(cluster.at_rest, 20_000)
@@ -156,7 +156,7 @@ def test_a_remote_node_that_leaves_in_order_is_emptied_first():
 
 def test_resources_outlive_a_restart_of_all_cluster_nodes():
     cluster = served()
-    since = len(cluster.story)
+    since = len(cluster.trace)
     for id in (1, 2, 3):
         cluster.kill(id)
     cluster.run(15_000)
@@ -222,7 +222,7 @@ def _remove(tree: etree._Element, id: str) -> None:
 
 def test_without_fencing_the_loss_of_the_connection_host_stops_nothing():
     cluster = served(properties=UNFENCED)
-    since = len(cluster.story)
+    since = len(cluster.trace)
     cluster.power_off(cluster.host_of("n4").id)
     cluster.run(30_000)
     assert cluster.online("n4")

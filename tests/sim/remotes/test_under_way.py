@@ -28,7 +28,7 @@ def test_a_dependent_waits_for_a_promotion_on_a_remote_node(loses_host: bool, mo
 
     def slow(machine, child, invocation):
         if invocation.argv[-1] == "promote":
-            cluster._later(machine, 15_000, lambda: cluster._child(machine, child))
+            cluster._schedule_call(machine, 15_000, lambda: cluster._continue_child(machine, child))
         else:
             spawn(machine, child, invocation)
 
@@ -43,7 +43,7 @@ def test_a_dependent_waits_for_a_promotion_on_a_remote_node(loses_host: bool, mo
     cluster.until(
         lambda: any(each.argv[-1] == "promote" for each in remote.children.values()), 9000
     )
-    since = len(cluster.story)
+    since = len(cluster.trace)
     hosts = {"n4" in each.node.member.local.history.active: each.id for each in cluster.members()}
     cluster.power_off(hosts[loses_host])
     cluster.until(lambda: bool(cluster.active("app")), 17_000)

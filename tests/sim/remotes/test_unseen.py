@@ -113,10 +113,10 @@ def test_a_drained_node_is_used_again_without_a_failure() -> None:
     cluster = served()
     set_role(cluster, "Stopped")
     cluster.run(10_000)
-    known = len(cluster.story)
+    known = len(cluster.trace)
     set_role(cluster, "Started")
     cluster.until(lambda: cluster.active("db") == ["n4"], 5000)
-    assert not [line for line in cluster.story[known:] if "failed" in line or "is lost" in line]
+    assert not [line for line in cluster.trace[known:] if "failed" in line or "is lost" in line]
     assert cluster.machines[4].quits[-1] == EXIT_RESTART_AT_ONCE
 
 
@@ -173,10 +173,10 @@ def test_a_connection_starts_again_after_the_resource_that_it_needs(event: str) 
     else:
         lose_power(cluster)
         cluster.switch_on(cluster.machines[4])
-    known = len(cluster.story)
+    known = len(cluster.trace)
     cluster.until(lambda: cluster.online("n4") and cluster.active("db") == ["n4"], 30_000)
     cluster.run(1000)
-    assert [line for line in cluster.story[known:] if "n4 executor route monitor" in line]
+    assert [line for line in cluster.trace[known:] if "n4 executor route monitor" in line]
 
 
 def test_services_wait_while_the_connection_to_an_unseen_node_cannot_start() -> None:

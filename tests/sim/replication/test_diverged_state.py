@@ -56,7 +56,7 @@ def test_a_follower_that_diverged_tells_so_and_takes_the_leaders_state(both: boo
     cluster.until(lambda: not member.cluster_state.diverged, SOON_MS)
     cluster.run(1000)
 
-    logged = [line for line in cluster.story if "does not match the replicated log" in line]
+    logged = [line for line in cluster.trace if "does not match the replicated log" in line]
     assert len(logged) == 1 + both
     assert len(digests(cluster)) == 1
     assert property_of(member.ledger.replica.cib, "odd") is None

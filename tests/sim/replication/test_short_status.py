@@ -9,8 +9,8 @@ import pytest
 from pcsx.daemon.state.node_states import NodeHistory
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
+from tests.sim.cluster_faults import set_standby
 from tests.sim.faults import Faults
-from tests.sim.trouble import set_standby
 
 
 def start_cluster(seed: int = 1) -> Cluster:

@@ -31,11 +31,11 @@ class BrokenStandby(Planning):
         result.report["severities"] = dict.fromkeys(result.report["faults"], "fatal")
         return result
 
-    def _child(self, machine, child):
+    def _continue_child(self, machine, child):
         call = machine.children.get(child)
         if call and call.argv[-1] == "start" and ("OCF_RESOURCE_INSTANCE", "web") in call.env:
             self.tried.append(machine.name)
-        return super()._child(machine, child)
+        return super()._continue_child(machine, child)
 
     def state(self):
         return self.members()[0].node.member.cluster_state

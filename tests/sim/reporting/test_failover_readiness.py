@@ -125,7 +125,7 @@ def test_a_dead_link_is_named_once_until_it_works_again():
     cluster.look()
     (text,) = texts(cluster.reserve())
     assert text.startswith("Link 1 from n3 to n1 and n2 is down")
-    assert any("link 1 to n3 is down" in line for line in cluster.story)
+    assert any("link 1 to n3 is down" in line for line in cluster.trace)
     cluster.network.heal()
     cluster.look()
     assert not cluster.reserve()["problems"]

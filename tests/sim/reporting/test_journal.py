@@ -10,7 +10,7 @@ from tests.sim.cluster import Cluster, set_property
 
 def lines(cluster: Cluster, name: str, who: str) -> list[str]:
     """Return what *who* of the node *name* has said."""
-    parts = [line.split(None, 3) for line in cluster.story]
+    parts = [line.split(None, 3) for line in cluster.trace]
     return [part[3] for part in parts if part[1:3] == [name, who]]
 
 

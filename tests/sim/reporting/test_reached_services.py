@@ -45,7 +45,7 @@ class Site(Planning):
             event = events.StreamOpened(effect.stream, ADDRESS, False)
         else:
             event = events.StreamClosed(effect.stream, "ETIMEDOUT")
-        return self._give(machine, 1, self._node, event)
+        return self._schedule_event(machine, 1, self._step_node, event)
 
     def ratings(self) -> set[str]:
         self.run(4000)
@@ -106,7 +106,7 @@ def test_virtual_ip_without_a_carrier_is_critical_and_stays_where_it_is(typed):
     for unplugged in ("n1", "n2", ""):
         cluster.unplugged = unplugged
         for machine in cluster.members():
-            cluster.hand(machine, events.CarrierChanged(()))
+            cluster.deliver(machine, events.CarrierChanged(()))
         cluster.run(2000)
         checked = typed(cluster, 1, "status --check")
         is_cut_off = f"CRITICAL: Clients cannot reach vip, because the interface eth1 on {home}"

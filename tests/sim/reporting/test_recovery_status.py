@@ -94,7 +94,7 @@ def test_services_that_run_without_their_daemon_are_named():
     (where,) = cluster.active("db")
     cluster.commit(1, lambda tree: set_property(tree, "maintenance-mode", "true"))
     cluster.run(1000)
-    cluster._node(cluster.machines[int(where[1:])], events.Terminate())
+    cluster._step_node(cluster.machines[int(where[1:])], events.Terminate())
     cluster.run(3000)
     shown = state(cluster, cluster.members()[0].id)
     assert f"The daemon on {where} was stopped and left db" in texts(shown)

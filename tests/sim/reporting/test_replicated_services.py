@@ -58,12 +58,12 @@ class Replicated(Planning):
         self.test_fencing()
         self.reserve()
 
-    def _child(self, machine, child):
+    def _continue_child(self, machine, child):
         call = machine.children.get(child)
         name = machine.name
         if call and call.argv[-3:-2] == ("stateful",):
             self.peers[name] = call.argv[-1]
-            return self._ended(machine, child, self._observe(machine))
+            return self._child_exited(machine, child, self._observe(machine))
         if call and ("OCF_RESOURCE_INSTANCE", "db") in call.env:
             if call.argv[-1] == "stop" and self.slow_stops:
                 return None
@@ -72,8 +72,8 @@ class Replicated(Planning):
                 self.monitor_codes.pop(name, None)
             if call.argv[-1] == "monitor" and name in self.monitor_codes:
                 exit = Exit(code=self.monitor_codes[name], stderr=b"ocf-exit-reason:access denied")
-                return self._ended(machine, child, exit)
-        return super()._child(machine, child)
+                return self._child_exited(machine, child, exit)
+        return super()._continue_child(machine, child)
 
     def _observe(self, machine) -> Exit:
         if (changes := self.states.get(machine.name, {})) is None:

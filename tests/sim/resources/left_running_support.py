@@ -58,7 +58,7 @@ def maintain(cluster: Cluster, scope: str, id: int, *, on: bool) -> None:
 
 def stop_daemon(cluster: Cluster, id: int) -> None:
     before = len(cluster.machines[id].quits)
-    cluster._node(cluster.machines[id], events.Terminate())
+    cluster._step_node(cluster.machines[id], events.Terminate())
     cluster.until(lambda: cluster.machines[id].quits[before:] == [0], 30_000)
 
 

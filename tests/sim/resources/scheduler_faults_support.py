@@ -23,13 +23,15 @@ class Poisoned(Cluster):
 
     def _perform_one(self, machine, effect):
         if isinstance(effect, TryPlan) and self.tries and b"poison" in effect.cib.packed():
-            self._give(machine, 2, self._node, events.PlanTried(effect.job, "ValueError: x"))
+            self._schedule_event(
+                machine, 2, self._step_node, events.PlanTried(effect.job, "ValueError: x")
+            )
         elif (
             isinstance(effect, PlanTransition) and b"poison" in effect.situation.document().packed()
         ):
             if not self.hangs:
-                self._give(
-                    machine, 2, self._node, events.Planned(effect.job, None, "ValueError: x")
+                self._schedule_event(
+                    machine, 2, self._step_node, events.Planned(effect.job, None, "ValueError: x")
                 )
         else:
             super()._perform_one(machine, effect)

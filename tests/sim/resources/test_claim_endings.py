@@ -188,7 +188,7 @@ def test_monitor_failure_that_has_healed_restarts_nothing_when_a_node_joins():
     cluster.boot(2)
     cluster.until(lambda: len(cluster.members()) == 3 and cluster.at_rest(), 20_000)
     cluster.run(2000)
-    assert not [line for line in cluster.story if "db stop" in line]
+    assert not [line for line in cluster.trace if "db stop" in line]
     assert problems_on(cluster, 2, "has recovered there without a restart")
 
 

@@ -9,13 +9,13 @@ import pytest
 from pcsx.agents import invocation_of
 from pcsx.daemon.status import copy_search
 from pcsx.protocol import Cleanup, SearchCopies
+from tests.sim.cluster_faults import set_standby
 from tests.sim.outages import problems_on
 from tests.sim.remotes.bundles_support import bundled, promoted
 from tests.sim.remotes.remotes_support import served
 from tests.sim.resources.left_running_support import set_meta
 from tests.sim.resources.reprobes_support import Site, leave_alone, slow
 from tests.sim.roles import RoleCluster
-from tests.sim.trouble import set_standby
 
 UNIT = {"class": "systemd", "type": "bill"}
 VIP = {"class": "ocf", "provider": "pcsx", "type": "virtual-ip"}
@@ -124,14 +124,14 @@ def test_remote_node_is_searched_and_probed_after_maintenance():
 def test_bundle_is_neither_reported_nor_disturbed_by_probes():
     cluster = bundled()
     before = (cluster.inside(), promoted(cluster))
-    since = len(cluster.story)
+    since = len(cluster.trace)
     for value in ("false", "true"):
         cluster.edit(lambda tree, value=value: set_meta(tree, "bundle", "box", "is-managed", value))
         cluster.run(2000)
     cluster.until(cluster.at_rest, 20_000)
     assert answer(cluster, SearchCopies()) == {"incomplete": "", "extra_copies": []}
     assert (cluster.inside(), promoted(cluster)) == before
-    story = "\n".join(cluster.story[since:])
+    story = "\n".join(cluster.trace[since:])
     assert story.count("probing the resources") == 2
     assert " stop " not in story and " demote " not in story
 
@@ -150,9 +150,9 @@ def site_with_bill(monkeypatch, agent):
 @pytest.mark.parametrize(("agent", "limit_ms"), [(UNIT, 20_000), (VIP, 35_000)])
 def test_copy_on_a_standby_is_reported_within_seconds(monkeypatch, agent, limit_ms):
     site = site_with_bill(monkeypatch, agent)
-    logged = len(site.cluster.story)
+    logged = len(site.cluster.trace)
     site.cluster.run(20_000)
-    assert [line for line in site.cluster.story[logged:] if "bill" in line] == []
+    assert [line for line in site.cluster.trace[logged:] if "bill" in line] == []
     other = start_second_copy(site, "bill")
     site.cluster.run(limit_ms)
     (problem,) = critical(site.cluster)

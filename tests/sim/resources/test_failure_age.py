@@ -40,7 +40,7 @@ def test_a_failure_counts_for_its_time_with_any_clock(seconds: int, new_view: bo
     cluster = start_cluster()
     cluster.machines[3].clock.jump(seconds)
     cluster.run(5000)
-    began = len(cluster.story)
+    began = len(cluster.trace)
     cluster.machines[3].services.pop("web")
     cluster.until(lambda: cluster.active("web") == ["n3"], 5000)
     cluster.run(3000)
@@ -54,7 +54,7 @@ def test_a_failure_counts_for_its_time_with_any_clock(seconds: int, new_view: bo
     cluster.run(30_000)
     assert not failures(cluster)
     assert cluster.active("web") == ["n3"]
-    decided = [line for line in cluster.story[began:] if "controller transition" in line]
+    decided = [line for line in cluster.trace[began:] if "controller transition" in line]
     assert len(decided) < 20
 
 

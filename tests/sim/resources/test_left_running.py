@@ -75,7 +75,7 @@ def test_a_daemon_that_is_restarted_under_maintenance_is_not_fenced():
     assert cluster.active("db") == [f"n{id}"]
     assert not cluster.judge.fencings
     assert not any(
-        "executor db st" in line for line in cluster.story[-200:] if f"n{id}" not in line
+        "executor db st" in line for line in cluster.trace[-200:] if f"n{id}" not in line
     )
 
 
@@ -95,7 +95,7 @@ def test_services_of_a_node_that_is_lost_in_maintenance_start_once_it_is_fenced(
     cluster.power_off(id)
     cluster.until(lambda: cluster.active("db"), 10_000)
     assert {name for _, name, _ in cluster.judge.fencings} == {f"n{id}"}
-    assert any("started or stopped manually" in line for line in cluster.story)
+    assert any("started or stopped manually" in line for line in cluster.trace)
 
 
 def test_without_fencing_they_wait_for_the_node_or_a_person():
@@ -211,6 +211,6 @@ def test_they_run_on_when_their_daemon_stops_without_quorum_and_another_node_is_
     for id in (2, 3, 4):
         cluster.power_off(id)
     cluster.run(15_000)
-    cluster.hand(cluster.machines[5], events.Terminate())
+    cluster.deliver(cluster.machines[5], events.Terminate())
     cluster.until(lambda: cluster.machines[5].quits == [0], 60_000)
     assert cluster.active("db") == shown(cluster, "db") == ["n5"]

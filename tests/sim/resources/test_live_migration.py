@@ -9,9 +9,9 @@ import pytest
 from pcsx.daemon.member.received_orders import ReceivedOrders
 from pcsx.daemon.state.messages import Orders
 from tests.sim.cluster import Cluster
+from tests.sim.cluster_faults import set_standby
 from tests.sim.faults import Faults
 from tests.sim.resources.live_migration_support import DB
-from tests.sim.trouble import set_standby
 
 pytestmark = pytest.mark.gate
 
@@ -33,7 +33,7 @@ def test_a_service_is_not_started_elsewhere_while_it_migrates_and_the_view_chang
     (source,) = cluster.active("db")
     cluster.faults = Faults(agent_ms=(5000, 6000))
     cluster.commit(1, lambda tree: set_standby(tree, source, "on"))
-    cluster.until(lambda: any("migrate db" in line for line in cluster.story), 5000)
+    cluster.until(lambda: any("migrate db" in line for line in cluster.trace), 5000)
     cluster.run(200)
     cluster.boot(4)
     cluster.run(4000)
@@ -63,9 +63,9 @@ def test_a_service_runs_once_although_a_node_is_lost_while_it_migrates(
     (source,) = cluster.active("db")
     cluster.faults = Faults(agent_ms=(5000, 5000))
     cluster.commit(1, lambda tree: set_standby(tree, source, "on"))
-    cluster.until(lambda: any("migrate db" in line for line in cluster.story), 5000)
+    cluster.until(lambda: any("migrate db" in line for line in cluster.trace), 5000)
     cluster.run(after_ms)
-    line = next(line for line in cluster.story if "migrate db" in line)
+    line = next(line for line in cluster.trace if "migrate db" in line)
     name = source if lost == "source" else line.split()[-1]
     id = int(name.removeprefix("n"))
     (cluster.power_off if how == "power" else cluster.kill)(id)
@@ -233,7 +233,7 @@ def test_a_service_runs_once_although_its_lost_target_returns_before_it_is_fence
         Faults(fence_ms=(15_000, 15_000)) if fencing == "slow" else Faults(fence_fails=1)
     )
     cluster.pause(3, 7000)
-    cluster.until(lambda: any("fence n3" in line for line in cluster.story), 10_000, 10)
+    cluster.until(lambda: any("fence n3" in line for line in cluster.trace), 10_000, 10)
     cluster.run(5000)
     assert cluster.active("db") == ["n3"]
     cluster.commit(1, lambda tree: set_standby(tree, "n2", "off"))
@@ -298,11 +298,11 @@ def test_a_migration_that_has_ended_causes_no_probe_when_its_source_is_lost() ->
     cluster.until(lambda: cluster.active("db") == ["n3"] and cluster.at_rest(), 60_000)
     cluster.commit(1, lambda tree: set_standby(tree, "n3", "on"))
     cluster.until(lambda: cluster.active("db") == ["n1"] and cluster.at_rest(), 60_000)
-    known = len(cluster.story)
+    known = len(cluster.trace)
     cluster.power_off(2)
     cluster.run(8000)
     cluster.until(cluster.at_rest, 60_000)
-    assert not [line for line in cluster.story[known:] if "n3 executor db" in line]
+    assert not [line for line in cluster.trace[known:] if "n3 executor db" in line]
 
 
 def test_a_migration_whose_source_was_fenced_causes_no_probes_later() -> None:
@@ -316,10 +316,10 @@ def test_a_migration_whose_source_was_fenced_causes_no_probes_later() -> None:
     cluster.run(10_000)
     cluster.commit(1, lambda tree: set_standby(tree, "n3", "on"))
     cluster.until(lambda: cluster.active("db") == ["n1"] and cluster.at_rest(), 60_000)
-    known = len(cluster.story)
+    known = len(cluster.trace)
     cluster.boot(2)
     cluster.run(10_000)
-    assert not [line for line in cluster.story[known:] if "n3 executor db" in line]
+    assert not [line for line in cluster.trace[known:] if "n3 executor db" in line]
 
 
 def test_the_dc_probes_a_returning_target_that_does_not_do_so_itself(monkeypatch) -> None:

@@ -11,9 +11,9 @@ from pcsx.agents.types import Invocation
 from pcsx.protocol import Cleanup
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import set_property
+from tests.sim.cluster_faults import set_standby
 from tests.sim.machine import Machine
 from tests.sim.roles import RoleCluster, delete_spare
-from tests.sim.trouble import set_standby
 
 SLOW_MS = 12_000
 FAR = '<rsc_location id="{0}-far" rsc="{0}" node="{1}" score="-INFINITY"/>'
@@ -35,7 +35,7 @@ class Slow(RoleCluster):
     def _spawn(self, machine: Machine, child: int, invocation: Invocation) -> None:
         what = (dict(invocation.env).get("OCF_RESOURCE_INSTANCE"), invocation.argv[-1])
         if self.slow & {(machine.name, *what), ("", *what)}:
-            self._later(machine, SLOW_MS, lambda: self._child(machine, child))
+            self._schedule_call(machine, SLOW_MS, lambda: self._continue_child(machine, child))
         else:
             super()._spawn(machine, child, invocation)
 
@@ -91,7 +91,7 @@ def test_a_failed_stop_blocks_promotions_if_its_instance_may_be_promoted(was_pro
     cluster = Slow(properties=(("stonith-enabled", "false"),))
     (old,) = cluster.promoted()
     stuck = old if was_promoted else next(each for each in cluster.members() if each is not old)
-    stuck.barren_until_ms = cluster.now_ms + 60_000  # no agent can be started there
+    stuck.spawn_fails_until_ms = cluster.now_ms + 60_000  # no agent can be started there
 
     def empty(tree: etree._Element) -> None:
         for machine in (old, stuck):

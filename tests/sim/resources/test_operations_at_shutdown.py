@@ -42,7 +42,7 @@ def test_a_node_that_leaves_its_services_running_finishes_their_operations(scope
         maintain(cluster, scope, machine.id, on=True)
     cluster.until(lambda: stop.done, 60_000)
     assert stop.ok and cluster.active("db") == [machine.name]
-    assert any(f"{machine.name} executor db start ok" in line for line in cluster.story)
+    assert any(f"{machine.name} executor db start ok" in line for line in cluster.trace)
     maintain(cluster, scope, machine.id, on=False)
     cluster.run(5000)
     assert shown(cluster, "db") == cluster.active("db") and len(cluster.active("db")) == 1

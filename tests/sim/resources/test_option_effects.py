@@ -18,7 +18,7 @@ def test_a_node_that_boots_slowly_has_dc_deadtime_before_it_is_fenced():
     cluster.power_on(1)
     cluster.power_on(2)
     cluster.until(
-        lambda: any("this partition has quorum" in each for each in cluster.story[-5:]), 20_000, 5
+        lambda: any("this partition has quorum" in each for each in cluster.trace[-5:]), 20_000, 5
     )
     cluster.run(2500)
     assert not cluster.active("a")
@@ -73,5 +73,5 @@ def test_a_daemon_that_ends_outside_of_a_window_of_maintenance_hands_its_resourc
     assert answered(cluster, cluster.commit(1, add_window)).ok
     cluster.until(cluster.at_rest, 5000)
     (where,) = cluster.active("a")
-    cluster.hand(cluster.machines[int(where[1:])], Terminate())
+    cluster.deliver(cluster.machines[int(where[1:])], Terminate())
     cluster.until(lambda: cluster.active("a") not in ([], [where]), 10_000)

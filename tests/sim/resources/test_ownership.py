@@ -167,7 +167,7 @@ def test_running_services_get_their_claims_if_the_stored_state_has_none(monkeypa
         cluster = started(RoleCluster)
     assert entries(cluster) == []
 
-    known = len(cluster.story)
+    known = len(cluster.trace)
     for machine in cluster.machines.values():
         cluster.kill(machine.id)
         cluster.boot(machine.id)
@@ -179,7 +179,7 @@ def test_running_services_get_their_claims_if_the_stored_state_has_none(monkeypa
     assert (
         holders(cluster, "sentry") == holders(cluster, "store") == holders(cluster, "power") == []
     )
-    assert not any("db start" in line for line in cluster.story[known:])
+    assert not any("db start" in line for line in cluster.trace[known:])
     ledger = cluster.members()[0].node.member.ledger
     assert set(Ledger.restored(ledger.snapshot()).claims) == set(ledger.claims)
 

@@ -18,7 +18,7 @@ GUEST = """<primitive id="vm" class="ocf" provider="pcsx" type="dummy"><meta_att
 
 
 def decided(cluster: Cluster, since: int) -> int:
-    return sum("controller transition" in line for line in cluster.story[since:])
+    return sum("controller transition" in line for line in cluster.trace[since:])
 
 
 @pytest.mark.parametrize("part", [REMOTE, GUEST])

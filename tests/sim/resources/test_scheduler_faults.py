@@ -43,7 +43,7 @@ def test_a_failing_scheduler_is_critical_on_every_node_until_the_cause_is_remove
     cluster.run(4000)
     assert all("The scheduler has crashed" in critical(cluster, id) for id in cluster.machines)
     assert critical(cluster, 1).endswith(": ValueError: x.")
-    assert sum("The scheduler has crashed" in line for line in cluster.story) == 1
+    assert sum("The scheduler has crashed" in line for line in cluster.trace) == 1
     assert "ValueError: x" in answered(cluster, cluster.ask(2, WaitIdle(100))).ok["waits_for"]
     cluster.tries = cluster.hangs = True
     cluster.run(5000)
@@ -79,7 +79,7 @@ def test_stored_orders_that_wait_for_each_other_are_critical_and_can_be_deleted(
         assert "The actions for a, b are blocked: order constraints make them wait for" in critical(
             cluster, id
         )
-    assert any("2 actions were blocked and could not run" in line for line in cluster.story)
+    assert any("2 actions were blocked and could not run" in line for line in cluster.trace)
     assert answered(cluster, cluster.commit(2, delete("down"))).ok
     cluster.until(
         lambda: cluster.at_rest() and not cluster.active("a") and not cluster.active("b"), 5000

@@ -32,7 +32,7 @@ def _gone(cluster: Cluster) -> int:
     """Have the node that runs db leave in good order, and return its id."""
     (name,) = cluster.active("db")
     id = int(name.removeprefix("n"))
-    cluster._node(cluster.machines[id], events.Terminate())
+    cluster._step_node(cluster.machines[id], events.Terminate())
     cluster.until(lambda: cluster.machines[id].quits == [0], 20_000)
     cluster.run(5000)
     cluster.until(cluster.at_rest, 20_000)

@@ -38,7 +38,7 @@ def leaving(*, migrates: bool = False, order: str = "", properties=()) -> Cluste
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)
     cluster.faults = Faults(agent_ms=(50_000, 50_000))
-    cluster.hand(cluster.machines[3], events.Terminate())
+    cluster.deliver(cluster.machines[3], events.Terminate())
     return cluster
 
 

@@ -51,20 +51,22 @@ class Outage(Planning):
             result.report["faults"].clear()
         return result
 
-    def _child(self, machine, child: int) -> None:
+    def _continue_child(self, machine, child: int) -> None:
         invocation = machine.children.get(child)
         name = invocation and dict(invocation.env).get("OCF_RESOURCE_INSTANCE")
         if name and (task := invocation.argv[-1]) in ("start", "stop"):
             if task == "start" and self.start_ms and (machine.id, child) not in self.delayed:
                 self.delayed.add((machine.id, child))
-                return self._later(machine, self.start_ms, lambda: self._child(machine, child))
+                return self._schedule_call(
+                    machine, self.start_ms, lambda: self._continue_child(machine, child)
+                )
             self.calls_made.append((self.now_ms, machine.name, f"{task} {name}"))
             if (task, name) == ("start", "web") and machine.name in self.broken:
-                return self._ended(machine, child, Exit(code=self.code, took_ms=5))
+                return self._child_exited(machine, child, Exit(code=self.code, took_ms=5))
             if (task, name, machine.name) == ("stop", "web", self.stop_fails_on):
                 self.stop_fails_on = ""
-                return self._ended(machine, child, Exit(code=GENERIC, took_ms=5))
-        return super()._child(machine, child)
+                return self._child_exited(machine, child, Exit(code=GENERIC, took_ms=5))
+        return super()._continue_child(machine, child)
 
     def set_defaults(self, **values: str) -> None:
         """Write the defaults of `cluster setup`, with other *values*."""

@@ -207,7 +207,7 @@ def test_minority_does_not_stop_a_remote_node_that_the_majority_manages():
     cluster.faults = Faults(fence_fails=1)
     cluster.partition((1, 2), (3,))
     cluster.run(35_000)
-    assert not any("without the DC" in line for line in cluster.story) and cluster.active("db")
+    assert not any("without the DC" in line for line in cluster.trace) and cluster.active("db")
 
 
 def test_isolated_remote_node_ends_the_lease_itself_in_the_order_of_the_constraints():
@@ -219,7 +219,7 @@ def test_isolated_remote_node_ends_the_lease_itself_in_the_order_of_the_constrai
     lose(cluster, 4)
     assert cluster.active("db") == ["n4"]
     cluster.until(lambda: not cluster.active("db"), 13_000)
-    stops = [line.split()[4] for line in cluster.story if "without the DC" in line]
+    stops = [line.split()[4] for line in cluster.trace if "without the DC" in line]
     assert stops == ["web", "vip", "db"] and "n4" in cluster.active("sentry")
 
 

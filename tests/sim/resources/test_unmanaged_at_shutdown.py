@@ -19,7 +19,7 @@ def test_they_run_on_and_are_remembered_if_the_dc_waits_for_a_fencing(scope):
     cluster.faults.fence_hangs = 1.0
     cluster.power_off(4)
     cluster.run(6000)
-    cluster.hand(cluster.machines[5], events.Terminate())
+    cluster.deliver(cluster.machines[5], events.Terminate())
 
     def has_left() -> bool:
         # Otherwise the DC would release a node in maintenance, which has nothing to move.
@@ -28,7 +28,7 @@ def test_they_run_on_and_are_remembered_if_the_dc_waits_for_a_fencing(scope):
 
     cluster.until(has_left, 60_000, 1)
     cluster.hung_workers.clear()
-    assert any("n5 executor stopping all" in line for line in cluster.story)
+    assert any("n5 executor stopping all" in line for line in cluster.trace)
     assert ("n5" in cluster.active("sentry")) is (scope == "node")
     cluster.run(1000)
     assert cluster.active("db") == shown(cluster, "db") == ["n5"]

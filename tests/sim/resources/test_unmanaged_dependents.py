@@ -19,7 +19,7 @@ def test_leaving_node_keeps_the_dependencies_of_an_unmanaged_resource(monkeypatc
     site.edit(lambda tree: etree.SubElement(tree.find(".//constraints"), "rsc_order", order))
     site.edit(lambda tree: set_meta(tree, "primitive", "web", "is-managed", "false"))
     site.calls.clear()
-    site.cluster.hand(machine, events.Terminate())
+    site.cluster.deliver(machine, events.Terminate())
     site.cluster.until(lambda: machine.quits == [0], 60_000)
     stopped = {id for task, id, node in site.calls if (task, node) == ("stop", machine.name)}
     assert stopped == ({"sentry"} if is_kept else {"sentry", "db"})

@@ -16,9 +16,9 @@ import pytest
 from pcsx import cli
 from tests.shell.support import AGENTS
 from tests.sim.cluster import Cluster
+from tests.sim.cluster_faults import Scene
 from tests.sim.conftest import Terminal
 from tests.sim.machine import Machine
-from tests.sim.trouble import Scene
 
 PATIENCE_MS: Final = 20_000
 """A command that takes longer is killed."""
@@ -83,7 +83,7 @@ def run_command(cluster: Cluster, line: str) -> bool:
         return False
     words = shlex.split(line)
     machine = min(candidates, key=lambda candidate: candidate.name in words)
-    cluster.tell(machine, "sim", f"$ pcsx {line}")
+    cluster.log_line(machine, "sim", f"$ pcsx {line}")
     session = _Session(cluster, machine)
     output = io.StringIO()
     result = {}
@@ -101,7 +101,9 @@ def run_command(cluster: Cluster, line: str) -> bool:
     if session.failure is not None:
         raise session.failure
     error = result.get("error", {})
-    cluster.tell(machine, "sim", f"exit {result.get('exit', 'by kill')} {error.get('message', '')}")
+    cluster.log_line(
+        machine, "sim", f"exit {result.get('exit', 'by kill')} {error.get('message', '')}"
+    )
     if error.get("code") == "internal-error":
         cluster.judge.fail("no command crashes", f"{line}: {error['message']}")
     return bool(result.get("ok")) or len(cluster.judge.acknowledged) > commits

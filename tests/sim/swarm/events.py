@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from tests.sim import fence_races, half_alive, hand_moves, roles, trouble
+from tests.sim import cluster_faults, fence_races, gray_failures, hand_moves, roles
 from tests.sim.administrators import DEEDS, Administrators, administrators_of
+from tests.sim.cluster_faults import Scene
 from tests.sim.swarm import service_faults, watchdog_faults
 from tests.sim.swarm.commands import command
 from tests.sim.swarm.traits import (
@@ -19,7 +20,6 @@ from tests.sim.swarm.traits import (
     Alternatives,
     Event,
 )
-from tests.sim.trouble import Scene
 
 _CARRIER: Final = (*REMOTE_OR_GUEST, "bundle")
 _ROLES: Final = ("promotable",)
@@ -58,45 +58,51 @@ _ADMINISTRATORS: Final = ("administrators", *(event.name for event in REQUESTS))
 
 FAULTS: Final = (
     # --- the network
-    _fault(trouble.split, TWO_OR_MORE, undo=trouble.heal),
-    _fault(service_faults.isolate, TWO_OR_MORE, undo=trouble.heal, reaches_remotes=True, share=2),
-    _fault(trouble.oneway, TWO_OR_MORE),
-    _fault(trouble.bridge, THREE_OR_MORE),
-    _fault(trouble.flap, TWO_OR_MORE),
-    _fault(trouble.narrow, TWO_OR_MORE),
-    _fault(trouble.unplug, reaches_remotes=True),
+    _fault(cluster_faults.split, TWO_OR_MORE, undo=cluster_faults.heal),
+    _fault(
+        service_faults.isolate,
+        TWO_OR_MORE,
+        undo=cluster_faults.heal,
+        reaches_remotes=True,
+        share=2,
+    ),
+    _fault(cluster_faults.oneway, TWO_OR_MORE),
+    _fault(cluster_faults.bridge, THREE_OR_MORE),
+    _fault(cluster_faults.flap, TWO_OR_MORE),
+    _fault(cluster_faults.narrow, TWO_OR_MORE),
+    _fault(cluster_faults.unplug, reaches_remotes=True),
     _fault(fence_races.cut_link, ("2-nodes",), share=0.5),
     _fault(fence_races.reboot_switch, ("2-nodes",), DEVICE, share=0.5),
-    _fault(service_faults.cut_from_ring, TWO_OR_MORE, _CARRIER, undo=trouble.heal),
-    _fault(service_faults.cut_connection, REMOTE_OR_GUEST, undo=trouble.heal),
+    _fault(service_faults.cut_from_ring, TWO_OR_MORE, _CARRIER, undo=cluster_faults.heal),
+    _fault(service_faults.cut_connection, REMOTE_OR_GUEST, undo=cluster_faults.heal),
     _fault(service_faults.cut_witness, ("witness",)),
 
     # --- machines and daemons
-    _fault(trouble.power, reaches_remotes=True),
+    _fault(cluster_faults.power, reaches_remotes=True),
     _fault(service_faults.power_off, reaches_remotes=True),
-    _fault(trouble.panic),
-    _fault(trouble.blackout),
-    _fault(trouble.minority),
-    _fault(trouble.restart, reaches_remotes=True, share=2),
+    _fault(cluster_faults.panic),
+    _fault(cluster_faults.blackout),
+    _fault(cluster_faults.minority),
+    _fault(cluster_faults.restart, reaches_remotes=True, share=2),
     _fault(service_faults.crash, reaches_remotes=True, share=2),
     _fault(service_faults.crash_all, share=2),
     _fault(service_faults.stall, reaches_remotes=True),
-    _fault(trouble.wall),
-    _fault(trouble.share_power),
+    _fault(cluster_faults.wall),
+    _fault(cluster_faults.share_power),
     _fault(service_faults.break_device, DEVICE, reaches_remotes=True),
-    _fault(trouble.strike_fencer, DEVICE, TWO_OR_MORE),
-    _fault(half_alive.copy),
+    _fault(cluster_faults.strike_fencer, DEVICE, TWO_OR_MORE),
+    _fault(gray_failures.copy),
     # Administrators give nodes other addresses themselves.
-    _fault(half_alive.move, excludes=(*_ADMINISTRATORS, "two-links", "remove-node")),
+    _fault(gray_failures.move, excludes=(*_ADMINISTRATORS, "two-links", "remove-node")),
     # These can keep a daemon from stopping its services, so without fencing nothing is promised.
-    _fault(trouble.kill, FENCING, reaches_remotes=True),
-    _fault(trouble.pause, FENCING, reaches_remotes=True),
-    _fault(trouble.stand, FENCING),
-    _fault(trouble.hang_brain, FENCING),
-    _fault(trouble.hang_heart, FENCING),
-    _fault(trouble.gather_garbage, FENCING),
-    _fault(trouble.starve, FENCING, reaches_remotes=True, needs_cleanup=True),
-    _fault(trouble.stall_between, FENCING),
+    _fault(cluster_faults.kill, FENCING, reaches_remotes=True),
+    _fault(cluster_faults.pause, FENCING, reaches_remotes=True),
+    _fault(cluster_faults.stand, FENCING),
+    _fault(cluster_faults.hang_brain, FENCING),
+    _fault(cluster_faults.hang_heart, FENCING),
+    _fault(cluster_faults.gather_garbage, FENCING),
+    _fault(cluster_faults.starve, FENCING, reaches_remotes=True, needs_cleanup=True),
+    _fault(cluster_faults.stall_between, FENCING),
 
     # --- watchdogs
     _fault(watchdog_faults.stall_watchdog, _WATCHDOG, recovery_ms=20_000),
@@ -105,12 +111,12 @@ FAULTS: Final = (
     _fault(watchdog_faults.isolate_and_hang, ("watchdog-fencing",), share=0.6),
 
     # --- disks. Nothing is promised if a second one loses its data.
-    _fault(trouble.fill, FENCING, group="failing disk"),
-    _fault(half_alive.fail_disk, group="failing disk"),
-    _fault(half_alive.hang_disk),
-    _fault(trouble.slow_disk),
-    _fault(trouble.rot, TWO_OR_MORE, group="lost disk"),
-    _fault(trouble.backup, THREE_OR_MORE, group="lost disk"),
+    _fault(cluster_faults.fill, FENCING, group="failing disk"),
+    _fault(gray_failures.fail_disk, group="failing disk"),
+    _fault(gray_failures.hang_disk),
+    _fault(cluster_faults.slow_disk),
+    _fault(cluster_faults.rot, TWO_OR_MORE, group="lost disk"),
+    _fault(cluster_faults.backup, THREE_OR_MORE, group="lost disk"),
 
     # --- services
     _fault(service_faults.crash_service, _MONITOR),
@@ -128,12 +134,12 @@ FAULTS: Final = (
     _fault(roles.delete_in_restart, _ROLES, FENCING, share=0.6),
 
     # --- operators who use the API
-    _fault(trouble.standby),
-    _fault(trouble.maintenance),
-    _fault(trouble.rotate),
-    _fault(trouble.options),
-    _fault(trouble.remove, FOUR_OR_MORE, share=0.5),
-    _fault(trouble.fence, FENCING, reaches_remotes=True),
+    _fault(cluster_faults.standby),
+    _fault(cluster_faults.maintenance),
+    _fault(cluster_faults.rotate),
+    _fault(cluster_faults.options),
+    _fault(cluster_faults.remove, FOUR_OR_MORE, share=0.5),
+    _fault(cluster_faults.fence, FENCING, reaches_remotes=True),
     # Nobody else may end the maintenance while the service is being moved.
     _fault(hand_moves.move_by_hand, FENCING, TWO_OR_MORE,
            excludes=("administrators", "admin-maintain")),

@@ -13,15 +13,15 @@ from lxml import etree
 from pcsx.daemon.controller.held_actions import held_resources_of
 from pcsx.daemon.state import left_running
 from pcsx.protocol import Cleanup, ConfirmFence, ConfirmStopped, TicketSet
-from tests.sim import half_alive, roles, trouble
+from tests.sim import cluster_faults, gray_failures, roles
 from tests.sim.administrators import administrators_of
 from tests.sim.cluster import NEW
+from tests.sim.cluster_faults import Scene
 from tests.sim.faults import Faults
 from tests.sim.liveness import Liveness
 from tests.sim.machine import Machine
 from tests.sim.swarm.set_up import TICKET
 from tests.sim.swarm.traits import Trait
-from tests.sim.trouble import Scene
 
 TIDY_MS: Final = 8000
 LOOK_MS: Final = 200
@@ -80,7 +80,7 @@ class Recovery:
         cluster.upgrading = None
         cluster.partition()
         cluster.faults = Faults()
-        cluster.snares.clear()
+        cluster.spawn_hooks.clear()
         cluster.hung_workers.clear()
         cluster.switch.dead.clear()
         cluster.watchdogs.repair()
@@ -96,10 +96,10 @@ class Recovery:
             for machine in cluster.machines.values():
                 machine.clock.set_right(cluster.now_ms)
         for machine in cluster.machines.values():
-            cluster.go_on(machine)
+            cluster.resume(machine)
             machine.disk.failing = ""
             machine.disk.slow_ms = 0
-            machine.barren_until_ms = 0
+            machine.spawn_fails_until_ms = 0
             if machine.is_up and (machine.features != NEW or machine.disk.failed):
                 cluster.kill(machine.id)
             machine.features = NEW
@@ -122,9 +122,9 @@ class Recovery:
         for machine in scene.remotes:
             if machine.powered:  # its daemon may have taken until now to stop
                 scene.revive(machine)
-        trouble.power_on_standbys(scene)
-        half_alive.confirm_moved_node(scene)
-        trouble.begin_anew(scene)
+        cluster_faults.power_on_standbys(scene)
+        gray_failures.confirm_moved_node(scene)
+        cluster_faults.begin_anew(scene)
         cluster.at(TIDY_MS, self._tidy)
 
     def _tidy_once_quorate(self) -> None:

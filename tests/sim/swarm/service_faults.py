@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.protocol import TicketSet
+from tests.sim.cluster_faults import Scene
 from tests.sim.swarm.set_up import TICKET
-from tests.sim.trouble import Scene
 
 SLOW_MS: Final = 12_000
 CRASH_MS: Final = 10

@@ -11,11 +11,11 @@ from pcsx.cib.new_cluster import DEFAULTS_PREFIX, RESOURCE_DEFAULTS
 from pcsx.common.sbd_report import ATTRIBUTE, ReaderReport
 from pcsx.protocol import QuorumUpdate, TicketSet, Tool
 from tests.sim.agents import AgentCall, AgentModel
+from tests.sim.cluster_faults import Scene
 from tests.sim.configurations import set_meta
 from tests.sim.machine import Machine
 from tests.sim.provisioning import append_to
 from tests.sim.switch import HABITS
-from tests.sim.trouble import Scene
 
 TICKET: Final = "site"
 REPLICAS: Final = 2
@@ -41,7 +41,7 @@ def run_sbd_readers(scene: Scene) -> None:
 def report_power(scene: Scene) -> None:
     """Have the fence devices report the power of nodes, not always correctly."""
     chance = Random(f"power {scene.seed}")
-    scene.cluster.looks_ms = chance.choice((300, 2000))
+    scene.cluster.power_poll_ms = chance.choice((300, 2000))
     scene.cluster.switch.report({side: chance.choice(HABITS) for side in ("", "2")})
 
 

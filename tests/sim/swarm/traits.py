@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from tests.sim.swarm.scenario import FaultValue
 
 if TYPE_CHECKING:
-    from tests.sim.trouble import Scene
+    from tests.sim.cluster_faults import Scene
 
 Alternatives = tuple[str, ...]
 

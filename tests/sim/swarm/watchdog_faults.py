@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from tests.sim import trouble
-from tests.sim.trouble import Scene
+from tests.sim import cluster_faults
+from tests.sim.cluster_faults import Scene
 
 _DURATIONS_MS: Final = (300, 2000, 4000, 9000, 20_000)
 
@@ -18,8 +18,8 @@ def stall_watchdog(scene: Scene) -> bool:
 
     device.busy_until_ms = max(device.busy_until_ms, scene.cluster.now_ms + for_ms)
     device.has_lost_timer |= scene.chance.random() < 0.7
-    scene.cluster.tell(machine, "sim", f"its watchdog blocks for {for_ms} ms")
-    return machine.bites_ms is not None
+    scene.cluster.log_line(machine, "sim", f"its watchdog blocks for {for_ms} ms")
+    return machine.watchdog_fires_ms is not None
 
 
 def fail_watchdog(scene: Scene) -> bool:
@@ -30,8 +30,8 @@ def fail_watchdog(scene: Scene) -> bool:
 
     device.fails_until_ms = scene.cluster.now_ms + for_ms
     device.has_lost_timer |= scene.chance.random() < 0.7
-    scene.cluster.tell(machine, "sim", f"its watchdog fails for {for_ms} ms")
-    return machine.bites_ms is not None
+    scene.cluster.log_line(machine, "sim", f"its watchdog fails for {for_ms} ms")
+    return machine.watchdog_fires_ms is not None
 
 
 def early_watchdog(scene: Scene) -> bool:
@@ -40,8 +40,8 @@ def early_watchdog(scene: Scene) -> bool:
     fires_after = scene.chance.choice((0.05, 0.15, 0.5))
 
     scene.cluster.watchdogs.devices[machine.id].fires_after = fires_after
-    scene.cluster.tell(machine, "sim", f"its watchdog fires after {fires_after} of its timeout")
-    return machine.bites_ms is not None
+    scene.cluster.log_line(machine, "sim", f"its watchdog fires after {fires_after} of its timeout")
+    return machine.watchdog_fires_ms is not None
 
 
 def isolate_and_hang(scene: Scene) -> bool:
@@ -59,8 +59,8 @@ def isolate_and_hang(scene: Scene) -> bool:
 
     def hang() -> None:
         if not scene.over:
-            trouble._hang(cluster, machine, "node", 40_000)
+            cluster_faults._hang(cluster, machine, "node", 40_000)
 
     cluster.at(scene.chance.randint(4000, 5600), hang)
-    cluster.tell(machine, "sim", "it is cut off, and its brain is about to hang")
-    return machine.bites_ms is not None
+    cluster.log_line(machine, "sim", "it is cut off, and its brain is about to hang")
+    return machine.watchdog_fires_ms is not None

@@ -10,8 +10,8 @@ from pcsx.cib import Cib
 from pcsx.cib.properties.attributes import property_of
 from tests.sim.administrators import administrators_of
 from tests.sim.cluster import Call
+from tests.sim.cluster_faults import Scene
 from tests.sim.registers import KEYS
-from tests.sim.trouble import Scene
 
 
 def mix_releases(scene: Scene) -> None:

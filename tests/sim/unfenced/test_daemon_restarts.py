@@ -17,4 +17,4 @@ def test_restarted_daemon_is_not_held_out_until_it_stops_its_services():
         cluster.run(300)
         cluster.until(lambda: is_complete(cluster), 20_000)
     assert cluster.active("db") == [host]
-    assert not [line for line in cluster.story if "db stop" in line]
+    assert not [line for line in cluster.trace if "db stop" in line]

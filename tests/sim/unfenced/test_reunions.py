@@ -53,7 +53,7 @@ def serving(
 def split(cluster: Cluster, id: int, *, is_unplugged: bool = True) -> None:
     cluster.partition((id,), tuple(other for other in cluster.machines if other != id))
     if is_unplugged:
-        cluster.hand(cluster.machines[id], events.CarrierChanged(()))
+        cluster.deliver(cluster.machines[id], events.CarrierChanged(()))
     cluster.run(12_000)
 
 
@@ -166,7 +166,7 @@ def test_start_that_failed_in_isolation_is_forgotten(count):
     cluster = serving(count)
     cluster.scripted_agents.failing.add((2, "front", "start"))
     split(cluster, 2)
-    assert any("n2 executor front start failed" in line for line in cluster.story)
+    assert any("n2 executor front start failed" in line for line in cluster.trace)
 
     calls = reunite(cluster)
     assert problems_on(cluster, 1, "front") == []
@@ -187,7 +187,7 @@ def test_start_that_failed_with_quorum_still_counts_after_a_split():
 
     reunite(cluster)
     assert problems_on(cluster, 1, "its start failed on n2")
-    assert sum("n2 executor front start failed" in line for line in cluster.story) == 1
+    assert sum("n2 executor front start failed" in line for line in cluster.trace) == 1
 
 
 @pytest.mark.slow

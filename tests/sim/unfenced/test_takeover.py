@@ -11,9 +11,9 @@ from pcsx.daemon.state.messages import Orders
 from pcsx.protocol import NodeRename
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
+from tests.sim.cluster_faults import set_standby
 from tests.sim.faults import Faults
 from tests.sim.machine import Machine
-from tests.sim.trouble import set_standby
 
 
 def unfenced(count: int = 3, *, seed: int = 1, **properties: str) -> Cluster:
@@ -36,7 +36,7 @@ def cut_off(cluster: Cluster, *ids: int) -> None:
 
 
 def shown_by(cluster: Cluster, id: int) -> str:
-    return next(line for line in cluster.story if f"n{id} is considered down" in line)
+    return next(line for line in cluster.trace if f"n{id} is considered down" in line)
 
 
 def test_a_cut_off_node_stops_all_before_anything_starts_elsewhere():
@@ -76,7 +76,7 @@ def test_a_daemon_that_restarts_among_the_others_stops_nothing():
         cluster.boot(lost)
         cluster.until(cluster.at_rest, 40_000)
         assert before <= set(cluster.machines[lost].services)
-    assert not any("quorum was not reached" in line for line in map(str, cluster.story))
+    assert not any("quorum was not reached" in line for line in map(str, cluster.trace))
 
 
 def test_the_wait_is_as_long_as_slow_stops_make_it():
@@ -141,7 +141,7 @@ def test_one_that_flaps_is_waited_for_no_longer_than_five_seconds_more_each_time
         assert number < 3 or took_ms > 4000
     assert any(
         f"n{lost} is temporarily excluded after being lost 7 times" in line
-        for line in cluster.story
+        for line in cluster.trace
     )
 
 
@@ -154,7 +154,7 @@ def test_nothing_is_taken_over_from_one_that_may_go_on_without_quorum(policy: st
     cluster.run(60_000)
     if policy != "demote":  # which stops what cannot be demoted
         assert f"n{lost}" in cluster.active("vip")
-    assert not any("is considered down" in line for line in cluster.story)
+    assert not any("is considered down" in line for line in cluster.trace)
 
 
 def test_one_whose_wait_is_over_comes_back_in_a_new_life():
@@ -177,7 +177,7 @@ def test_who_learns_that_its_life_is_over_stops_or_resets_its_machine(reaction: 
     cluster.partition()
     cluster.run(5000)
     assert any(
-        "reset: this node was fenced but is still running" in line for line in cluster.story
+        "reset: this node was fenced but is still running" in line for line in cluster.trace
     ) is (reaction == "panic")
     if reaction == "stop":
         cluster.until(cluster.at_rest, 60_000)
@@ -271,4 +271,4 @@ def test_unprobed_resource_waits_for_a_probed_node_unless_that_is_forever(takeov
     new = etree.fromstring('<primitive id="new" class="ocf" provider="pcsx" type="dummy"/>')
     cluster.commit(1, lambda tree: tree.find("configuration/resources").append(new))
     cluster.until(lambda: bool(cluster.active("new")), 120_000)
-    assert any("n3 is considered down" in line for line in cluster.story) == (takeover == "proven")
+    assert any("n3 is considered down" in line for line in cluster.trace) == (takeover == "proven")

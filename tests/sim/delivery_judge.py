@@ -29,7 +29,7 @@ class _Boot:
     heard: list[bytes] = field(default_factory=list)
 
 
-class Chronicle:
+class DeliveryJudge:
     """Listens to the rings of all nodes; *fail* is told the law that is broken."""
 
     def __init__(self, fail: Fail) -> None:

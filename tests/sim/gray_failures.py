@@ -11,8 +11,8 @@ from tests.sim.cluster import Cluster, set_property
 
 if TYPE_CHECKING:
     from pcsx.daemon.member.member import Member
+    from tests.sim.cluster_faults import Scene
     from tests.sim.machine import Machine
-    from tests.sim.trouble import Scene
 
 GOES_ON_MS: Final = 30_000
 """A pair commits again so long after one disk went bad, if nothing else goes wrong."""
@@ -119,7 +119,7 @@ def fail_disk(run: Scene) -> None:
     machine = run.victim
     if machine.is_up and not any(m.disk.failing for m in run.cluster.machines.values()):
         machine.disk.failing = "read-only file system"
-        run.cluster.tell(machine, "sim", f"its disk: {machine.disk.failing}")
+        run.cluster.log_line(machine, "sim", f"its disk: {machine.disk.failing}")
         _judge_pair(run, machine)
 
 
@@ -143,7 +143,7 @@ def _judge_pair(run: Scene, sick: Machine) -> None:
     if member is None or member.ring.log.solo.partner != sick.node_id:
         return
     log = member.ring.log
-    disturbed = cluster.disturbed
+    disturbances = cluster.disturbances
     began_ms = cluster.now_ms
 
     def is_all_else_well() -> bool:
@@ -152,7 +152,9 @@ def _judge_pair(run: Scene, sick: Machine) -> None:
             return False
         is_entitled = log.solo.subject is not None or not log.solo.partner
         is_together = cluster.network.whole and sick.node_id in log.members
-        return cluster.disturbed == disturbed and is_entitled and is_together and not log.blocked
+        return (
+            cluster.disturbances == disturbances and is_entitled and is_together and not log.blocked
+        )
 
     calls = []
     while is_all_else_well() and not member.gone and not any(call.ok for call in calls):

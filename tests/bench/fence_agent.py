@@ -1,6 +1,6 @@
-"""How long a fence agent takes from its order to its answer: `python -m tests.bench.blow`.
+"""How long a fence agent takes from its order to its answer: `python -m tests.bench.fence_agent`.
 
-    python -m tests.bench.blow fence_pcsx_ipmi action=status ip=127.0.10.1 \\
+    python -m tests.bench.fence_agent fence_pcsx_ipmi action=status ip=127.0.10.1 \\
         username=admin password=secret
 
 The agent is called five times as if nothing had been known, and five times after it was loaded when

@@ -30,7 +30,7 @@ FULL: Final = "no space left on device"
 BROKEN: Final = "input/output error"
 RESTART_MAX_MS: Final = 20_000
 """The longest time that the operator takes to start a daemon that it has stopped."""
-LOOKS: Final = 2
+CONFIRMATIONS: Final = 2
 """So often in a row an operator finds the same before doing what cannot be undone."""
 
 
@@ -108,7 +108,7 @@ class Scene:
     def crash(self, machine: Machine, for_ms: int) -> None:
         """Kill the daemon of *machine*, and restart it unless more has happened to the machine."""
         self.cluster.kill(machine.id)
-        self.cluster._later_start(machine, for_ms)
+        self.cluster._schedule_start(machine, for_ms)
 
     def within(self) -> list[int]:
         """Return the machines whose daemons are in their cluster."""
@@ -126,7 +126,7 @@ class Scene:
 
     def note(self, text: str) -> None:
         """Put a line in the story."""
-        self.cluster.story.append(f"{self.cluster.now_ms:>8} sim {text}")
+        self.cluster.trace.append(f"{self.cluster.now_ms:>8} sim {text}")
 
 
 # --- the network ----------------------------------------------------------------------------------
@@ -261,7 +261,7 @@ def hang_brain(run: Scene) -> None:
     machine = run.victim
     for_ms = run.chance.choice((300, 3000, 8000, 40_000))
     _hang(run.cluster, machine, "node", for_ms)
-    run.cluster.tell(machine, "sim", f"its brain hangs for {for_ms} ms")
+    run.cluster.log_line(machine, "sim", f"its brain hangs for {for_ms} ms")
 
 
 def hang_heart(run: Scene) -> None:
@@ -269,7 +269,7 @@ def hang_heart(run: Scene) -> None:
     machine = run.victim
     for_ms = run.chance.choice((100, 900, 2500, 8000))
     _hang(run.cluster, machine, "heart", for_ms)
-    run.cluster.tell(machine, "sim", f"its heart hangs for {for_ms} ms")
+    run.cluster.log_line(machine, "sim", f"its heart hangs for {for_ms} ms")
 
 
 def wall(run: Scene) -> None:
@@ -277,7 +277,7 @@ def wall(run: Scene) -> None:
     machine = run.victim
     seconds = run.chance.randint(-86_400, 86_400)
     machine.clock.jump(seconds)
-    run.cluster.tell(machine, "sim", f"its wall clock jumps by {seconds} s")
+    run.cluster.log_line(machine, "sim", f"its wall clock jumps by {seconds} s")
 
 
 def gather_garbage(run: Scene) -> None:
@@ -299,11 +299,11 @@ def starve(run: Scene) -> None:
     """Let no process be begun on a machine for a while: no memory, or no descriptor, is left."""
     machine = run.victim
     for_ms = run.chance.choice((500, 3000, 15_000))
-    machine.barren_until_ms = run.cluster.now_ms + for_ms
-    run.cluster.tell(machine, "sim", f"no process can be begun for {for_ms} ms")
+    machine.spawn_fails_until_ms = run.cluster.now_ms + for_ms
+    run.cluster.log_line(machine, "sim", f"no process can be begun for {for_ms} ms")
 
 
-def _lose(run: Scene) -> None:
+def _force_failover(run: Scene) -> None:
     """Cut a machine's power until it is fenced, and what ran there is begun elsewhere."""
     machine = run.victim
     if machine.powered:
@@ -311,7 +311,7 @@ def _lose(run: Scene) -> None:
         run.boot_later(machine.id, 8000, 20_000)
 
 
-def _cuts(run: Scene, invocation: Invocation) -> bool:
+def _is_power_cut(run: Scene, invocation: Invocation) -> bool:
     return is_of_switch(invocation) and run.cluster.switch.is_switching(invocation)
 
 
@@ -319,14 +319,14 @@ def stall_between(run: Scene) -> None:
     """Let a machine stand still between its look at the lease and what it began for that."""
     for_ms = run.chance.choice((400, 4000, 12_000, 60_000))
 
-    def is_it(machine: Machine, invocation: Invocation) -> bool:
-        if invocation.argv[-1] not in ("start", "promote") and not _cuts(run, invocation):
+    def on_spawn(machine: Machine, invocation: Invocation) -> bool:
+        if invocation.argv[-1] not in ("start", "promote") and not _is_power_cut(run, invocation):
             return False
         run.cluster.pause(machine.id, for_ms)
         return True
 
-    run.cluster.snares.append(is_it)
-    _lose(run)
+    run.cluster.spawn_hooks.append(on_spawn)
+    _force_failover(run)
 
 
 # --- power ----------------------------------------------------------------------------------------
@@ -352,8 +352,8 @@ def strike_fencer(run: Scene) -> None:
     dc = run.chance.random() < 0.5
     after_ms = run.chance.choice((0, 1, 10, 100))
 
-    def is_it(machine: Machine, invocation: Invocation) -> bool:
-        if not _cuts(run, invocation):
+    def on_spawn(machine: Machine, invocation: Invocation) -> bool:
+        if not _is_power_cut(run, invocation):
             return False
         member = machine.node.member if machine.node is not None else None
         leads = member.cluster_state.dc if member is not None else 0
@@ -363,8 +363,8 @@ def strike_fencer(run: Scene) -> None:
         run.boot_later(victim.id, after_ms + 500, after_ms + 15_000)
         return True
 
-    cluster.snares.append(is_it)
-    _lose(run)
+    cluster.spawn_hooks.append(on_spawn)
+    _force_failover(run)
 
 
 # --- disks ----------------------------------------------------------------------------------------
@@ -376,22 +376,22 @@ def fill(run: Scene) -> None:
     if not machine.is_up or any(m.disk.failing for m in run.cluster.machines.values()):
         return
     machine.disk.failing = run.chance.choice((FULL, BROKEN))
-    run.cluster.tell(machine, "sim", f"its disk: {machine.disk.failing}")
+    run.cluster.log_line(machine, "sim", f"its disk: {machine.disk.failing}")
 
-    def mend() -> None:
+    def repair() -> None:
         machine.disk.failing = ""
         if machine.is_up and machine.disk.failed:
             run.cluster.kill(machine.id)
             run.cluster.boot(machine.id)
 
-    run.cluster.at(run.chance.randint(1000, 15_000), mend)
+    run.cluster.at(run.chance.randint(1000, 15_000), repair)
 
 
 def slow_disk(run: Scene) -> None:
     """Let each sync of a disk take seconds for a while."""
     machine = run.victim
     machine.disk.slow_ms = run.chance.choice((200, 1500, 5000))
-    run.cluster.tell(machine, "sim", f"its disk takes {machine.disk.slow_ms} ms more")
+    run.cluster.log_line(machine, "sim", f"its disk takes {machine.disk.slow_ms} ms more")
     run.cluster.at(run.chance.randint(1000, 10_000), lambda: setattr(machine.disk, "slow_ms", 0))
 
 
@@ -405,7 +405,7 @@ def rot(run: Scene) -> None:
         run.cluster.power_off(machine.id)
     machine.disk.rot()
     run.cluster.lost_disks.add(machine.id)
-    run.cluster.tell(machine, "sim", "its log is damaged")
+    run.cluster.log_line(machine, "sim", "its log is damaged")
     run.boot_later(machine.id, 500, 8000)
 
 
@@ -416,7 +416,7 @@ def backup(run: Scene) -> None:
     machine = run.victim
     run.lost_disk = True
     copy = machine.disk.copy()
-    run.cluster.tell(machine, "sim", "a backup is made of its disk")
+    run.cluster.log_line(machine, "sim", "a backup is made of its disk")
 
     def restart() -> None:
         if machine.powered:
@@ -432,7 +432,7 @@ def backup(run: Scene) -> None:
             machine.disk = copy
             run.cluster.lost_disks.add(machine.id)
             run.cluster.judge.restored(machine)
-            run.cluster.tell(machine, "sim", "its disk is restored from the backup")
+            run.cluster.log_line(machine, "sim", "its disk is restored from the backup")
         run.boot_later(machine.id, 100, 2000)
 
     run.cluster.at(1000, restart)
@@ -581,8 +581,10 @@ def restart(run: Scene) -> None:
     """End a daemon in good order, and start it again."""
     machine = run.victim
     if machine.is_up:
-        run.cluster.tell(machine, "sim", "SIGTERM")
-        run.cluster._later(machine, 0, lambda: run.cluster._node(machine, events.Terminate()))
+        run.cluster.log_line(machine, "sim", "SIGTERM")
+        run.cluster._schedule_call(
+            machine, 0, lambda: run.cluster._step_node(machine, events.Terminate())
+        )
         before = len(machine.quits)
 
         def come_back() -> None:
@@ -623,7 +625,7 @@ def begin_anew(run: Scene) -> None:
         run.at_loss = 0
         return
     run.at_loss += 1
-    if run.at_loss < LOOKS:
+    if run.at_loss < CONFIRMATIONS:
         return
     run.anew = True
     whole = [id for id in here if id not in damaged]
