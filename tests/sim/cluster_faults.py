@@ -107,6 +107,12 @@ class Scene:
 
     def crash(self, machine: Machine, for_ms: int) -> None:
         """Kill the daemon of *machine*, and restart it unless more has happened to the machine."""
+        # On a failing disk it would not start again. As after `kill`, nothing would then stop its
+        # services, and only fencing is promised to cover that.
+        member = machine.member
+        if machine.disk.failing and member is not None and not member.cluster_state.fencing:
+            return
+
         self.cluster.kill(machine.id)
         self.cluster._schedule_start(machine, for_ms)
 
