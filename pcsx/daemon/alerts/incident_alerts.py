@@ -176,7 +176,12 @@ class IncidentAlerts(MemberPart):
         history = self._history_writer.history
         shown = with_downtime(events, history)
         message = incident_message(
-            f"{id}.{config.cluster}", config.name, shown, history.down, problems, wall_ms(now)
+            id=f"{id}.{config.cluster}",
+            cluster=config.name,
+            events=shown,
+            down=history.down,
+            problems=problems,
+            at_ms=wall_ms(now),
         )
         recipients = tuple(
             dict.fromkeys(

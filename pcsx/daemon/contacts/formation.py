@@ -113,11 +113,11 @@ class Formation:
             def founder() -> Founder:
                 return Founder(
                     request,
-                    life_cycle.own,
-                    self._numbers,
-                    acceptor,
-                    life_cycle.cluster_name,
-                    other_managers,
+                    own=life_cycle.own,
+                    numbers=self._numbers,
+                    acceptor=acceptor,
+                    cluster=life_cycle.cluster_name,
+                    managers=other_managers,
                     discovery=self._discovery,
                 )
 

@@ -376,7 +376,15 @@ class Children:
 
         pidfd = -1 if control else _open_pidfd(pid)
         outputs = (OutputPipe(out_read), OutputPipe(err_read))
-        child = _Child(number, pid, group or pid, pidfd, began_ms, outputs, invocation.hidden)
+        child = _Child(
+            number,
+            pid,
+            group=group or pid,
+            pidfd=pidfd,
+            began_ms=began_ms,
+            outputs=outputs,
+            hidden=invocation.hidden,
+        )
         child.logs_out = is_bundled(invocation.argv)
         child.control = control
         if held is not None:

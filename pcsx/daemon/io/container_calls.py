@@ -80,7 +80,13 @@ class ContainerCalls:
         hidden = complete.hidden
         began_ms = boottime_ms()
         self._calls[name] = _Call(
-            child, name, directory, tuple(outputs), hidden, began_ms, timeout_timer
+            child,
+            name,
+            directory,
+            outputs=tuple(outputs),
+            hidden=hidden,
+            began_ms=began_ms,
+            timeout_timer=timeout_timer,
         )
         return True
 

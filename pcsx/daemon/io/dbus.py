@@ -245,13 +245,13 @@ def decode_message(header: bytes, rest: bytes) -> Message:
     reader.skip_to(8)
     body = tuple(reader.get(value_type) for value_type in split(str(fields.get(_SIGNATURE, ""))))
     return Message(
-        header[1],
-        str(fields.get(_PATH, "")),
-        str(fields.get(_INTERFACE, "")),
-        str(fields.get(_MEMBER, "")),
-        str(fields.get(_ERROR_NAME, "")),
-        int(fields.get(_REPLY_TO, 0)),
-        body,
+        kind=header[1],
+        path=str(fields.get(_PATH, "")),
+        interface=str(fields.get(_INTERFACE, "")),
+        member=str(fields.get(_MEMBER, "")),
+        error=str(fields.get(_ERROR_NAME, "")),
+        reply_to=int(fields.get(_REPLY_TO, 0)),
+        body=body,
     )
 
 

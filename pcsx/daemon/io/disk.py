@@ -139,7 +139,7 @@ def recover(path: Path) -> Recovered:
         snapshot = replace(snapshot, config=peers)
 
     decided = (replayed.decided, slot.decided) if slot else ()
-    return Recovered(hard, snapshot, entries, damage, replayed.intents, decided)
+    return Recovered(hard, snapshot, entries, damage, intents=replayed.intents, decided=decided)
 
 
 def _replay(path: Path, slot: wal.Slot | None, snapshot: tuple[int, int]) -> wal.Replay:

@@ -274,11 +274,11 @@ class Planner:
         self._feed(
             Planned(
                 job,
-                Transition.from_bytes(brief_transition),
-                "",
-                packed_cib,
-                packed_decision,
-                unmanaged,
+                transition=Transition.from_bytes(brief_transition),
+                failure="",
+                read=packed_cib,
+                decided=packed_decision,
+                unmanaged=unmanaged,
             )
         )
 

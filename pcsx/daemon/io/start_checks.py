@@ -95,7 +95,14 @@ def check_all(
     checker_for = partial(_Checker, host=host, ready_dir=ready_dir, node=facts_of_host(host))
     stamp = cache(_fingerprint_files)
     is_run_full = is_run_directory_full()
-    return run_round(checks, checker_for, stamp, previous, activity or Activity(), is_run_full)
+    return run_round(
+        checks,
+        checker_for,
+        stamp,
+        previous,
+        activity=activity or Activity(),
+        is_run_directory_full=is_run_full,
+    )
 
 
 @cache
@@ -151,11 +158,11 @@ class _Checker:
             stamp,
             checksums,
             listeners,
-            self._is_validated,
-            self._setup,
-            tuple(used)[:_USED_FILES_MAX],
-            tuple(self._used_disks),
-            self._optional_ports,
+            is_validated=self._is_validated,
+            setup=self._setup,
+            used_files=tuple(used)[:_USED_FILES_MAX],
+            used_disks=tuple(self._used_disks),
+            optional_ports=self._optional_ports,
         )
 
     def describe_paths(self, examined: Examination, paths: UsedPaths) -> Iterator[CheckRemark]:
@@ -400,7 +407,12 @@ class _Checker:
         missing = (path for path in roots if not self._node.kind(path))
         self._files += (path for path in (*programs, *missing) if path.startswith("/"))
         if setup := describe_setup(
-            self._check, self._node, self._config, self._excuses, has_expired, ctime_s
+            check=self._check,
+            node=self._node,
+            config=self._config,
+            excuses=self._excuses,
+            has_expired=has_expired,
+            ctime_s=ctime_s,
         ):
             self._setup = {**setup, "defects": [*map(self._redact, setup["defects"])]}
 

@@ -270,9 +270,9 @@ class StateDirectory:
             boot,
             recovered,
             psks,
-            self._read_decisions(cluster),
-            self.other_identity("former"),
-            self.other_identity("next"),
+            decisions=self._read_decisions(cluster),
+            former=self.other_identity("former"),
+            coming=self.other_identity("next"),
             fence_evidence=self._read_fence_evidence(cluster),
         )
 

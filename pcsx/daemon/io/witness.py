@@ -195,12 +195,12 @@ class WitnessDaemon:
             )
 
         self._server = WitnessServer(
-            self._state.identity(),
-            os.urandom,
-            states,
-            self._token_secret,
-            read_ms(),
-            usable_suites(),
+            identity=self._state.identity(),
+            entropy=os.urandom,
+            states=states,
+            tokens=self._token_secret,
+            now_ms=read_ms(),
+            suites=usable_suites(),
         )
 
         self._used_tokens: set[bytes] = set()

@@ -328,14 +328,24 @@ class ConnectionAcceptor:
             cluster = (cluster_of(connection.first_message) or b"").hex()
             return [
                 PeerRequest(
-                    stream, cluster, key, message, connection.peer, connection.serial, suite
+                    stream,
+                    cluster,
+                    key,
+                    question=message,
+                    host=connection.peer,
+                    serial=connection.serial,
+                    suite=suite,
                 )
             ]
         if connection.channel.way is TrustMethod.TOKEN:
             if request_type != "join":
                 return self._reject(stream, f"a token does not permit the request {request_type}")
             token = token_id(connection.first_message) or b""
-            return [JoinRequested(stream, token, connection.peer, key, message, suite)]
+            return [
+                JoinRequested(
+                    stream, token, host=connection.peer, key=key, question=message, suite=suite
+                )
+            ]
         if connection.channel.way is TrustMethod.CODE and not connection.accepted:
             return self._reject(stream, "the code has not been confirmed on this node yet")
 

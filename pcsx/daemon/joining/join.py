@@ -169,7 +169,14 @@ class BaseJoiner:
         self._store_ticket = next(self._numbers)
         secrets = tuple((f"psk{number}", key) for number, key in enumerate(keys))
         snapshot = Snapshot(index, term, config, state)
-        store = StoreNewCluster(self._store_ticket, config.cluster, me, secrets, snapshot, boot)
+        store = StoreNewCluster(
+            ticket=self._store_ticket,
+            cluster=config.cluster,
+            me=me,
+            secrets=secrets,
+            snapshot=snapshot,
+            boot=boot,
+        )
 
         name = config.node(me).name
         line = ProgressLine(

@@ -257,17 +257,17 @@ class Survey:
         managers = decode(tuple[str, ...], answer.get("managers", ()))
         keys = decode_keys(answer.get("keys", {CipherSuite.DEFAULT: answer["key"]}))
         return cls(
-            str(answer["name"]),
-            str(answer["version"]),
-            natural(answer["protocol"]),
-            str(answer["cluster"]),
-            keys,
-            natural(answer["wall_ms"]),
-            asked_ms,
-            managers,
-            features,
-            answer.get("fips") is True,
-            decode(FencingHardware, answer.get("hardware", {})),
+            name=str(answer["name"]),
+            version=str(answer["version"]),
+            protocol=natural(answer["protocol"]),
+            cluster=str(answer["cluster"]),
+            keys=keys,
+            wall_ms=natural(answer["wall_ms"]),
+            asked_ms=asked_ms,
+            managers=managers,
+            features=features,
+            is_fips=answer.get("fips") is True,
+            hardware=decode(FencingHardware, answer.get("hardware", {})),
         )
 
 

@@ -171,7 +171,17 @@ class ReadinessChecks(MemberPart):
         if len(resources) <= FRESH_MAX:
             cache = replace(cache, recent_results={})
         committed = self._read_cib if resources else None
-        return CheckStarts(job, read, now.wall, host, cache, True, activity, resources, committed)
+        return CheckStarts(
+            job,
+            read,
+            wall=now.wall,
+            host=host,
+            cache=cache,
+            is_awaited=True,
+            activity=activity,
+            resources=resources,
+            read_committed=committed,
+        )
 
     def recheck_if_outdated(self, precheck: StartReport, ids: tuple[str, ...], now: Now) -> None:
         """Begin a full round if the *precheck* of *ids* contradicts the published report.
@@ -224,7 +234,13 @@ class ReadinessChecks(MemberPart):
         is_awaited = bool(self._round_clients)
         return [
             CheckStarts(
-                job, self._read_cib, now.wall, host, self._check_cache, is_awaited, activity
+                job,
+                read=self._read_cib,
+                wall=now.wall,
+                host=host,
+                cache=self._check_cache,
+                is_awaited=is_awaited,
+                activity=activity,
             )
         ]
 

@@ -55,5 +55,10 @@ class RemoteCredentials:
         index = natural(plain["index"])
         boot = natural(plain["boot"])
         return cls(
-            str(plain["name"]), config, index, boot, fencing, plain.get("left_running") is True
+            name=str(plain["name"]),
+            config=config,
+            index=index,
+            boot=boot,
+            fencing=fencing,
+            left_running=plain.get("left_running") is True,
         )

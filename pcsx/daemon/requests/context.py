@@ -157,7 +157,13 @@ class RequestContext:
             return serve(member)
         caller = self.subject.to_text()
         leader_request = LeaderRequest(
-            self.request, caller, self.answer, dc, straight, repeatable, lookup
+            request=self.request,
+            caller=caller,
+            answer=self.answer,
+            in_charge=dc,
+            straight=straight,
+            repeatable=repeatable,
+            lookup=lookup,
         )
         if not is_leader:
             return list(member.forwards.to_leader.ask(leader_request, now))

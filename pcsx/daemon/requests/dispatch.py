@@ -118,7 +118,13 @@ class RequestDispatch:
     ) -> None:
         self._life_cycle = life_cycle
         self.node_port = NodePort(
-            life_cycle, formation, contacts, start_stop, ReadableParts(), self.check, self.serve
+            life_cycle,
+            formation,
+            contacts,
+            start_stop,
+            readable_parts=ReadableParts(),
+            check=self.check,
+            serve=self.serve,
         )
         self._open: dict[tuple[int, int], RequestContext] = {}
         """The requests of local clients that have no final reply yet, by client and request id."""

@@ -60,12 +60,12 @@ def change(context: RequestContext, request: TicketSet, now: Now) -> list[Effect
 
         # The log entry holds the change, not the resulting state.
         fact = TicketDecided(
-            ticket_change.ticket,
-            ticket_change.put,
-            ticket_change.dropped,
-            ticket_change.forgotten,
-            context.user,
-            wall_s,
+            ticket=ticket_change.ticket,
+            put=ticket_change.put,
+            dropped=ticket_change.dropped,
+            forgotten=ticket_change.forgotten,
+            by=context.user,
+            wall_s=wall_s,
         )
         return list(member.proposals.propose(fact, now, on_proposed))
 

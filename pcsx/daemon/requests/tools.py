@@ -221,7 +221,15 @@ def _node_facts(member: Member, node: RingNode | RemoteEntry) -> NodeFacts:
         online = node_state is not None and node_state.present
     hosts = tuple(address.host for address in node.addresses) if isinstance(node, RingNode) else ()
     is_dc = node.id == cluster_state.dc
-    return NodeFacts(node.id, str(node.name), online, attributes, keys, is_dc, hosts)
+    return NodeFacts(
+        id=node.id,
+        name=str(node.name),
+        online=online,
+        attributes=attributes,
+        keys=keys,
+        dc=is_dc,
+        hosts=hosts,
+    )
 
 
 def _devices(member: Member, target: str) -> tuple[str, ...]:

@@ -98,12 +98,12 @@ class Services:
         for service in self._all:
             effects += service.view_changed(nodes)
         state = ServiceState(
-            self.context.quorate,
-            self.groups.own_state,
-            self.store.own_state,
-            self.store.table.triples(store.SHARED),
-            self.locks.own_state,
-            self.locks.table.of_others(),
+            quorate=self.context.quorate,
+            groups=self.groups.own_state,
+            own=self.store.own_state,
+            shared=self.store.table.triples(store.SHARED),
+            locks=self.locks.own_state,
+            others=self.locks.table.of_others(),
         )
         return effects + self.context.multicast(state, False)
 

@@ -524,12 +524,12 @@ class Connections:
             self._rules = (
                 cib,
                 RemoteRules(
-                    self._cluster_state.fencing,
-                    fatal,
-                    agents,
-                    traced,
-                    stops.limits,
-                    stops.before,
+                    fencing=self._cluster_state.fencing,
+                    start_failure_is_fatal=fatal,
+                    agents=agents,
+                    traced=traced,
+                    limits=stops.limits,
+                    before=stops.before,
                     left_alone=left_alone(cib),
                     in_maintenance=nodes_left_alone(cib, sorted(self._cluster_state.implied)),
                     access_lists=is_enabled(cib),
@@ -649,12 +649,12 @@ class Connections:
             if "asks" in received:
                 asks = received["asks"]
                 request = RemoteRequest(
-                    connection.remote.id,
-                    asks["ticket"],
-                    asks["request"],
-                    asks["user"],
-                    asks["groups"],
-                    asks.get("container", ""),
+                    node=connection.remote.id,
+                    ticket=asks["ticket"],
+                    request=asks["request"],
+                    user=asks["user"],
+                    groups=asks["groups"],
+                    container=asks.get("container", ""),
                 )
                 return [request]
         except (KeyError, TypeError, ValueError, Malformed) as error:

@@ -78,13 +78,18 @@ class MemberRemotes(MemberPart):
             ring,
             takeover,
             own,
-            self._numbers_for,
-            self.relays,
-            deadlines,
-            frozenset(name for name, _ in local.executor.host.started),
+            numbers=self._numbers_for,
+            relays=self.relays,
+            deadlines=deadlines,
+            left_running=frozenset(name for name, _ in local.executor.host.started),
         )
         self.absent = AbsentRemotes(
-            cluster_state, ring, own, self._numbers_for, self.relays, deadlines
+            cluster_state,
+            ring,
+            own,
+            numbers=self._numbers_for,
+            relays=self.relays,
+            deadlines=deadlines,
         )
 
         facts = ContainerFacts(
@@ -245,6 +250,14 @@ class MemberRemotes(MemberPart):
         until_ms = now.ms + ADOPT_MS
         existing = self._cluster_state.ledger.remotes.named(remote.name)
         keys = existing.keys if existing is not None and existing.key else ()
-        adoption = Adoption(remote, address, self._own, numbers, answer, until_ms, keys)
+        adoption = Adoption(
+            remote,
+            address,
+            own=self._own,
+            numbers=numbers,
+            answer=answer,
+            until_ms=until_ms,
+            known=keys,
+        )
         self._adoption = adoption
         return adoption

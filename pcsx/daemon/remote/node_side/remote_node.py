@@ -171,15 +171,15 @@ class RemoteNode:
         )
         self.inside = RemoteContainers(
             ContainerHost(
-                self.local,
-                self.boot,
-                lambda: self.rules,
-                self._sees_lease,
-                self._owners.numbers,
-                self._run,
-                lambda id, now: self._apply_local_effects(self.local.fail(id, now), now),
-                self._send,
-                encode_message,
+                local=self.local,
+                boot=self.boot,
+                rules=lambda: self.rules,
+                sees_lease=self._sees_lease,
+                numbers=self._owners.numbers,
+                run=self._run,
+                fail=lambda id, now: self._apply_local_effects(self.local.fail(id, now), now),
+                send=self._send,
+                encode_report=encode_message,
             )
         )
         self._own_stops = OwnStops(self.local, lambda: self.rules)
@@ -707,7 +707,12 @@ class RemoteNode:
         )
         until_ms = now.ms + (TOOL_TIMEOUT_MS if is_tool else REQUEST_TIMEOUT_MS)
         self._pending_requests[ticket] = _PendingRequest(
-            event.client, event.id, forwarded, until_ms, caller, event.size
+            client=event.client,
+            id=event.id,
+            forwarded=forwarded,
+            until_ms=until_ms,
+            caller=caller,
+            size=event.size,
         )
         return self._report({"asks": forwarded})
 
