@@ -303,14 +303,15 @@ class LifeCycle:
         if boot_record is not None:
             self._transition(NodeTrigger.LOAD_STATE)
             return self._enter(boot_record, now, self._saved_attributes)
+
         if self.is_clone:
             note = Note("node", f"{self.life.reason}. {CLONE_HINT}", Priority.ERROR)
             return [note, NotifyServiceManager(self.life.reason, ready=True)]
-        text = (
-            f"stopped (member of cluster {self.stopped_cluster_name})"
-            if self.stopped_cluster_name
-            else ("waiting to join a cluster")
-        )
+
+        if self.stopped_cluster_name:
+            text = f"stopped (member of cluster {self.stopped_cluster_name})"
+        else:
+            text = "waiting to join a cluster"
         return [
             *self.announce(on=not self.stopped_cluster_name),
             Note("node", text),
@@ -331,11 +332,13 @@ class LifeCycle:
             return self._refuse_start(answer)
         if self.superseded_reason:
             return answer(NoCluster(self.superseded_reason, "pcsx cluster rejoin"), True)
+
         try:
             if self.stopped_config is not None:
                 require_suite(self.stopped_config, self.own.me.suites)
         except Failed as error:
             return answer(error, True)
+
         return self.find_managers(on_managers_found, now)
 
     def _refuse_start(self, answer: ReplyCallback) -> list[Effect]:
@@ -365,6 +368,7 @@ class LifeCycle:
             if stored.boot_record is None:
                 self._transition(NodeTrigger.LOAD_FAILED)
                 return report_failure(stored.failure)
+
             entered = self._enter(stored.boot_record, later, saved)
             return [*entered, *answer({"started": self.own.me.name}, True)]
 
@@ -414,6 +418,7 @@ class LifeCycle:
             return self._refuse_while_busy(answer)
         if not self._transition(NodeTrigger.STOP):
             return answer(stop_result(self.own.me.name, self.life.not_stopped, already=True), True)
+
         self._stop_waiters.append(answer)
         return self._leave(now)
 
@@ -425,6 +430,7 @@ class LifeCycle:
         before = self.life.phase
         if not self._transition(NodeTrigger.DESTROY):
             return self._refuse_while_busy(answer)
+
         self._destroy_waiters.append(answer)
         if before in IN_RING:
             return self._leave(now)
@@ -463,8 +469,10 @@ class LifeCycle:
         if member is None:  # the stored state may still be loading
             self._transition(NodeTrigger.ROLL_BACK)
             return []
+
         self._transition(NodeTrigger.ROLL_BACK, replace(self._retire_member(member), cluster=""))
         effects = [*member.fences.fencer.end_agents(), *member.shutdown.dismiss_watchdog()]
+
         answers = [*self._answer_stops(), *self._answer_destroys("")]
         answers += [
             *self._observer.on_state_discarded(""),
@@ -513,11 +521,12 @@ class LifeCycle:
             return [*effects, ExitDaemon(EXIT_REFUSED if effect.refused else EXIT_OK)]
         if self.life.phase is NodePhase.RESTARTING:
             return effects + self._restart(verdict, member)
-        effects += (
-            self._discard_state()
-            if self.life.phase in ARCHIVING
-            else self._stay_stopped(verdict, member)
-        )
+
+        if self.life.phase in ARCHIVING:
+            effects += self._discard_state()
+        else:
+            effects += self._stay_stopped(verdict, member)
+
         if keeps_cluster:
             effects += self._answer_destroys(str(stop_result(self.own.me.name, life.not_stopped)))
         return [*effects, *self._answer_stops(), *self._exit_if_terminated()]
@@ -588,6 +597,7 @@ class LifeCycle:
                 ),
                 ExitDaemon(EXIT_REFUSED),
             ]
+
         # Boots up to `over` would be refused as FENCED. The peers do not say which counter they
         # have seen, so the next boot skips far ahead.
         ended_boots = [
@@ -606,6 +616,7 @@ class LifeCycle:
             was_asked = bool(self._destroy_waiters)
             self._transition(NodeTrigger.ARCHIVED, NodeLife(self.life.phase))
             effects = [*self._answer_destroys(failure), *self._observer.on_state_discarded(failure)]
+
             if not was_asked:
                 removal_text = (
                     f"removed from cluster {name}; this node's state was moved aside, and the "

@@ -17,7 +17,6 @@ import os
 import random
 import socket
 import sys
-import time
 from collections.abc import Callable
 from dataclasses import fields
 from pathlib import Path
@@ -332,7 +331,6 @@ def _build_host(settings: Settings) -> Host:
 
 WITNESS_STATE = "/var/lib/pcsx-witness"
 WITNESS_PORT = 5451
-TTL_MAX_MS = 7 * 86_400_000
 
 
 def witness_parser() -> argparse.ArgumentParser:
@@ -416,120 +414,17 @@ def witness_main(arguments: list[str], acts: Callable[[str], bool] = lambda _wha
 
 
 def _run_witness_command(options: argparse.Namespace) -> int:
-    import json
-
-    from pcsx.daemon.io import preload, witness  # noqa: F401
+    from pcsx.daemon.io import preload, witness, witness_commands  # noqa: F401
     from pcsx.errors import Failed
-    from pcsx.values import parse_duration_ms
 
     suites = usable_suites()
     if not 0 < options.port < 65536:
         raise Failed(f"{options.port} is not a valid port", "Use a port between 1 and 65535.")
+
     if options.do == "run":
         journal.make_nonblocking()
         settings = witness.WitnessSettings(options.state_dir, options.address, options.port)
         return asyncio.run(witness.WitnessDaemon(settings).run())
-    files = witness.Files(options.state_dir)
-    identity = files.path / "identity.key"
-    if not identity.exists():
-        hint = (
-            "Start the witness first with pcsx witness, or specify its directory with --state-dir."
-        )
-        raise Failed(f"{options.state_dir} contains no witness state", hint)
-    match options.do:
-        case "token":
-            ttl_ms = parse_duration_ms(options.ttl)
-            if ttl_ms is None or not 1000 <= ttl_ms <= TTL_MAX_MS:
-                raise Failed(
-                    f"{options.ttl!r} is not a valid token lifetime",
-                    "Specify a duration between 1 second and 7 days, such as 1h.",
-                )
-            addresses = _witness_addresses(options.address, options.port)
-            suite = CipherSuite(options.cipher or suites[0])
-            if suite not in suites:
-                raise Failed(
-                    f"the cipher suite {suite} is not allowed on this machine",
-                    f"On a cluster node, run: pcsx cluster cipher set {suite.other}",
-                )
-            text = witness.new_token(files, identity.read_bytes(), addresses, ttl_ms // 1000, suite)
-            print(json.dumps({"token": text, "addresses": addresses}) if options.json else text)
-        case "tokens":
-            expiry_by_id = files.valid_tokens()
-            if options.json:
-                print(
-                    json.dumps(
-                        {"tokens": [{"id": id, "until_s": expiry_by_id[id]} for id in expiry_by_id]}
-                    )
-                )
-            else:
-                lines = [
-                    f"{id}: valid for {int(expiry_by_id[id] - time.time())} s"
-                    for id in expiry_by_id
-                ]
-                print("\n".join(lines) or "There are no valid tokens.")
-        case "revoke":
-            ids = [id for id in files.valid_tokens() if options.cluster in (id, "all")]
-            if not ids and options.cluster != "all":
-                raise Failed(
-                    f"token {options.cluster!r} does not exist or is no longer valid",
-                    "To list the tokens, run: pcsx witness tokens",
-                )
-            for id in ids:
-                files.use_token(bytes.fromhex(id))
-        case "status":
-            rows = witness.describe_clusters(files)
-            if options.json:
-                print(json.dumps({"clusters": rows}))
-            elif not rows:
-                print("No clusters are using this witness.")
-            else:
-                for row in rows:
-                    nodes = " ".join(row["nodes"])
-                    last_vote = f"term {row['term']}, voted for {row['voted_for'] or 'nobody'}"
-                    print(f"{row['cluster']} ({row['uuid']}): {nodes}; {last_vote}")
-        case "can-restart":
-            from pcsx.daemon.io.tcp_peers import peers_of
-            from pcsx.daemon.witness.dependents import LISTEN_MS, dependent_clusters
 
-            configs = [state.config for state in files.read_voter_states().values()]
-            if not configs:
-                return 0
-            before = peers_of(options.address, options.port)
-            time.sleep(LISTEN_MS / 1000)
-            after = peers_of(options.address, options.port)
-            if names := dependent_clusters(configs, before, after):
-                clusters = " and ".join(f"cluster {name}" for name in names)
-                raise Failed(
-                    f"{clusters} could lose quorum if the witness is restarted, because too few "
-                    "nodes are in contact with the witness",
-                    "To find out why, run pcsx status on a cluster node. When the cause is fixed, "
-                    "run: pcsx witness can-restart && systemctl restart pcsx-witness",
-                )
-        case "forget":
-            lock = StateDirectory(options.state_dir)  # fails while the witness is running
-            if options.cluster not in files.read_voter_states():
-                raise Failed(
-                    f"cluster {options.cluster!r} is not registered with this witness",
-                    "To list the clusters, run: pcsx witness status",
-                )
-            files.forget(options.cluster)
-            del lock
+    witness_commands.run(options, suites)
     return 0
-
-
-def _witness_addresses(address: str, port: int) -> tuple[str, ...]:
-    """Return the `HOST PORT` pairs at which nodes can reach this machine, for a token."""
-    if address:
-        return (f"{address} {port}",)
-    from pcsx.daemon.io.own_addresses import own_addresses, routed_addresses
-
-    hosts = routed_addresses() or [cidr.partition("/")[0] for cidr in own_addresses()]
-    addresses = [f"{host} {port}" for host in hosts]
-    if not addresses:
-        from pcsx.errors import Failed
-
-        raise Failed(
-            "this machine has no address that other machines can reach",
-            "Specify one with --address.",
-        )
-    return tuple(addresses)

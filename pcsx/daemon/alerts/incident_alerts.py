@@ -84,7 +84,7 @@ class IncidentAlerts(MemberPart):
             has_work = state.leading and bool(incidents.open or incidents.outbox)
         else:
             has_work = (
-                self._alert_events.alerts.wanted and self._history_writer.no_quorum is not None
+                self._alert_events.alerts.wanted and self._history_writer.quorum_loss is not None
             )
         return self._check_ms if has_work else None
 
@@ -208,16 +208,17 @@ class IncidentAlerts(MemberPart):
 
     def _report_lost_quorum(self, now: Now) -> list[Effect]:
         state = self._cluster_state
-        no_quorum = self._history_writer.no_quorum
+        loss = self._history_writer.quorum_loss
         own_state = state.node_table.nodes.get(state.me)
         if (
-            no_quorum is None
+            loss is None
             or not state.in_charge
             or own_state is None
             or SHUTDOWN in own_state.attributes
         ):
             return []
-        since_ms, event = no_quorum
+
+        since_ms, event = loss
         if self._quorum_loss_message is not None and self._quorum_loss_message[0] == event.key:
             return self._delivery.deliver([self._quorum_loss_message[1]], now)
         if self._is_composing or now.ms - since_ms < NO_QUORUM_MS:

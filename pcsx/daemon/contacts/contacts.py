@@ -462,9 +462,11 @@ class Contacts:
         for result in results:
             match result:
                 case WitnessMessage(payload):
-                    effects += member.on_witness_message(payload, now) if member else []
+                    if member:
+                        effects += member.on_witness_message(payload, now)
                 case WitnessReachability(is_reachable):
-                    effects += member.set_witness_reachable(is_reachable, now) if member else []
+                    if member:
+                        effects += member.set_witness_reachable(is_reachable, now)
                 case _:
                     effects.append(result)
         return effects

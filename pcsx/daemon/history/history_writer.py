@@ -7,6 +7,9 @@ are sent to all. `state/event_history.py` stores the result.
 An event's `key` identifies it, so that one that several members have collected is kept only once.
 Losses and arrivals of nodes are not queued here: at each write, the leader derives them from the
 nodes that are online (`node_events.py`).
+
+Ticks happen only with quorum. The leader ticks every `BATCH_MS`; every `IDLE_MS` if nothing is
+waiting, and every `URGENT_MS` if events would soon be lost. Another member ticks only to share.
 """
 
 from __future__ import annotations
@@ -14,7 +17,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from itertools import chain
-from typing import Final
+from typing import Final, NamedTuple
 
 from pcsx.common.history_model import EventKind, EventTask
 from pcsx.daemon.effects import Effect
@@ -48,15 +51,30 @@ IDLE_MS: Final = 5000
 URGENT_MS: Final = 50
 """Interval between two entries while there is a backlog, or the leader is about to leave."""
 BATCH_MAX: Final = 200
+"""The number of collected events in one log entry or message."""
 UNWRITTEN_MAX: Final = 4000
+"""Beyond this number of uncommitted events, the oldest is dropped."""
 FLAPS_MAX: Final = 12
+FLAP_WINDOW_MS: Final = 600_000
+"""A resource is flapping on a node if it has more than `FLAPS_MAX` events within this period."""
 FLAPPING_MS: Final = 60_000
-"""How long the events of a flapping resource are held back.
-
-A resource is flapping if it has more than `FLAPS_MAX` events within ten times this period.
-"""
+"""How long the events of a flapping resource are held back."""
 NO_QUORUM_MS: Final = 5000
 """A shorter time without quorum, such as an election, is not recorded."""
+
+
+class QuorumLoss(NamedTuple):
+    """When this node lost quorum, by its monotonic clock, and the event for that."""
+
+    since_ms: int
+    event: HistoryEvent
+
+
+class _UnwrittenEvent(NamedTuple):
+    """An uncommitted event, and the time from which it is a reason to write an entry."""
+
+    event: HistoryEvent
+    due_ms: int
 
 
 class HistoryWriter(MemberPart):
@@ -78,19 +96,25 @@ class HistoryWriter(MemberPart):
         self._is_reported = is_reported
         self._operation_events = OperationEvents(cluster_state)
         self._node_events = NodeEvents(cluster_state, self._operation_events.services_of)
-        self._unwritten: dict[str, tuple[HistoryEvent, int]] = {}
-        """The uncommitted events by key, each with the time at which it is due."""
+
+        self._unwritten: dict[str, _UnwrittenEvent] = {}
+        """The uncommitted events by key, the oldest first."""
         self._flaps: Counter[tuple[str, str]] = Counter()
         """The number of events for each (node, resource); it is reset at `_flaps_until_ms`."""
-        self._flaps_until_ms = self._check_ms = self._urgent_ms = 0
-        """`_check_ms` is the next regular tick, and `_urgent_ms` the next one if `_is_urgent`."""
+        self._flaps_until_ms = 0
+
+        self._regular_tick_ms = 0
+        self._urgent_tick_ms = 0
+        """The leader's next tick, instead of the regular one, while `_is_urgent`."""
         self._is_writing = False
         """Whether a proposed entry is awaiting its result. Only one is proposed at a time."""
         self._must_share = False
         """Whether other members may lack this one's events, after a join or a loss of quorum."""
+
         self._had_quorum = False
-        self.no_quorum: tuple[int, HistoryEvent] | None = None
-        """When this node lost quorum, and the event for that; None while it has quorum."""
+        """Whether this member ever had quorum. Waiting for the first one is not a loss."""
+        self.quorum_loss: QuorumLoss | None = None
+        """The current loss of quorum, if any."""
 
     @property
     def history(self) -> EventHistory:
@@ -100,7 +124,7 @@ class HistoryWriter(MemberPart):
     @property
     def unwritten(self) -> list[HistoryEvent]:
         """Return the events that are not committed yet, the oldest first."""
-        return [event for event, _ in self._unwritten.values()]
+        return [entry.event for entry in self._unwritten.values()]
 
     def last_task(self, tasks: Collection[EventTask], default: EventTask) -> EventTask:
         """Return the task of the newest cluster-wide event among *tasks*, or *default*."""
@@ -110,8 +134,10 @@ class HistoryWriter(MemberPart):
     @property
     def is_settled(self) -> bool:
         """Return whether all events are committed, except those of flapping resources."""
-        is_due = any(due_ms <= self._check_ms for _, due_ms in self._unwritten.values())
-        return not is_due and not self._is_writing
+        return not self._has_event_due(self._regular_tick_ms) and not self._is_writing
+
+    def _has_event_due(self, by_ms: int) -> bool:
+        return any(entry.due_ms <= by_ms for entry in self._unwritten.values())
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:
         """Return the handlers of results, of lost remote nodes, and of other members' events."""
@@ -157,27 +183,38 @@ class HistoryWriter(MemberPart):
             return False
         if event.key in self._unwritten or state.ledger.event_history.has(event.key):
             return False
+
+        # The first event begins a batch.
+        if not self._unwritten:
+            self._regular_tick_ms = now.ms + BATCH_MS
+
+        is_flapping = self._count_flap(event, now)
+        due_ms = now.ms + FLAPPING_MS if is_flapping else now.ms
+        self._unwritten[event.key] = _UnwrittenEvent(event, due_ms)
+
+        if len(self._unwritten) > UNWRITTEN_MAX:
+            oldest_key = next(iter(self._unwritten))
+            del self._unwritten[oldest_key]
+        return True
+
+    def _count_flap(self, event: HistoryEvent, now: Now) -> bool:
+        """Count *event* for its node and resource; return whether that resource is flapping."""
         if now.ms >= self._flaps_until_ms:
             self._flaps = Counter()
-            self._flaps_until_ms = now.ms + 10 * FLAPPING_MS
+            self._flaps_until_ms = now.ms + FLAP_WINDOW_MS
+
         self._flaps[event.node, event.resource] += 1
-        is_flapping = bool(event.resource) and self._flaps[event.node, event.resource] > FLAPS_MAX
-        if not self._unwritten:
-            self._check_ms = now.ms + BATCH_MS
-        self._unwritten[event.key] = (event, now.ms + (FLAPPING_MS if is_flapping else 0))
-        if len(self._unwritten) > UNWRITTEN_MAX:
-            del self._unwritten[next(iter(self._unwritten))]
-        return True
+        return bool(event.resource) and self._flaps[event.node, event.resource] > FLAPS_MAX
 
     def _on_operation(
         self, sender: int, finished: messages.OperationFinished, now: Now
     ) -> list[Effect]:
         self._collect(self._operation_events.event_of(sender, finished.record, wall_ms(now)), now)
-        return self._check_soon(now)
+        return self._tick_soon(now)
 
-    def _check_soon(self, now: Now) -> list[Effect]:
+    def _tick_soon(self, now: Now) -> list[Effect]:
         """Shorten the idle interval, because the set of online nodes may have changed."""
-        self._check_ms = min(self._check_ms, now.ms + BATCH_MS)
+        self._regular_tick_ms = min(self._regular_tick_ms, now.ms + BATCH_MS)
         return []
 
     def _on_remote_gone(self, _sender: int, gone: messages.RemoteGone, now: Now) -> list[Effect]:
@@ -185,7 +222,7 @@ class HistoryWriter(MemberPart):
         # `HEARD` means a planned disconnect, which is not a loss.
         if node_state is not None and gone.why is not ReachReason.HEARD:
             self._node_events.record_loss(gone.node, node_state.boot.counter, gone.why, now)
-        return self._check_soon(now)
+        return self._tick_soon(now)
 
     def _on_shared(self, _sender: int, shared: messages.HistoryShared, now: Now) -> list[Effect]:
         for event in shared.events:
@@ -197,40 +234,56 @@ class HistoryWriter(MemberPart):
         return []
 
     def _on_view(self, regular: port.Regular, now: Now) -> list[Effect]:
-        for gone in regular.left:
-            self._node_events.record_loss(gone.node, gone.boot.counter, gone.why, now)
-        self._must_share |= bool(regular.joined)
-        return self._check_soon(now)
+        for lost in regular.left:
+            self._node_events.record_loss(lost.node, lost.boot.counter, lost.why, now)
+        if regular.joined:
+            self._must_share = True
+        return self._tick_soon(now)
 
     def _on_status(self, stored: StatusStored, now: Now) -> list[Effect]:
         self._node_events.on_status(stored.node)
-        return self._check_soon(now)
+        return self._tick_soon(now)
 
     def _on_quorum(self, quorum: port.Quorum, now: Now) -> list[Effect]:
-        if not quorum.quorate and self._had_quorum:
-            # Further reports keep the time of the first. The reason is final after `NO_QUORUM_MS`.
+        if quorum.quorate:
+            self._end_quorum_loss(now)
+            self._had_quorum = True
+        elif self._had_quorum:
+            self._note_quorum_loss(quorum.reason, now)
+        return []
+
+    def _note_quorum_loss(self, reason: str, now: Now) -> None:
+        """Begin a loss of quorum, or update its reason, which is final after `NO_QUORUM_MS`."""
+        loss = self.quorum_loss
+        if loss is None:
             since_ms = now.ms
             at_ms = wall_ms(now)
-            if self.no_quorum is not None:
-                since_ms = self.no_quorum[0]
-                at_ms = self.no_quorum[1].at_ms
-            name = self._cluster_state.name
-            event = HistoryEvent(
-                f"{name}.{at_ms}",
-                at_ms,
-                EventKind.CLUSTER,
-                EventTask.NO_QUORUM,
-                name,
-                reason=quorum.reason,
-            )
-            if self.no_quorum is None or now.ms - since_ms < NO_QUORUM_MS:
-                self.no_quorum = (since_ms, event)
-        elif quorum.quorate:
-            if self.no_quorum is not None and now.ms - self.no_quorum[0] >= NO_QUORUM_MS:
-                self._must_share |= self._collect(self.no_quorum[1], now)
-            self._had_quorum = True
-            self.no_quorum = None
-        return []
+        elif now.ms - loss.since_ms < NO_QUORUM_MS:
+            since_ms = loss.since_ms
+            at_ms = loss.event.at_ms
+        else:
+            return
+
+        name = self._cluster_state.name
+        event = HistoryEvent(
+            key=f"{name}.{at_ms}",
+            at_ms=at_ms,
+            kind=EventKind.CLUSTER,
+            task=EventTask.NO_QUORUM,
+            node=name,
+            reason=reason,
+        )
+        self.quorum_loss = QuorumLoss(since_ms, event)
+
+    def _end_quorum_loss(self, now: Now) -> None:
+        """Collect the event of a loss that has lasted. No other member knows about it."""
+        loss = self.quorum_loss
+        self.quorum_loss = None
+        if loss is None or now.ms - loss.since_ms < NO_QUORUM_MS:
+            return
+
+        if self._collect(loss.event, now):
+            self._must_share = True
 
     def _on_fencing_cause(self, cause: FencingCause | StandbyFailed, _now: Now) -> list[Effect]:
         self._node_events.record_cause(cause)
@@ -248,11 +301,12 @@ class HistoryWriter(MemberPart):
         case = state.ledger.fencings.get(ended.case)
         if case is None or case.action == "on":
             return []
+
         # The node was fenced before it dropped out of the view, so `_on_view` has not seen it go.
         if case.verdict == "done" and state.is_ghost(case.target):
             self._node_events.record_loss(case.target, case.boot, ReachReason.SILENCE, now)
         self._collect(self._node_events.result_event(case, self.history, now), now)
-        return self._check_soon(now)
+        return self._tick_soon(now)
 
     def _drop_committed(self, _news: object, _now: Now) -> list[Effect]:
         is_committed = self._cluster_state.ledger.event_history.has
@@ -269,10 +323,11 @@ class HistoryWriter(MemberPart):
         state = self._cluster_state
         if not state.quorum.quorate:
             return None
-        if state.leading and self._is_urgent():
-            return self._urgent_ms
-        has_work = state.leading or (self._must_share and self._unwritten)
-        return self._check_ms if has_work else None
+        if state.leading:
+            return self._urgent_tick_ms if self._is_urgent() else self._regular_tick_ms
+        if self._must_share and self._unwritten:
+            return self._regular_tick_ms
+        return None
 
     def _is_urgent(self) -> bool:
         """Return whether events would soon be lost, because of a shutdown or a full buffer."""
@@ -284,11 +339,13 @@ class HistoryWriter(MemberPart):
     def tick(self, now: Now) -> list[Effect]:
         """Commit the events that are due, or send them to the members that have joined."""
         state = self._cluster_state
-        self._check_ms = now.ms + BATCH_MS
-        self._urgent_ms = now.ms + URGENT_MS
+        self._regular_tick_ms = now.ms + BATCH_MS
+        self._urgent_tick_ms = now.ms + URGENT_MS
+
         if not state.leading:
             self._must_share = False
             return self._share(self.unwritten, now)
+
         # A member whose status has not arrived yet could be recorded as lost.
         may_write = state.all_heard and not state.diverged and not self._is_writing
         return self._write(now) if may_write else []
@@ -306,14 +363,17 @@ class HistoryWriter(MemberPart):
         """Propose the oldest events, if any event is due or the online nodes have changed."""
         history = self._cluster_state.ledger.event_history
         online = self._node_events.online()
-        is_due = any(due_ms <= now.ms for _, due_ms in self._unwritten.values())
-        if online == history.online and not (is_due or self._is_urgent()):
-            self._check_ms = self._check_ms if self._unwritten else now.ms + IDLE_MS
+        if online == history.online and not (self._has_event_due(now.ms) or self._is_urgent()):
+            if not self._unwritten:
+                self._regular_tick_ms = now.ms + IDLE_MS
             return []
+
         batch = self.unwritten[:BATCH_MAX]
         events = sorted([*self._node_events.changes(history, online, now), *batch], key=_sort_key)
-        if len(self._unwritten) > BATCH_MAX:
-            self._check_ms = self._urgent_ms
+        has_backlog = len(self._unwritten) > BATCH_MAX
+        if has_backlog:
+            self._regular_tick_ms = self._urgent_tick_ms
+
         self._is_writing = True
         entry = HistoryWritten(tuple(events), tuple(sorted(online.items())), self._is_reported(now))
         return self._proposals.propose(entry, now, self._on_proposed, awaited=False)
@@ -324,4 +384,5 @@ class HistoryWriter(MemberPart):
 
 
 def _sort_key(event: HistoryEvent) -> tuple[bool, int]:
+    """Order events by time, but put first the gap during which the cluster was stopped."""
     return event.kind != EventKind.GAP, event.at_ms

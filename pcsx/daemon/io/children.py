@@ -97,6 +97,7 @@ class OutputPipe:
                 return False
             if not chunk:
                 return False
+
             limit -= len(chunk)
             self.tail += chunk
             if len(self.tail) > 2 * TAIL_BYTES:
@@ -166,11 +167,13 @@ class Children:
         self._clock_ms = clock_ms
         self._grace_ms = grace_ms
         self._stuck_ms = stuck_ms
+
         self._children: dict[int, _Child] = {}
         self._loaded: dict[int, tuple[Program, _Child]] = {}
         """Preloaded agents that are waiting for their options, each with its program."""
         self._cancelled: dict[int, _Child] = {}
         """Cancelled preloaded agents that may still be logging out, by process id."""
+
         self._null = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
         self._forks = AgentForks(self._start_fork_server, self._reap_later)
         _make_descriptors_uninheritable()
@@ -187,6 +190,7 @@ class Children:
         argv, env = program
         if not is_bundled(argv):
             return
+
         invocation = Invocation((*WITH_PARENT, *argv), env, b"", 0)
         with contextlib.suppress(OSError, ValueError):  # `spawn` will start it, or report why not
             held = HeldInput()
@@ -267,6 +271,7 @@ class Children:
         """Send the preloaded child *number* its options; return None if a new one is needed."""
         if number not in self._loaded:
             return None
+
         program, child = self._loaded.pop(number)
         assert child.input is not None
         if program == (invocation.argv, invocation.env) and child.input.send_options(
@@ -299,6 +304,7 @@ class Children:
         """
         if number in self._loaded:
             self._cancel_preloaded(self._loaded.pop(number)[1])
+
         child = self._children.get(number)
         if child is None:
             return
@@ -314,6 +320,7 @@ class Children:
         for child in [*self._children.values(), *loaded, *self._cancelled.values()]:
             self._signal(child, signal.SIGKILL)
             self._release(child)
+
         self._forks.retire()
         if self._null >= 0:
             os.close(self._null)
@@ -534,17 +541,20 @@ class Children:
         for timer in (child.timer, child.evidence_timer):
             if timer is not None:
                 timer.cancel()
+
         for pipe in child.outputs:
             self._stop_reading(child, pipe)
             os.close(pipe.fd)
         if child.input is not None:
             child.input.close()
+
         if child.control is not None:
             self._loop.remove_reader(child.control)
             child.control.close()
         if child.pidfd >= 0:
             self._loop.remove_reader(child.pidfd)
             os.close(child.pidfd)
+
         self._end_group(child.group)
         self._children.pop(child.number, None)
 
@@ -590,14 +600,19 @@ def with_secrets(invocation: Invocation) -> tuple[Invocation, str]:
     """
     if not invocation.secrets:
         return invocation, ""
+
     values: dict[str, str] = {}
     for secret in invocation.secrets:
         value = _read_secret(secret)
         if value is None:
             return invocation, secret.path
         values[secret.name] = value
+
     env = tuple((name, values.get(name, value)) for name, value in invocation.env)
-    lines = {f"{n}={SECRET}".encode(): f"{n}={value}".encode() for n, value in values.items()}
+    lines = {
+        f"{secret_name}={SECRET}".encode(): f"{secret_name}={value}".encode()
+        for secret_name, value in values.items()
+    }
     stdin = b"\n".join(lines.get(line, line) for line in invocation.stdin.split(b"\n"))
     hidden = [values[secret.name] for secret in invocation.secrets if secret.is_hidden]
     return replace(invocation, env=env, stdin=stdin, hidden=(*invocation.hidden, *hidden)), ""
@@ -609,12 +624,10 @@ def _read_secret(secret: Secret) -> str | None:
         digest_file = Path(f"{secret.path}.sign")
         if digest_file.exists():
             # cibsecret ends the file with a newline, which its digest leaves out.
-            digests = (
-                hashlib.md5(candidate, usedforsecurity=False) for candidate in (raw, raw.rstrip())
-            )
-            if digest_file.read_text().strip().lower() not in (
-                candidate.hexdigest() for candidate in digests
-            ):
+            digests = [
+                hashlib.md5(data, usedforsecurity=False).hexdigest() for data in (raw, raw.rstrip())
+            ]
+            if digest_file.read_text().strip().lower() not in digests:
                 return None
         return raw.decode().rstrip("\n")
     except (OSError, ValueError):

@@ -81,10 +81,12 @@ def create(path: Path, snapshot: Snapshot, *, boot: int = 0) -> None:
     """
     if path.exists() and any(path.iterdir()):
         raise Failed(f"{path} already exists", "Remove this node from its current cluster first.")
+
     staging = path.with_name(path.name + ".new")
     try:
         if staging.exists():
             shutil.rmtree(staging)
+
         (staging / "wal").mkdir(parents=True, mode=0o700)
         (staging / "snap").mkdir(mode=0o700)
         _write_snapshot(staging, snapshot)
@@ -94,6 +96,7 @@ def create(path: Path, snapshot: Snapshot, *, boot: int = 0) -> None:
         os.close(_new_segment(staging / "wal", 1, wal.SEGMENT_BYTES))
         for directory in (staging / "wal", staging):
             _sync_directory(directory)
+
         os.rename(staging, path)
         _sync_directory(path.parent)
     except OSError as error:
@@ -168,6 +171,7 @@ def begin_boot(path: Path) -> Recovered:
     counter = recovered.hard.boot_counter + 1
     if _has_lost_hard_state(path):
         counter += wal.BOOTS_AHEAD
+
     hard = replace(recovered.hard, boot_counter=counter)
     files = _Files(path)
     try:
@@ -185,6 +189,7 @@ def distrust_log(path: Path, boot: int) -> None:
     """
     _write_atomically(path / _AMNESIAC, b"")
     _sync_directory(path)
+
     recovered = recover(path)
     hard = replace(recovered.hard, boot_counter=max(boot, recovered.hard.boot_counter))
     files = _Files(path)
@@ -293,7 +298,7 @@ def _write_all(fd: int, data: bytes, offset: int) -> None:
     while view:
         written = os.pwrite(fd, view, offset)
         view = view[written:]
-        offset = offset + written
+        offset += written
 
 
 def _write_durably(fd: int, data: bytes, offset: int) -> None:
@@ -306,11 +311,12 @@ def _write_durably(fd: int, data: bytes, offset: int) -> None:
         _write_all(fd, data, offset)
         os.fdatasync(fd)
         return
+
     view = memoryview(data)
     while view:
         written = os.pwritev(fd, (view,), offset, os.RWF_DSYNC)
         view = view[written:]
-        offset = offset + written
+        offset += written
 
 
 def _write_atomically(file: Path, data: bytes) -> None:
@@ -426,6 +432,24 @@ def _highest_index(records: Iterable[wal.Record]) -> int:
     )
 
 
+def _records_of(group: list[Persist], decided: tuple[int, int]) -> list[wal.Record]:
+    """Return the log records that store *group*."""
+    records: list[wal.Record] = []
+    for persist in group:
+        if persist.truncate_from > 1:
+            records.append(wal.Truncate(persist.truncate_from))
+        records += persist.entries
+        records += persist.intents
+
+    # A truncation after the last entry removes nothing, and only stores `decided`.
+    last_entry = next(
+        (record for record in reversed(records) if isinstance(record, LogEntry)), None
+    )
+    if last_entry is not None and decided[0]:
+        records.append(wal.Truncate(last_entry.index + 1, decided))
+    return records
+
+
 class _Files:
     """The open files of a cluster's directory, and the write position in them."""
 
@@ -536,30 +560,10 @@ class _Files:
 
         for persist in group:
             if persist.snapshot is not None:
-                if self._amnesiac:
-                    # Without the marker, a crash here would leave the new snapshot and the old log
-                    # looking intact.
-                    self._mark_amnesiac()
-                    (self._path / "snap").mkdir(mode=0o700, exist_ok=True)
-                _write_snapshot(self._path, persist.snapshot)
                 # A truncation from index 1 means that the snapshot replaces the whole log.
-                if persist.truncate_from == 1:
-                    self._reset_log()
+                self._store_snapshot(persist.snapshot, replaces_log=persist.truncate_from == 1)
 
-        records: list[wal.Record] = []
-        for persist in group:
-            if persist.truncate_from > 1:
-                records.append(wal.Truncate(persist.truncate_from))
-            records += persist.entries
-            records += persist.intents
-        last_entry = next(
-            (record for record in reversed(records) if isinstance(record, LogEntry)), None
-        )
-        # A truncation after the last entry removes nothing, and only stores `decided`.
-        if last_entry is not None and decided[0]:
-            records.append(wal.Truncate(last_entry.index + 1, decided))
-
-        if records:
+        if records := _records_of(group, decided):
             self._write_records(records)
 
         snapshot_index = max((p.snapshot.index for p in group if p.snapshot is not None), default=0)
@@ -571,6 +575,17 @@ class _Files:
             # its own log may be older than its last configuration.
             is_installed = persist.snapshot is not None and persist.snapshot.index > last_index
             self._save_peers(persist.snapshot if is_installed else None, persist.entries)
+
+    def _store_snapshot(self, snapshot: Snapshot, *, replaces_log: bool) -> None:
+        if self._amnesiac:
+            # Without the marker, a crash here would leave the new snapshot and the old log
+            # looking intact.
+            self._mark_amnesiac()
+            (self._path / "snap").mkdir(mode=0o700, exist_ok=True)
+
+        _write_snapshot(self._path, snapshot)
+        if replaces_log:
+            self._reset_log()
 
     def _write_hard(self, hard: HardState, decided: tuple[int, int]) -> None:
         self._slot = wal.Slot(self._slot.number + 1, self._batch, hard, decided)
@@ -600,6 +615,7 @@ class _Files:
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
+
         spare = self._spare
         self._spare = None
         if spare is not None and needed <= wal.SEGMENT_BYTES:
@@ -610,6 +626,7 @@ class _Files:
             if spare is not None:
                 os.close(spare)
             self._fd = _new_segment(self._wal, number, max(needed, wal.SEGMENT_BYTES))
+
         self._size = os.fstat(self._fd).st_size
         self._offset = 0
         self._segments.append((number, 0))
@@ -679,11 +696,13 @@ class Disk:
         """The items to store; None ends the thread."""
         self._queued_bytes = self._done_bytes = 0
         """The total sizes of queued and completed items. Each is written by one thread only."""
+
         self._is_overrun = False
         self._failure = ""
         self.full = False
         """Whether the disk failed because it is full. A later boot may then succeed."""
         self._bytes_needed = 0
+
         self._thread = threading.Thread(target=self._run, name="disk", daemon=True)
         self._thread.start()
 
@@ -713,10 +732,12 @@ class Disk:
                 create_ballast(self._path)
         except (OSError, Failed) as error:
             self._fail(error)
+
         while queued := self._take_queued():
             for group in _group_for_sync(queued):
                 self._perform(files, group)
             self._prepare(files)
+
         if files is not None:
             files.close()
 
@@ -738,6 +759,7 @@ class Disk:
                 files.perform(group)
             except OSError as error:
                 self._fail(error)
+
         for persist in group:
             self._done_bytes += _size_of(persist)
             if self._failure:
@@ -750,6 +772,7 @@ class Disk:
         if isinstance(error, Failed):
             self._failure = str(error)
             return
+
         self._failure = f"{self._path}: {error.strerror or error}"
         if error.errno in (errno.ENOSPC, errno.EDQUOT):
             self._bytes_needed = wal.SEGMENT_BYTES + HEADROOM_BYTES + release_ballast(self._path)

@@ -81,6 +81,7 @@ class Listener:
         self._group = group
         self._feed = feed
         self.needs_groups = needs_groups
+
         self._clients: dict[int, _Connection] = {}
         self._with_replies: list[_Connection] = []
         """Connections with replies that the next `flush` sends."""
@@ -89,6 +90,7 @@ class Listener:
         self._next_client = 1
         self._has_logged_refusal = False
         """Whether a client was refused since the last one disconnected."""
+
         self._server: asyncio.Server | None = None
         self._has_group = False
         self._account_timer: asyncio.TimerHandle | None = None
@@ -97,6 +99,7 @@ class Listener:
         """Listen at the path. Replace a stale socket; raise if another daemon uses it."""
         self._remove_stale_socket()
         _raise_descriptor_limit()
+
         listening = socket.socket(socket.AF_UNIX)
         mask = os.umask(0o177)
         try:
@@ -104,8 +107,10 @@ class Listener:
         finally:
             os.umask(mask)
         listening.listen()  # at once: others connect as soon as they see the file
+
         loop = asyncio.get_running_loop()
         self._server = await loop.create_unix_server(lambda: _Connection(self), sock=listening)
+
         # A local group is found at once. Other groups need a directory service, which may hang.
         number = _find_local_id(self._group)
         if number is not None:
@@ -118,6 +123,7 @@ class Listener:
         os.makedirs(os.path.dirname(self._path) or ".", mode=0o755, exist_ok=True)
         if not os.path.exists(self._path):
             return
+
         with socket.socket(socket.AF_UNIX) as probe:
             probe.settimeout(1)
             try:
@@ -156,13 +162,16 @@ class Listener:
         if self._account_timer is not None:
             self._account_timer.cancel()
         self.flush()
+
         if self._server is not None:
             self._server.close()
+
         for connection in list(self._clients.values()):
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(1):
                     await connection.drained()
             connection.transport.close()
+
         with contextlib.suppress(FileNotFoundError):
             os.unlink(self._path)
 
@@ -211,6 +220,7 @@ class Listener:
             text = f"the limit of {MAX_CLIENTS} client connections has been reached"
         elif connection.uid and len(own) >= USER_CLIENTS_MAX:
             text = f"user {connection.uid} has reached the limit of {len(own)} connections"
+
         if text:
             if not self._has_logged_refusal:
                 sys.stderr.write(line("listener", text, Priority.WARNING))
@@ -219,8 +229,9 @@ class Listener:
                 f"this node is busy: {text}",
                 "Stop the programs that are keeping these connections open.",
             )
+
         client = self._next_client
-        self._next_client = self._next_client + 1
+        self._next_client += 1
         self._clients[client] = connection
         return client
 
@@ -236,12 +247,13 @@ class Listener:
         if size > MAX_MESSAGE:
             text = f"the request is {size >> 20} MiB, and the limit is {MAX_MESSAGE >> 20} MiB"
             raise Failed(text, "Split the request into smaller ones.")
-        own, same_class = (
-            sum(c.reserved for c in connections)
+
+        user_bytes, class_bytes = (
+            sum(client.reserved for client in connections)
             for connections in self._connections_by_quota(connection.uid)
         )
-        if same_class + size > UNFINISHED_MAX or (
-            connection.uid and own + size > USER_UNFINISHED_MAX
+        if class_bytes + size > UNFINISHED_MAX or (
+            connection.uid and user_bytes + size > USER_UNFINISHED_MAX
         ):
             text = "this node is busy: other large requests are still being read"
             raise Failed(text, "Try again in a moment.")
@@ -280,6 +292,7 @@ class _Connection(asyncio.BufferedProtocol):
         self.uid = 0
         self.reserved = 0
         """The size of the large request that is being read, or 0."""
+
         self._listener = listener
         self._client = 0
         """The client's number in the `Listener`; 0 if it was refused or has been unregistered."""
@@ -287,6 +300,7 @@ class _Connection(asyncio.BufferedProtocol):
         """Who the client is; None during a lookup."""
         self._lacks_groups = False
         """Whether the caller was looked up while access lists were off."""
+
         self._unparsed = bytearray()
         self._is_lost = False
         self._descriptor = -1
@@ -298,6 +312,7 @@ class _Connection(asyncio.BufferedProtocol):
         self.transport = transport
         transport.set_write_buffer_limits(high=0)
         self._descriptor = transport.get_extra_info("socket").fileno()
+
         pid, uid, gid = _peer_credentials(transport.get_extra_info("socket"))
         self.uid = uid
         try:
@@ -305,6 +320,7 @@ class _Connection(asyncio.BufferedProtocol):
         except Failed as error:
             self._fail_and_close(1, error)  # 1 is the id of every client's first request
             return
+
         if uid == 0:
             self._caller = Caller(uid, gid, pid, "root")
         else:
@@ -349,6 +365,7 @@ class _Connection(asyncio.BufferedProtocol):
         """
         if self._is_lost and not self._client:
             return
+
         self._caller = caller
         self.transport.resume_reading()
         if self._unparsed:
@@ -368,15 +385,18 @@ class _Connection(asyncio.BufferedProtocol):
             if len(self._unparsed) > SMALL:
                 self.transport.pause_reading()
             return
+
         buffer: bytes | bytearray = data
         if self._unparsed:
             self._unparsed += data
             buffer = self._unparsed
+
         try:
             consumed = self._parse_requests(buffer, caller)
         except ValueError:
             self.transport.close()
             return
+
         if buffer is data:
             self._unparsed += data[consumed:]
         else:
@@ -396,6 +416,7 @@ class _Connection(asyncio.BufferedProtocol):
                 if length > SMALL and not self.reserved:
                     self._reserve(length, bytes(buffer[start : start + _ID_PREFIX_MAX]))
                 break
+
             body = bytes(buffer[start:end])
             offset = end
             self.reserved = 0
@@ -421,6 +442,7 @@ class _Connection(asyncio.BufferedProtocol):
         id = message.pop("id", None) if isinstance(message, dict) else None
         if type(id) is not int or not 0 <= id < 1 << 64:
             raise ValueError("no request")
+
         try:
             check_json(message, depth_max=DEPTH_MAX)
             message, caller = unwrap_request(message, caller)
@@ -457,6 +479,7 @@ class _Connection(asyncio.BufferedProtocol):
         """Write *data*. A client that does not read is disconnected."""
         if self.transport.is_closing():
             return
+
         if self._writable is None:  # nothing is buffered, so bypass the slower transport
             try:
                 sent = os.write(self._descriptor, data)
@@ -465,6 +488,7 @@ class _Connection(asyncio.BufferedProtocol):
             if sent == len(data):
                 return
             data = data[sent:]
+
         self.transport.write(data)
         if self.transport.get_write_buffer_size() > SMALL:
             self._listener.limit_unsent(self.uid)

@@ -106,7 +106,8 @@ class Planner:
                     self._orders.put_nowait(order)
             case _:
                 self._orders.put_nowait(order)
-                self._began_s = self._began_s if self._pending_jobs else time.monotonic()
+                if not self._pending_jobs:
+                    self._began_s = time.monotonic()
                 self._pending_jobs.append(order)
                 self._has_jobs.set()
 

@@ -467,6 +467,7 @@ class World:
             self._container_pipes.reply(effect.client, effect.reply)
 
     def _perform(self, effect: out.Effect) -> None:
+        """Carry out *effect* at once, or start a task for it."""
         match effect:
             case Persist():
                 self._persists.append(effect)
@@ -480,69 +481,75 @@ class World:
             case out.Kill(child):
                 if not (self._units.kill(child) or self._container_pipes.kill(child)):
                     self._children.kill(child)
-            case out.Forecast() | out.CheckStarts():
-                self._spawn_task(self._evaluate(effect))
-            case out.Search():
-                self._spawn_task(self._search(effect))
             case out.PlanTransition() | out.PrepareLoss() | out.ComputeStatus() | out.TryPlan():
                 self._planner.submit(effect)
-            case out.WriteState():
-                self._spawn_task(self._encode_snapshot(effect))
-            case out.ReadState():
-                self._spawn_task(self._decode_snapshot(effect))
-            case out.WriteDecision():
-                self._spawn_task(self._write_decision(effect))
-            case out.WriteFenceEvidence(text):
-                self._spawn_task(self._write_fence_evidence(text))
             case Note(who, text, priority, code):
                 shows_code = code and "PCSX_LOG_CODES" in os.environ
                 log(f"{who}[{code}]" if shows_code else who, text, priority)
             case out.OpenStream() | out.SendStream() | out.TrustStream() | out.CloseStream():
                 self._streams.perform(effect)
+            case out.ForgetStart(file):
+                started.forget(file)
+            case out.SaveAttributes(text):
+                self._save_attributes(text)
+            case out.NotifyServiceManager(text, ready):
+                notify(text, ready=ready)
+            case out.ResetMachine(why):
+                log("world", f"resetting this machine: {why}", Priority.ERROR)
+                log("world", f"the machine cannot be reset: {reset_machine()}", Priority.ERROR)
+            case out.BeginRemote(status):  # before `ExitDaemon`, of which it is a subclass
+                self._spawn_task(self._begin_remote(status))
+            case out.ExitDaemon(status):
+                self._exit_status = status
+            case _:
+                if (work := self._background_work(effect)) is not None:
+                    self._spawn_task(work)
+
+    def _background_work(self, effect: out.Effect) -> Awaitable[None] | None:
+        """Return the work for an *effect* that must wait for a disk, a child or the network."""
+        match effect:
+            case out.Forecast() | out.CheckStarts():
+                return self._evaluate(effect)
+            case out.Search():
+                return self._search(effect)
+            case out.WriteState():
+                return self._encode_snapshot(effect)
+            case out.ReadState():
+                return self._decode_snapshot(effect)
+            case out.WriteDecision():
+                return self._write_decision(effect)
+            case out.WriteFenceEvidence(text):
+                return self._write_fence_evidence(text)
             case (
                 out.StoreNewCluster()
                 | out.DiscardClusterState()
                 | out.DistrustLog()
                 | out.StartNewBoot()
             ):
-                self._spawn_task(self._store(effect))
+                return self._store(effect)
             case out.StoreRemote():
-                self._spawn_task(self._store_remote(effect))
+                return self._store_remote(effect)
             case out.ServeContainer():
-                self._spawn_task(self._serve_container(effect))
-            case out.ForgetStart(file):
-                started.forget(file)
-            case out.SaveAttributes(text):
-                self._save_attributes(text)
+                return self._serve_container(effect)
             case out.LeaveContainer(container):
-                self._spawn_task(self._container_pipes.remove(container))
+                return self._container_pipes.remove(container)
             case out.WriteIdentity():
-                self._spawn_task(self._write_identity(effect))
+                return self._write_identity(effect)
             case out.WriteKeys():
-                self._spawn_task(self._write_keys(effect))
+                return self._write_keys(effect)
             case out.ReadKey(ticket):
-                self._spawn_task(self._read_key(ticket))
+                return self._read_key(ticket)
             case out.Resolve():
-                self._spawn_task(self._resolve(effect))
+                return self._resolve(effect)
             case out.InspectHardware():
-                self._spawn_task(self._inspect_hardware(effect))
-            case out.Announce():
-                if self._settings.discovery:
-                    self._spawn_task(self._discovery.announce(effect))
-            case out.Discover(for_ms):
-                if self._settings.discovery:
-                    self._spawn_task(self._discovery.discover(for_ms))
-            case out.NotifyServiceManager(text, ready):
-                notify(text, ready=ready)
+                return self._inspect_hardware(effect)
+            case out.Announce() if self._settings.discovery:
+                return self._discovery.announce(effect)
+            case out.Discover(for_ms) if self._settings.discovery:
+                return self._discovery.discover(for_ms)
             case out.RememberStopped():
-                self._spawn_task(self._remember_stopped(effect))
-            case out.ResetMachine(why):
-                log("world", f"resetting this machine: {why}", Priority.ERROR)
-                log("world", f"the machine cannot be reset: {reset_machine()}", Priority.ERROR)
-            case out.BeginRemote(status):
-                self._spawn_task(self._begin_remote(status))
-            case out.ExitDaemon(status):
-                self._exit_status = status
+                return self._remember_stopped(effect)
+        return None
 
     def _save_attributes(self, text: str) -> None:
         """Write *text* at once, so that a crash loses no change. The run directory is in memory."""

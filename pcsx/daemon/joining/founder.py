@@ -190,8 +190,10 @@ class Founder:
             return None
         if self._error is not None:
             return self._stage_deadline_ms
+
         deadlines = [self._stage_deadline_ms, self._search.deadline_ms]
-        deadlines += [self._ring_wait.deadline_ms] if self._ring_wait is not None else []
+        if self._ring_wait is not None:
+            deadlines.append(self._ring_wait.deadline_ms)
         deadlines += [peer.retry_ms for peer in self._peers.values()]
         return min(deadline for deadline in deadlines if deadline)
 
@@ -214,6 +216,7 @@ class Founder:
     def begin(self, now: Now) -> list[Effect | Outcome]:
         """Check the request and start to find the nodes."""
         self._stage_deadline_ms = now.ms + self.request.timeout_ms
+
         findings = list(check_request(self.request, self.me))
         if self._existing_cluster:
             findings.append(
@@ -224,6 +227,7 @@ class Founder:
                     hint="To delete that cluster, run: pcsx cluster destroy",
                 )
             )
+
         if findings:
             self._error = Refused(findings)
             return self._end()
@@ -237,6 +241,7 @@ class Founder:
         """Handle an event; return effects, progress, and finally the success or failure."""
         if self.stage == "over":
             return []
+
         effects: list[Effect | Outcome] = []
         match event:
             case Resolved() | NodeDiscovered() if self.stage == "find":
@@ -256,6 +261,7 @@ class Founder:
         peer = self._peers.get(node)
         if peer is None or peer.dialogue is None:
             return []
+
         if not same:
             text = f"the confirmation codes on this node and on {node} do not match"
             return self._fail(Failed(text, CODE_MISMATCH_HINT))
@@ -281,6 +287,7 @@ class Founder:
             return []
         if not self._ring_wait.is_ready(members, quorate=quorate, at_rest=at_rest):
             return []
+
         self.stage = "over"
         return [
             *self._confirm_cluster(),
@@ -300,10 +307,12 @@ class Founder:
         effects = self._search.step(event, now)
         if self._search.faults:
             return self._fail(Refused(self._search.faults))
-        if not self._search.found:
+        if not self._search.networks:
             return effects
-        if findings := list(check_addresses(self._search.found[0])):
+
+        if findings := list(check_addresses(self._search.networks[0])):
             return self._fail(Refused(findings))
+
         effects += self._use_next_network()
         self.stage = "trust"
         if not self.others:
@@ -313,7 +322,7 @@ class Founder:
     def _use_next_network(self) -> list[Effect | Outcome]:
         """Use the nodes' addresses in the best network that was not tried yet, and show them."""
         lines: list[Effect | Outcome] = []
-        for name, addresses in self._search.found.pop(0).items():
+        for name, addresses in self._search.networks.pop(0).items():
             self._peers[name].addresses = addresses
             if source := self._search.source_of(name):
                 lines.append(ProgressLine("find", f"{name} is {addresses[0].host} ({source})"))
@@ -356,6 +365,7 @@ class Founder:
         suites = self.me.suites[:1] if self.me.suites[0] is CipherSuite.FIPS else self.me.suites
         if self.request.cipher:
             suites = (CipherSuite(self.request.cipher),)
+
         channel = self._credentials.by_bootstrap(self._bootstrap_key, suites)
         peer.dialogue = Dialogue(self._numbers, peer.addresses[:1], channel)
         peer.retry_ms = 0
@@ -372,14 +382,17 @@ class Founder:
     ) -> list[Effect | Outcome]:
         result = dialogue.step(event)
         effects: list[Effect | Outcome] = list(result.effects)
+
         if result.end is not None:
             effects += self._on_dialogue_end(peer, result, now)
+
         if result.proven:
             peer.trusted = True
             peer.last_error = None
             if self._bootstrap_key is None:
                 effects.append(ConfirmCode(peer.node.name, dialogue.digits))
             effects += self._survey_if_trusted(now)
+
         if result.message is not None:
             effects += self._on_answer(peer, result.message, now)
         return effects
@@ -434,7 +447,7 @@ class Founder:
             "open for TCP and UDP."
         )
 
-        untried_networks = self._search.found
+        untried_networks = self._search.networks
         if any(network[name] != peer.addresses for network in untried_networks):
             effects: list[Effect | Outcome] = [
                 ProgressLine("find", f"{text}; trying another network")
@@ -457,6 +470,7 @@ class Founder:
     def _trust_error(self, peer: _Peer, ended: DialogueStep) -> Failed:
         name = peer.node.name
         reason = ended.reason
+
         hint = "Put the same 32-byte key in /etc/pcsx/bootstrap.key on every node, with mode 0600."
         if ended.refusal is RefusalCause.NO_BOOTSTRAP_KEY:
             hint += f" For the cause, see the journal on {name}: journalctl -u pcsx"
@@ -480,15 +494,17 @@ class Founder:
         if self.stage != "trust":
             return []
         for peer in self.others:
-            by_code = self._bootstrap_key is None
-            if not peer.trusted or (by_code and not (peer.compared and peer.accepted)):
+            needs_codes = self._bootstrap_key is None
+            if not peer.trusted or (needs_codes and not (peer.compared and peer.accepted)):
                 return []
+
         self.stage = "survey"
         if self._bootstrap_key is None:
             self._stage_deadline_ms = now.ms + self.request.timeout_ms
         effects: list[Effect | Outcome] = [
             ProgressLine("survey", "querying the state of each node")
         ]
+
         for peer in self.others:
             peer.survey_sent_ms = int(now.wall.timestamp() * 1000)
             effects += peer.ask({"ask": "survey"})
@@ -537,7 +553,11 @@ class Founder:
         if any(other.survey is None for other in self.others):
             return []
 
-        surveys = {p.node.name: p.survey for p in self.others if p.survey is not None}
+        surveys = {
+            other_peer.node.name: other_peer.survey
+            for other_peer in self.others
+            if other_peer.survey is not None
+        }
         surveys[self.me.name] = self._survey_self(now)
         findings = [
             finding
@@ -568,6 +588,7 @@ class Founder:
         if self.request.check_only:
             self.stage = "over"
             return [*self.disconnect(), SetupChecked(tuple(self._warnings))]
+
         # Choose the suite from the authenticated replies, not from the suites of the channels:
         # anybody on the network can make a handshake fail, and so force a fallback.
         suite = choose_suite(self.request, surveys.values())
@@ -596,10 +617,12 @@ class Founder:
             properties=self.request.properties,
             resource_defaults=RESOURCE_DEFAULTS,
         )
+
         self._psk = self._credentials.entropy(32)
         self._config = config
         self._state = Ledger(Replica(document)).snapshot()
         self.stage = "adopt"
+
         # Adopt the first node by name before all others. If several founders run at once, only the
         # one that gets this node continues.
         first = self._peers[min(self._peers)]
@@ -624,7 +647,7 @@ class Founder:
             peer.is_adopted = True
             if peer is local_peer:
                 self._store_ticket = next(self._numbers)
-                snapshot = Snapshot(1, 1, config, self._state)
+                snapshot = Snapshot(index=1, term=1, config=config, state=self._state)
                 secrets = (("psk", self._psk),)
                 effects.append(
                     StoreNewCluster(self._store_ticket, config.cluster, id, secrets, snapshot)
@@ -662,6 +685,7 @@ class Founder:
         peer.stored = True
         if not all(other.stored for other in self._peers.values()):
             return self._adopt([other for other in self._peers.values() if not other.is_adopted])
+
         self._ring_wait = RingWait(self._config, now)
         self.stage = "await"
         effects: list[Effect | Outcome] = [ProgressLine("ignite", "starting cluster communication")]
@@ -681,10 +705,12 @@ class Founder:
         if now.ms >= self._stage_deadline_ms:
             self._stage_deadline_ms = now.ms + ROLLBACK_TIMEOUT_MS
             return self._give_up(self._timeout_error())
+
         if self.stage == "find":
             return self._continue_search(Tick(), now)
         if self._ring_wait is not None:
             return [*self._ring_wait.reminder(now)]
+
         due = [peer for peer in self.others if peer.retry_ms and peer.retry_ms <= now.ms]
         return [effect for peer in due for effect in self._connect(peer)]
 
@@ -712,10 +738,12 @@ class Founder:
         """Roll back on every node, and then end the setup with *error*."""
         if self._error is not None:
             return []
+
         self._error = error
         adopted = [peer for peer in self._peers.values() if peer.is_adopted]
         if not adopted:
             return self._end()
+
         effects: list[Effect | Outcome] = [
             ProgressLine("undo", "rolling back the setup on every node")
         ]

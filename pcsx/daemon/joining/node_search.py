@@ -58,7 +58,7 @@ class NodeSearch:
         self._numbers = numbers
         self._discovery = discovery
 
-        self.found: list[dict[str, list[Address]]] = []
+        self.networks: list[dict[str, list[Address]]] = []
         """The addresses of all nodes, once for each network that they share, the best first."""
         self.faults: list[Finding] = []
         self.deadline_ms: int | None = None
@@ -214,7 +214,7 @@ class NodeSearch:
         is_last = now.ms >= self._search_deadline_ms
         if not self.faults:
             self._choose(is_last=is_last)
-        if self.faults or self.found:
+        if self.faults or self.networks:
             return []
         obstacles = self.obstacles()
         if is_last:
@@ -249,7 +249,7 @@ class NodeSearch:
         chosen = choose_common_networks(choices, me, self._interfaces, needing_mdns)
         if not chosen and is_last and all(len(choices[name]) == 1 for name in needing_mdns):
             chosen = [{name: addresses[0] for name, addresses in choices.items()}]
-        self.found = [
+        self.networks = [
             {name: self._explicit.get(name, [address]) for name, address in network.items()}
             for network in chosen
         ]

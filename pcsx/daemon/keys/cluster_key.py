@@ -216,7 +216,8 @@ class Rotation:
             return self._report(trust)
         changes_active = new_keys[0] != self.keys[0]
         self.keys = new_keys
-        self._activated_ms = now.ms if changes_active else self._activated_ms
+        if changes_active:
+            self._activated_ms = now.ms
         return [UseClusterKeys(self.keys), StoreClusterKeys(self.keys)]
 
     def lead(

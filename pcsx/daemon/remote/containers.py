@@ -112,6 +112,7 @@ class Containers:
         self._sees_lease = sees_lease
         self._numbers = numbers
         self._boot = boot
+
         self._running: dict[str, _Container] = {}
         """The containers by the name of their node."""
         self._newly_started: set[str] = set()
@@ -126,7 +127,7 @@ class Containers:
     @property
     def deadline_ms(self) -> int | None:
         """Return when the next recurring operation in a container is due."""
-        due = (other.local.executor.deadline_ms for other in self._running.values())
+        due = (hosted.local.executor.deadline_ms for hosted in self._running.values())
         due_ms = min((due_ms for due_ms in due if due_ms is not None), default=None)
         return earlier(due_ms, min(self._start_deadlines.values(), default=None))
 
@@ -148,11 +149,13 @@ class Containers:
         remote = self._facts.named(name)
         if remote is None or remote.key:  # a node with a key runs its own daemon
             return None
+
         host = self._host_node.executor.host
         command = spawn.invocation
         if order.task in ("start", "stop"):
             self._forget_attributes(name)
             self._handled.add(order.resource)
+
         if order.task == "stop":
             if order.resource in self._exited:
                 self._exited.discard(order.resource)
@@ -160,12 +163,14 @@ class Containers:
                     command, order.agent[2], order.resource, host
                 )
             return [LeaveContainer(order.resource), replace(spawn, invocation=command)]
+
         if order.task == "monitor" and order.interval_ms:
             if order.resource in self._exited or self._host_node.executor.is_traced(order):
                 return None
             return [replace(spawn, invocation=inside.monitor_inside(command, order.resource))]
         if order.task != "start":
             return None
+
         self._newly_started.add(order.resource)
         self._exited.discard(order.resource)
         command = inside.with_tools_mounted(command, order.resource, host)
@@ -219,14 +224,14 @@ class Containers:
             return self._fail_start(child, Exit(code=1, stderr=text.encode()))
 
         self._start_deadlines[child] = until_ms
-        (ticket,) = self._new_child_ids(on_written, 1)
+        ticket = self._new_child_id(on_written)
         return [ServeContainer(ticket, container, node, fresh)]
 
     def _fail_start(self, child: int, exit: Exit) -> list[ConnectionEffect]:
         """End the start *child* of a container or its connection with *exit*."""
         self._start_deadlines.pop(child, None)
         self._running = {
-            name: other for name, other in self._running.items() if other.start != child
+            name: hosted for name, hosted in self._running.items() if hosted.start != child
         }
         return [ConnectionEnded(child, exit)]
 
@@ -257,7 +262,7 @@ class Containers:
     def kill(self, child: int) -> list[ConnectionEffect] | None:
         """Abort the start *child*; return None if it is unknown here or runs as a process."""
         if child in self._start_deadlines or any(
-            other.start == child for other in self._running.values()
+            hosted.start == child for hosted in self._running.values()
         ):
             return self._fail_start(child, Exit(signal=9))
         return None
@@ -271,6 +276,7 @@ class Containers:
             host_name = self._host_node.executor.host.node
             text = f"its container {container_id} is not running on {host_name}".encode()
             return [ConnectionEnded(child, Exit(code=7 if is_probe else 1, stderr=text))]
+
         old = self._running.pop(remote.name, None)
         last_boot, attributes = self._facts.last(remote)
         boot = Boot(last_boot + 1, self._boot.nonce)
@@ -280,10 +286,12 @@ class Containers:
             remote, container_id, engine, local, boot, start=child, is_probe=is_probe
         )
         self._running[remote.name] = hosted
+
         if container_id in self._newly_started:
             hosted.port = inside.control_port_of(container_order, order)
         else:
             hosted.local.attributes |= self._inherit_attributes(hosted, attributes, now)
+
         self._host_node.carryover.containers[remote.name] = hosted.local.attributes
         self._handled.add(container_id)
         self._newly_started.discard(container_id)
@@ -292,16 +300,15 @@ class Containers:
             inspect_command = inside.build_pid_query(
                 hosted.engine, container_id, self._host_node.executor.host
             )
-            (number,) = self._new_child_ids(partial(self._on_inspected, hosted), 1)
+            number = self._new_child_id(partial(self._on_inspected, hosted))
             return [Spawn(number, inspect_command)]
 
         effects = _kill_calls(old) if old is not None else []
         until_ms = now.ms + order.timeout_ms
         return [*effects, *self._serve_tools(child, container_id, remote.name, until_ms, begin)]
 
-    def _new_child_ids(self, callback: ConnectionEventHandler, count: int) -> list[int]:
-        numbers = self._numbers(callback)
-        return [next(numbers) for _ in range(count)]
+    def _new_child_id(self, callback: ConnectionEventHandler) -> int:
+        return next(self._numbers(callback))
 
     def _local_node(self, remote: RemoteEntry) -> LocalNode:
         host = inside.host_inside(self._host_node.executor.host, remote.name)
@@ -321,6 +328,7 @@ class Containers:
         """Bring the node online if its container is running, once any control port is open."""
         if self._running.get(hosted.remote.name) is not hosted or not hosted.start:
             return []
+
         text = event.exit.stdout.strip()
         process = count_of(text.decode("ascii", "replace")) if event.exit.code == 0 else 0
         if not process:
@@ -330,9 +338,10 @@ class Containers:
             stderr = event.exit.stderr or f"the container {hosted.id} is not running".encode()
             exit = replace(event.exit, code=1, stderr=stderr)
             return [ConnectionFailed(hosted.id), ConnectionEnded(hosted.start, exit)]
+
         if not hosted.port:
             return self._bring_online(hosted, process, event, now)
-        (number,) = self._new_child_ids(partial(self._on_port_open, hosted, process), 1)
+        number = self._new_child_id(partial(self._on_port_open, hosted, process))
         wait = inside.wait_for(process, hosted.port, self._host_node.executor.host)
         return [Spawn(number, wait)]
 
@@ -359,10 +368,12 @@ class Containers:
         def on_exit(event: ChildExited, now: Now) -> list[ConnectionEffect]:
             if not event.exit.timed_out:
                 self._exited.add(hosted.id)
+
             if self._running.get(hosted.remote.name) is not hosted:
                 return []
             if event.exit.timed_out:
                 return self._watch_init_process(hosted, process)
+
             del self._running[hosted.remote.name]
             text = f"the container {hosted.id} has exited"
             return [
@@ -373,7 +384,7 @@ class Containers:
                 ConnectionFailed(hosted.remote.name),
             ]
 
-        (number,) = self._new_child_ids(on_exit, 1)
+        number = self._new_child_id(on_exit)
         return [Spawn(number, inside.watch(process, self._host_node.executor.host))]
 
     def _status(self, hosted: _Container, now: Now) -> ForwardedReports:
@@ -431,6 +442,7 @@ class Containers:
         if order is None or invocation.unit is not None:
             refused = ChildExited(child, Exit(code=5, stderr=NO_UNITS))
             return self._step(hosted, refused, now)
+
         hosted.calls[child] = order.resource
         command = inside.call_inside(
             invocation,
@@ -456,7 +468,7 @@ class Containers:
             is_same = self._running.get(hosted.remote.name) is hosted
             return self._step(hosted, event, later) if is_same else []
 
-        (number,) = self._new_child_ids(on_killed, 1)
+        number = self._new_child_id(on_killed)
         host = self._host_node.executor.host
         kill_command = inside.kill_inside(hosted.engine, hosted.id, resource, event.child, host)
         return [Spawn(number, kill_command)]
@@ -465,7 +477,9 @@ class Containers:
 
     def forward(self, node: int, message: ViewMessage, now: Now) -> list[ConnectionEffect]:
         """Handle a message about the node *node*, if it is online here."""
-        hosted = next((other for other in self._running.values() if other.remote.id == node), None)
+        hosted = next(
+            (container for container in self._running.values() if container.remote.id == node), None
+        )
         match message:
             case AttributesChanged(_, pairs) if hosted is not None:
                 hosted.local.set(pairs)
@@ -498,17 +512,19 @@ class Containers:
 
     def poll(self, now: Now) -> list[ConnectionEffect]:
         """Start recurring operations that are due, and fail starts that have timed out."""
+        effects: list[ConnectionEffect] = []
         text = b"timed out writing the tools for the agents in the container"
         timed_out = [
             child for child, until_ms in self._start_deadlines.items() if until_ms <= now.ms
         ]
-        failures = [
-            effect
-            for child in timed_out
-            for effect in self._fail_start(child, Exit(timed_out=True, stderr=text))
-        ]
-        nodes = [other for other in self._running.values() if not other.start]
-        return failures + [effect for other in nodes for effect in self._step(other, Tick(), now)]
+        for child in timed_out:
+            effects += self._fail_start(child, Exit(timed_out=True, stderr=text))
+
+        online = [hosted for hosted in self._running.values() if not hosted.start]
+        for hosted in online:
+            effects += self._step(hosted, Tick(), now)
+        return effects
+        return failures + [effect for hosted in nodes for effect in self._step(hosted, Tick(), now)]
 
 
 def node_of(container: str, agent: tuple[str, str, str]) -> str:

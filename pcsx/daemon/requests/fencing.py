@@ -277,11 +277,16 @@ def _test_result(id: str, target: str, action: str, limit_ms: int, exit: Exit) -
     # For `status`, a fence agent exits with 0 if the power is on, and with 2 if it is off.
     states = {0: "on", 2: "off"} if action == "status" else {}
     answered = exit.code in ((0, 2) if action == "status" else (0,)) and not exit.timed_out
+
+    state = ""
+    if answered and exit.code is not None:
+        state = states.get(exit.code, "")
+
     return {
         "device": id,
         "target": target,
         "action": action,
-        "state": states.get(exit.code if exit.code is not None else -1, "") if answered else "",
+        "state": state,
         "ok": answered,
         "end": _classify_exit(exit, answered=answered),
         "reason": "" if answered else outcome_of("stonith", action, exit).reason,

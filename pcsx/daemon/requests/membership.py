@@ -64,13 +64,17 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
     """
 
     def serve(member: Member) -> list[Effect]:
-        id = bytes_of(request.token, "the token's id")
+        token_id = bytes_of(request.token, "the token's id")
         key = bytes_of(request.key, "the key", 32)
+
         if _find_unfinished_join(member, member.ring.log.voters.newest, request.name, key) is None:
-            if all(token.id != id for token in member.ledger.trust.valid(now.wall.timestamp())):
+            if all(
+                token.id != token_id for token in member.ledger.trust.valid(now.wall.timestamp())
+            ):
                 text = "the token has already been used, was revoked, or has expired"
                 raise Failed(text, "Create a new one with pcsx cluster token.")
             _check_name_is_free(member, request.name)
+
         _check_not_fenced(member)
         addresses = addresses_of(request.addresses)
         _check_not_virtual(member, request.name, addresses)
@@ -82,6 +86,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
             if unfinished is not None:
                 config = config_changes.without_node(config, request.name)
                 former_ids = [unfinished.id]
+
             config = config_changes.with_newcomer(
                 config, name=request.name, addresses=addresses, key=key, used=used_ids + former_ids
             )
@@ -102,6 +107,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
                 return list(
                     context.fail(NoQuorum(f"the node could not be added: {proposed.refusal}"))
                 )
+
             # Another new node may have taken the id that was free when this request arrived.
             node = member.ring.log.voters.newest.named(request.name)
             effects: list[Effect] = []
@@ -114,7 +120,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
                 effects += member.cib_members.change(change, later)
             return [
                 *effects,
-                *member.proposals.propose(TokenUsed(id, request.name), later, on_token_used),
+                *member.proposals.propose(TokenUsed(token_id, request.name), later, on_token_used),
             ]
 
         edit(member.ring.log.voters.newest)  # a dry run, so that errors are reported at once
@@ -132,12 +138,14 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
         config_changes.without_node(config, request.node)  # raises if it cannot be removed
         node = config.named(request.node)
         assert node is not None
+
         if node.id in cluster_state.members:
             hint = (
                 f"Stop it with pcsx cluster stop {request.node}. To stop and remove it in one "
                 f"step, run pcsx cluster node remove {request.node}."
             )
             raise Failed(f"{request.node} is online", hint)
+
         # Once the node is removed, nothing would fence it, and its services would start elsewhere.
         if not request.force and not cluster_state.is_clean_down(node.id):
             raise Failed(
@@ -153,6 +161,7 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
                 return config
             if current.id in cluster_state.members:
                 raise Failed(f"{request.node} is online again", "Try again.")
+
             changed = config_changes.without_node(config, request.node)
             require_quorum(member.ring, cluster_state.members, changed)
             # The removed node knows the cluster's keys. Marking them as exposed starts a rotation.
@@ -161,6 +170,7 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
         def on_proposed(proposed: Proposed, later: Now) -> list[Effect]:
             if not proposed.is_committed:
                 return list(context.fail(NoQuorum(f"the node was not removed: {proposed.refusal}")))
+
             effects = member.cib_members.change(
                 lambda cib: nodes.without_core_node(cib, request.node), later
             )
@@ -208,6 +218,7 @@ def rename(context: RequestContext, request: NodeRename, now: Now) -> list[Effec
                 f"Run pcsx cluster stop {request.node} first, and update its name in pcsx.toml too."
             )
             raise Failed(f"{request.node} is online, so it cannot be renamed", hint)
+
         on_proposed = _reply_when_committed(
             context, {"renamed": request.to}, member, (request.node, request.to)
         )
@@ -247,6 +258,7 @@ def _try_address(context: RequestContext, request: LinkChange, now: Now) -> list
         host_and_port = split_address(text, own_node.addresses[0].port)
         if host_and_port is None or not is_numeric(host_and_port[0]):
             raise Failed(f"{text!r} is not a valid IP address for {name}", "Use HOST or HOST:PORT.")
+
         is_only_link = (
             # A negative link number means a new link, which replaces none.
             len(own_node.addresses) == 1 and request.link >= 0
@@ -259,12 +271,12 @@ def _try_address(context: RequestContext, request: LinkChange, now: Now) -> list
 
         # `pcsx.toml` may bind the TCP listener to one address, which would then be obsolete.
         bound_address = context.life_cycle.own.me.address if request.link >= 0 else ""
-        others = [
+        other_hosts = [
             address.host
             for index, address in enumerate(own_node.addresses)
             if index != request.link
         ]
-        if bound_address in (host_and_port[0], *others):
+        if bound_address in (host_and_port[0], *other_hosts):
             bound_address = ""
 
         def on_exit(event: ChildExited) -> list[Effect]:
@@ -309,6 +321,7 @@ def link(context: RequestContext, request: LinkChange, now: Now) -> list[Effect]
             addresses = _changed_addresses(member, request.link, addresses)
             if not addresses and request.priority < 0:
                 return list(context.ok({"links": request.action, "already": True}))
+
         for name, address in addresses.items():
             _check_not_virtual(member, name, (address,))
 
@@ -371,6 +384,7 @@ def rotate(context: RequestContext, _request: KeyRotate, now: Now) -> list[Effec
             or member.keys.needs_rotation
         ):
             raise Failed("the key is already being rotated", "pcsx cluster authkey status")
+
         effects = member.keys.rotate(
             context.life_cycle.own.entropy(32), f"requested by {context.user}", now
         )
@@ -473,6 +487,7 @@ def _check_name_is_free(member: Member, name: str) -> None:
     node = member.cluster_state.config.named(name)
     if node is None:
         return
+
     if node.id in member.cluster_state.members:
         text = f"{name} is already an online node of this cluster"
         raise Failed(text, "Give this machine a different name in /etc/pcsx/pcsx.toml.")
@@ -499,6 +514,7 @@ def _check_not_fenced(member: Member) -> None:
         for case in node_state.fencing
         if case in fencings
     ]
+
     if any(not cluster_state.knows(case.target) for case in cases):
         text = "fencing is still in progress for a removed node, which might be this machine"
         raise Failed(text, "Run the same pcsx cluster join command again in a minute.")
@@ -548,6 +564,7 @@ def _reply_when_committed(
                 return context.fail(Failed(f"not changed: {proposed.refusal}"))
             cause = FailureCause.NOTHING_TO_CHANGE
             return context.fail(Failed(FAILURES[cause].wording(), cause=cause))
+
         effects: list[Effect] = []
         if member is not None and renames is not None:
             effects += member.cib_members.change(

@@ -186,7 +186,8 @@ class GroupService(Service):
         effects: list[Effect] = []
         if views:
             client.views.append(answer)
-            effects += answer({"progress": self._view_update}, False) if self._view_update else []
+            if self._view_update:
+                effects += answer({"progress": self._view_update}, False)
         return [*effects, *self._context.multicast(Entered(group, process), False)]
 
     def _leave(self, process: Process, group: str) -> list[Effect]:

@@ -158,8 +158,10 @@ class Connections:
         self._credentials = own
         self._numbers = numbers
         self._relays = relays
+
         self._connections: dict[str, _Connection] = {}
         """The connections by id, which is also the name of the remote node."""
+
         self._next_ms = 0
         """Lower bound of all `due_ms`."""
         self._rules: tuple[object, RemoteRules] = (None, RemoteRules())
@@ -201,11 +203,8 @@ class Connections:
             case "monitor" if connection is None and self._is_reconnecting_probe(order):
                 return self._start(child, order, now)
             case "monitor":
-                return [
-                    ConnectionEnded(
-                        child, Exit(code=0 if connection and not connection.child else 7)
-                    )
-                ]
+                is_running = connection is not None and not connection.child
+                return [ConnectionEnded(child, Exit(code=0 if is_running else 7))]
         return [ConnectionEnded(child, Exit(code=0))]
 
     def serves(self, order: ActionOrder) -> bool:
@@ -283,6 +282,7 @@ class Connections:
         connection = self._connections.get(name)
         if connection is None:
             return []
+
         effects: list[ConnectionEffect] = []
         # `HEARD` says that only the connection ends, while the node itself may still be running.
         id = connection.remote.id
@@ -296,6 +296,7 @@ class Connections:
                 effects.append(Report(AttributesChanged(id, ((SHUTDOWN, ""),))))
                 if self._is_guest(name):  # an absent guest is not scheduled at all
                     why = ReachReason.HEARD
+
         if connection.boot.counter:
             effects.append(Report(RemoteGone(connection.remote.id, connection.boot, why)))
         return [*effects, *self._drop(connection)]
@@ -423,8 +424,8 @@ class Connections:
         Without fencing, its resources may start elsewhere only once it must have stopped them
         itself.
         """
-        silence_ms = max(GONE_MS, self._cluster_state.config.timers.down_ms)
-        default_ms = connection.start_ms if connection.child else silence_ms
+        established_ms = max(GONE_MS, self._cluster_state.config.timers.down_ms)
+        default_ms = connection.start_ms if connection.child else established_ms
 
         id = connection.remote.id
         if connection.has_exited and (
@@ -452,10 +453,12 @@ class Connections:
         remote = connection.remote
         if connection.child and connection.is_probe:
             return [*self._drop(connection), ConnectionEnded(connection.child, Exit(code=7))]
-        gone = Report(RemoteGone(remote.id, connection.boot, ReachReason.SILENCE))
-        effects = [*self._drop(connection), gone]
+
+        loss = Report(RemoteGone(remote.id, connection.boot, ReachReason.SILENCE))
+        effects = [*self._drop(connection), loss]
         text = f"lost the connection to remote node {remote.name}: {connection.dialer.fault}"
         effects.append(Note("remote", text, Priority.WARNING))
+
         if connection.child:
             exit = Exit(
                 code=1, stderr=connection.dialer.fault.encode(), took_ms=connection.start_ms
@@ -487,6 +490,7 @@ class Connections:
 
     def _send_lease(self, connection: _Connection, stamp: int, now: Now) -> list[ConnectionEffect]:
         """Send the remaining time of the leader's lease, counted from the remote node's *stamp*."""
+
         status = self._ring.log.status(now)
         if (
             connection.dialogue is None
@@ -494,6 +498,7 @@ class Connections:
             or not status.lease_ms
         ):
             return []
+
         lease = {"ask": "lease", "term": status.term, "left_ms": status.lease_ms, "stamp": stamp}
         if deadlines := self._deadlines(connection.remote.id, now):
             lease["deadlines"] = deadlines
@@ -504,9 +509,11 @@ class Connections:
         updates: dict[str, object] = {}
         if connection.inside is not None:
             return updates
+
         if (rules := self._current_rules) != connection.rules:
             updates["rules"] = rules.to_json()
             connection.rules = rules
+
         index = self._ring.log.entries.voters_index
         if connection.index != index and (fields := config_fields(self._ring)):
             connection.index = index
@@ -548,14 +555,15 @@ class Connections:
     ) -> list[ConnectionEffect]:
         """Handle an event of the stream of *connection*, or of one of its calls."""
         if connection.dialogue is None or event.stream != connection.dialogue.stream:
-            called, dialogue = connection.dialer.step(event, now)
+            call_effects, dialogue = connection.dialer.step(event, now)
             self._schedule_check(connection, connection.due_ms)
-            return [
-                *called,
-                *(self._adopt_stream(connection, dialogue, now) if dialogue is not None else ()),
-            ]
+            effects: list[ConnectionEffect] = list(call_effects)
+            if dialogue is not None:
+                effects += self._adopt_stream(connection, dialogue, now)
+            return effects
+
         result = connection.dialogue.step(event)
-        effects: list[ConnectionEffect] = list(result.effects)
+        effects = list(result.effects)
         if result.end is not None:
             effects += self._reconnect(connection, result.reason, now)
         if result.message is not None:
@@ -574,6 +582,7 @@ class Connections:
             effects.append(
                 Note("remote", f"{connection.remote.name} is reachable {path}", priority)
             )
+
         connection.dialogue = dialogue
         connection.relay = relay
         connection.opened_ms = now.ms
@@ -589,6 +598,7 @@ class Connections:
     def _build_attend_request(self, connection: _Connection) -> dict[str, object]:
         connection.rules = None
         connection.index = -1
+
         last_ended_boot = self._cluster_state.ledger.boots.over.get(connection.remote.id, 0)
         repeated = [encode_message(message) for message in connection.unconfirmed.new_stream()]
         return {

@@ -159,7 +159,8 @@ class MemberRemotes(MemberPart):
         """
         if isinstance(effect, Kill):
             killed = self.connections.kill(effect.child)
-            killed = self.containers.kill(effect.child) if killed is None else killed
+            if killed is None:
+                killed = self.containers.kill(effect.child)
             return self._apply_effects(killed, now) if killed is not None else None
         order = self._local.executor.order_of(effect.child)
         if order is None:

@@ -150,6 +150,7 @@ class RemoteNode:
         self._entropy = entropy
         host = replace(host, node=credentials.name)
         self._owners = Owners()
+
         metadata: dict[tuple[str, str, str], AgentDescription] = {}
         self.rules = RemoteRules(fencing=credentials.fencing)
         self.metadata_reader = MetadataReader(
@@ -182,20 +183,24 @@ class RemoteNode:
                 encode_report=encode_message,
             )
         )
+
         self._own_stops = OwnStops(self.local, lambda: self.rules)
         self.claim: Claim = (0, 0, 0)
         self._active_stream = 0
         """The stream of the cluster node that gives orders; 0: none."""
         self._callers: dict[int, _Caller] = {}
+
         self._lease = (0, 0)
         """The term of the leader whose lease is seen, and the end of the lease in ms."""
         self._confirmed_ms = 0
         """The `stamp` of the last lease, or the start of this boot, by this node's clock."""
         self._has_self_stopped = False
         """Whether resources were stopped because no cluster node with quorum was responding."""
+
         self._pending_requests: dict[int, _PendingRequest] = {}
         """Requests of local clients that wait for the answer of a cluster node."""
         self._tickets = count(1)
+
         self._quitting = False
         self._quit_ms: int | None = None
         """When a daemon that is shutting down stops its resources without the cluster, in ms."""
@@ -245,6 +250,7 @@ class RemoteNode:
     def step(self, event: events.Event, now: Now, *, more: bool = False) -> list[Effect]:
         """Handle *event*; return the effects for the outside world."""
         effects = self._handle_event(event, now)
+
         carryover = self.local.carryover
         is_exiting = ExitDaemon(0) in effects
         if is_exiting or carryover.is_due(now):
@@ -292,17 +298,21 @@ class RemoteNode:
     def _tick(self, now: Now) -> list[Effect]:
         effects: list[Effect] = [*self.metadata_reader.step(Tick(), now)]
         effects += self._fail_requests(lambda pending: pending.until_ms <= now.ms)
+
         if self._self_stop_ms is not None and self._self_stop_ms <= now.ms:
             self._has_self_stopped = True
             why = (
                 "no cluster node with quorum is responding, and no fence device can fence this node"
             )
             effects += self._run(self._stop_all_event(why), now)
+
         if self._own_stops.deadline_ms is not None and self._own_stops.deadline_ms <= now.ms:
             effects += self._apply_local_effects(self._own_stops.tick(now), now)
+
         if self._quit_ms is not None and self._quit_ms <= now.ms:
             self._quit_ms = None
             effects += self._exit_without_cluster(now)
+
         return [*effects, *self._run(Tick(), now), *self.inside.tick(now)]
 
     def _run(self, event: ExecutorEvent, now: Now) -> list[Effect]:
@@ -317,11 +327,9 @@ class RemoteNode:
                 case MulticastStatus(message):
                     reports.append(encode_message(message))
                 case AllStopped(failed):
-                    text = (
-                        (f"stopped all resources except {' '.join(failed)}")
-                        if failed
-                        else "stopped all resources"
-                    )
+                    text = "stopped all resources"
+                    if failed:
+                        text += f" except {' '.join(failed)}"
                     effects.append(Note("remote", text))
                     if self._after_stop is not None:
                         effects += self._after_stop(failed)
@@ -403,15 +411,17 @@ class RemoteNode:
 
         if stream != self._active_stream:
             return [*effects, *self._send(stream, {"stale": True})]
-        match request_type:
+        return effects + self._on_order(received, now)
+
+    def _on_order(self, received: ToRemote, now: Now) -> list[Effect]:
+        """Handle a message that only the cluster node that gives orders may send."""
+        effects: list[Effect] = []
+        match received["ask"]:
             case "ping":
-                return [
-                    *effects,
-                    *self._update_rules(received, now),
-                    *self._report({"pong": now.ms}),
-                ]
+                effects += self._update_rules(received, now)
+                effects += self._report({"pong": now.ms})
             case "lease":
-                return [*effects, *self._update_lease(received, now)]
+                effects += self._update_lease(received, now)
             case "orders":
                 effects += self._update_rules(received, now)
                 for order in orders_of(received["orders"]):
@@ -438,6 +448,7 @@ class RemoteNode:
         config = RingConfig.from_bytes(received["config"].encode())
         if config.cluster != self.credentials.config.cluster:
             return []
+
         self.credentials = replace(self.credentials, index=received["index"], config=config)
         # While this node is leaving, storing the credentials would undo their deletion.
         return [] if self._after_stop else [StoreRemote(0, self.credentials.to_bytes())]
@@ -489,8 +500,7 @@ class RemoteNode:
             for text in received["repeated"]:
                 effects += self._handle_message(decode_message(text), now)
 
-        if self._quit_ms is not None:
-            self._quit_ms = None
+        self._quit_ms = None
 
         status: FromRemote = {
             "attending": claim,
@@ -516,6 +526,7 @@ class RemoteNode:
         self.rules = RemoteRules.from_json(received["rules"])
         self.local.executor.traced = frozenset(self.rules.traced)
         effects: list[Effect] = [*self.metadata_reader.set_wanted(self.rules.agents, now)]
+
         credentials = replace(self.credentials, fencing=self.rules.fencing, left_running=False)
         if credentials != self.credentials and self._after_stop is None:
             self.credentials = credentials
@@ -527,6 +538,7 @@ class RemoteNode:
         self._confirmed_ms = received["stamp"]
         self._lease = (received["term"], self._confirmed_ms + received["left_ms"])
         self._own_stops.set_deadlines(received.get("deadlines", ()), self._confirmed_ms)
+
         if not self._has_self_stopped or self._after_stop is not None:
             return []
         self._has_self_stopped = False
@@ -611,13 +623,15 @@ class RemoteNode:
         """
         if self.credentials.left_running:
             return [ExitDaemon(0)]
+
         stop = self._stop_all_event("this daemon is exiting")
         rules = self.rules
         spared_resources = frozenset(
-            (*self.local.history.resources, *(o.resource for o in stop.unprobed))
+            (*self.local.history.resources, *(order.resource for order in stop.unprobed))
         )
         if self.credentials.name not in rules.in_maintenance:
             spared_resources = instances_of(rules.left_alone, spared_resources)
+
         self._after_stop = self._exit
         return self._run(replace(stop, spared=spared_resources) if rules.fencing else stop, now)
 
@@ -625,6 +639,7 @@ class RemoteNode:
         """Exit, once the disk records whether resources keep running."""
         if failed or not self.local.history.left_running:
             return [ExitDaemon(0)]
+
         self._after_stop = self._exit
         self.credentials = replace(self.credentials, left_running=True)
         ticket = self._owners.number(lambda _stored, _now: [ExitDaemon(0)])
@@ -720,6 +735,7 @@ class RemoteNode:
         ticket = received["ticket"]
         reply = received["reply"]
         last = received["last"]
+
         pending = self._pending_requests.get(ticket)
         if pending is None:
             return []
@@ -736,6 +752,7 @@ class RemoteNode:
             return self._refuse(
                 event, NotAuthorised(subject.name, "destroy this node's cluster state")
             )
+
         if self._active_stream:
             hint = (
                 f"On a cluster node, run: pcsx cluster node delete-remote {self.credentials.name}"
@@ -743,6 +760,7 @@ class RemoteNode:
             return self._refuse(
                 event, Failed("this remote node is still in use by the cluster", hint)
             )
+
         if self._after_stop is not None:
             return self._refuse(event, Failed("this daemon is already shutting down"))
 
