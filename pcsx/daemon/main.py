@@ -117,10 +117,12 @@ def main(arguments: list[str]) -> int:
     if not __debug__:
         sys.stderr.write("Error: the daemon relies on assertions; do not run it with python -O\n")
         return EXIT_SETTINGS
+
     try:
         config, options = parse_options(arguments)
     except SystemExit as stop:
         return 0 if not stop.code else EXIT_USAGE
+
     try:
         usable_suites()  # fails if no cipher suite works on this machine
         settings = load_settings(config, options)
@@ -134,6 +136,7 @@ def main(arguments: list[str]) -> int:
     except OSError as error:
         sys.stderr.write(f"Error: {error.filename}: {error.strerror}\n")
         return EXIT_SETTINGS
+
     journal.make_nonblocking()
     # Only the brain reports to systemd, so `run_brain` sets this variable again.
     notify = os.environ.pop("NOTIFY_SOCKET", "")
@@ -179,12 +182,14 @@ def report_panic(path: str | None, config: str | None, *, force: bool) -> tuple[
             "panic_file is not set, so there is nothing to send",
             'Set panic_file = "/var/lib/pcsx/panic" in pcsx.toml, and restart the daemon.',
         )
+
     if not force and not os.path.exists(panic.CRASHED):
         raise Failed(
             f"this is not a crash kernel ({panic.CRASHED} does not exist), so sending the message "
             "would cause the other nodes to fence a running node",
             "Nothing was sent. Use --force to send it anyway.",
         )
+
     try:
         lines = panic.read(path)
     except panic.Unreadable as error:
@@ -217,12 +222,14 @@ def run_brain(
     # Later garbage collections skip what is loaded by now, which keeps their pauses short.
     gc.collect()
     gc.freeze()
+
     sys.setswitchinterval(0.0005)  # a busy thread yields to the event loop within 0.5 ms
     worker = WorkerProcess(state_of)
     if settings.realtime:
         raise_priority()
         if os.getsid(0) == os.getppid():  # otherwise the session may be a user's terminal
             raise_session_priority()
+
     if notify:
         os.environ["NOTIFY_SOCKET"] = notify
     groups = ProcessGroupNames(supervisor, f"{settings.run_dir}/{process_groups.PLACE}")
@@ -254,6 +261,7 @@ def run_brain(
         group_ends=groups.end,
         remote_node=remote_node,
     )
+
     try:
         stored = stored_node.read(state, log)
     except PcsxError as error:
@@ -263,8 +271,10 @@ def run_brain(
         path = error.filename or settings.state_dir
         log("main", f"{path} cannot be used: {error.strerror}. {REPAIR_HINT}", Priority.ERROR)
         return EXIT_SETTINGS
+
     if stored.credentials is not None:  # this machine is a remote node
         return _run(world, remote_node(stored.credentials), cluster="")
+
     # A member has a `boot_record`. A stopped node has `away`, its cluster's last configuration.
     node = Brain(
         local_endpoint(),
@@ -301,6 +311,7 @@ def _build_host(settings: Settings) -> Host:
 
     agents_dir = os.path.join(settings.run_dir, "agents")
     os.makedirs(agents_dir, exist_ok=True)
+
     # The tools go into the first of these directories that works; /run may be mounted noexec.
     tool_dirs = [os.path.join(path, "compat") for path in (settings.run_dir, settings.state_dir)]
     if settings.state_dir == Settings().state_dir:
@@ -309,6 +320,7 @@ def _build_host(settings: Settings) -> Host:
     tools, fault = place(tuple(map(os.path.abspath, tool_dirs)), node=settings.name)
     if fault:
         log("main", f"agents cannot call crm_attribute and other tools: {fault}")
+
     is_system_daemon = os.geteuid() == 0 and settings.run_dir == Settings().run_dir
     return Host(
         node=settings.name,

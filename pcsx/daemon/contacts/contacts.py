@@ -186,6 +186,7 @@ class Contacts:
         effects: list[Effect] = []
         if member is None:
             return effects
+
         for outcome in self._recovery.step(event):
             match outcome:
                 case NewKeys(keys, sure):  # not *sure* if the node that sent them has no quorum
@@ -217,6 +218,7 @@ class Contacts:
         effects = list[Effect]()
         if member is None:
             return effects
+
         keys = unexposed(member.ring.log.voters.newest, member.keys.rotation.keys)
         for result in self._unknown_callers.step(event, keys):
             if isinstance(result, PeerConfig):
@@ -259,6 +261,11 @@ class Contacts:
 
         state = member.cluster_state
         name = member.cluster_state.name_of(id)
+        moving = [
+            node_id
+            for node_id, (asked_ms, _) in self._moving.items()
+            if now.ms < asked_ms + MOVING_MS
+        ]
         reason = explain_move_refusal(
             state,
             member.ring.log,
@@ -266,7 +273,7 @@ class Contacts:
             nonce=nonce,
             has_quorum=has_quorum,
             can_fence=state.fencing and bool(member.fences.fencer.known.devices_on_any_node(name)),
-            moving={id, *(n for n, (ms, _) in self._moving.items() if now.ms < ms + MOVING_MS)},
+            moving={id, *moving},
         )
 
         _, last_reason = self._moving.get(id, (0, ""))
@@ -311,10 +318,8 @@ class Contacts:
                 text = f"{node.name} has moved from {old.host} to {new.host}"
                 effects.append(Note("node", text, Priority.NOTICE))
 
-        for (
-            link,
-            node_addresses,
-        ) in moves.items():  # in one change, since nodes may have swapped addresses
+        # One change for each link, because nodes may have swapped addresses.
+        for link, node_addresses in moves.items():
             change = LinkChange("update", link, tuple(node_addresses))
             effects += self._serve_request(change, lambda _reply, _last: [], now)
         return effects
@@ -327,6 +332,7 @@ class Contacts:
         """
         is_new = self._checked_boot != member.boot
         self._checked_boot = member.boot
+
         # The first boot is no clone: a copy of its disk would start with a higher counter.
         if not is_new or member.boot.counter <= 1:
             return []
@@ -340,10 +346,13 @@ class Contacts:
         is_unsure = not member.cluster_state.quorum.quorate and any(
             ":" in address.host for address in _own_addresses(member)
         )
+
         is_failing = isinstance(stats, dict) and has_socket_errors(stats["stats"])
+
         # A single node sends nothing, so no send fails when it loses its address.
         is_single = len(member.cluster_state.config.nodes) == 1
         is_due = is_single and self._life_cycle.now.ms >= self._retest_ms
+
         is_needed = is_unsure or is_failing or is_due or member.cluster_state.missing_addresses
         return self._test_addresses(member) if is_needed else []
 
@@ -438,12 +447,14 @@ class Contacts:
             if not isinstance(result, FetchResult):
                 effects.append(result)
                 continue
+
             index = result.order.index
             size = len(result.snapshot.state) if result.snapshot else 0
             # Index 0 was a request for the current state, not for an offered Raft snapshot.
             if index:
                 method = f"{size >> 10} KiB over TCP" if size else f"in chunks ({result.failure})"
                 effects.append(Note("log", f"receiving the snapshot at index {index}: {method}"))
+
             if member is not None and index:
                 effects += member.snapshot_fetched(index, result.snapshot, now)
             elif member is not None:

@@ -191,15 +191,18 @@ class _Loop:
         gc.collect()
         gc.freeze()
         gc.disable()
+
         heart = self._heart
         brain = self._brain
         brain_fd = brain.fileno()
+
         while not self._stopping:
             events = self._epoll.poll(self._sleep_ms(boottime_ms()) / 1000)
             now = Now(boottime_ms(), self._wall)
             self._has_unread = False
             if now.ms - self._read_quiet_ms >= QUIET_MS:
                 self._read_quiet(now)
+
             for fd, event_mask in events:
                 link = self._link_of.get(fd)
                 if link is not None:
@@ -210,14 +213,17 @@ class _Loop:
                     self._receive_from_brain(now)
                 elif self._watchdog is not None and fd == self._watchdog.fileno():
                     self._receive_from_watchdog(self._watchdog, now)
+
             if brain.closed and not self._may_outlive_the_brain():
                 break
+
             due_ms = heart.deadline_ms
             if due_ms is not None and due_ms <= now.ms:
                 if self._read_quiet_ms < now.ms:
                     self._read_quiet(now)
                 self._step(Tick(), now)
             self._run_periodic_tasks(now)
+
             brain.flush()
             if not self._is_direct_path_shared:
                 self._share_direct_path()
@@ -452,10 +458,12 @@ class _Loop:
             self._wall_due_ms = now.ms + WALL_MS
             self._send_death_notices()
             journal.flush_buffered()
+
         while self._spare and boottime_ms() >= self._spare_until_ms:
             self._spare.popitem()[1].close()
         if self._unbound and now.ms >= self._bind_due_ms:
             self._bind(now.ms)
+
         if now.ms >= self._pressure_due_ms and self._pressure is not None:
             self._pressure_due_ms = now.ms + PRESSURE_MS
             percent = _pressure_percent(self._pressure)

@@ -245,11 +245,16 @@ def _start_boot(run_heart: RunHeart, run_brain: RunBrain, signals: _Signals) -> 
     heart_end, brain_end = frame_socket.pair()
     notices, heart_notices = _pair()
     groups, brain_groups = _pair()
+
     gc.collect()
     gc.freeze()
+
     sockets = (heart_end, brain_end, notices, heart_notices, groups, brain_groups)
-    heart = _fork(lambda: run_heart(heart_end, heart_notices), sockets, (0, 3), signals)
-    brain = _fork(lambda: run_brain(brain_end, brain_groups), sockets, (1, 5), signals)
+    heart_ends = (heart_end, heart_notices)
+    brain_ends = (brain_end, brain_groups)
+    heart = _fork(lambda: run_heart(*heart_ends), sockets, heart_ends, signals)
+    brain = _fork(lambda: run_brain(*brain_ends), sockets, brain_ends, signals)
+
     for end in (heart_end, brain_end, heart_notices, brain_groups):
         end.close()
     return _Boot(heart, brain, notices, groups)
@@ -268,20 +273,21 @@ def _pair() -> tuple[socket.socket, socket.socket]:
 def _fork(
     run: Callable[[], int],
     sockets: tuple[socket.socket, ...],
-    kept_indexes: tuple[int, int],
+    kept: tuple[socket.socket, ...],
     signals: _Signals,
 ) -> int:
     """Return the pid of a child that calls *run* and exits with its result.
 
-    The child closes all *sockets* but those at *kept_indexes*; an index of -1 keeps none.
+    The child closes all *sockets* that are not *kept*.
     """
     parent = os.getpid()
     sys.stdout.flush()
     sys.stderr.flush()
+
     old_mask = signal.pthread_sigmask(signal.SIG_BLOCK, signals.WATCHED)
     pid = os.fork()
     if not pid:
-        _run_child(run, sockets, kept_indexes, signals, parent)
+        _run_child(run, sockets, kept, signals, parent)
     signal.pthread_sigmask(signal.SIG_SETMASK, old_mask)
     return pid
 
@@ -289,7 +295,7 @@ def _fork(
 def _run_child(
     run: Callable[[], int],
     sockets: tuple[socket.socket, ...],
-    kept_indexes: tuple[int, int],
+    kept: tuple[socket.socket, ...],
     signals: _Signals,
     parent: int,
 ) -> NoReturn:
@@ -299,8 +305,8 @@ def _run_child(
         die_with_parent(parent)
         signals.reset_in_child()
         faults.enable_fault_handler()
-        for index, end in enumerate(sockets):
-            if index not in kept_indexes:
+        for end in sockets:
+            if end not in kept:
                 end.close()
         code = run()
     except SystemExit as error:
@@ -366,9 +372,11 @@ def _read_messages(boot: _Boot, source: socket.socket) -> bool:
             return False
         if not message:
             return False
+
         if source is boot.notices:
             boot.death_notices = message
             continue
+
         if not message[1:].isdigit():
             continue
         group = int(message[1:])
@@ -399,6 +407,7 @@ class _PanicFileWriter:
         """Store the newest death notices of *boot*. Call this again whenever a child exits."""
         if not self._path:
             return
+
         if self._writer and os.waitpid(self._writer, os.WNOHANG)[0]:
             self._writer = 0
         if self._writer or boot.death_notices == self._written:
@@ -412,7 +421,7 @@ class _PanicFileWriter:
                 _log(f"cannot write the panic message for the crash kernel: {error}")
             return 0
 
-        self._writer = _fork(write, (boot.notices, boot.groups), (-1, -1), self._signals)
+        self._writer = _fork(write, (boot.notices, boot.groups), kept=(), signals=self._signals)
 
     def close(self) -> None:
         """Delete the file, which is useless once this daemon has exited."""
@@ -500,6 +509,7 @@ class _Signals:
         """Whether SIGTERM or SIGINT has ever been received."""
         self.must_stop_brain = False
         """Whether the brain must still be asked to stop."""
+
         self.wakeup, self._writer = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._previous_handlers = {number: signal.getsignal(number) for number in self.WATCHED}
         self._previous_wakeup_fd = signal.set_wakeup_fd(self._writer, warn_on_full_buffer=False)

@@ -221,14 +221,17 @@ class Units:
                     self._unloaded_drop_ins.add(unit)
             elif (load_state := await bus.property(path, UNIT, "LoadState")) in _UNUSABLE:
                 return INSTALLED, f"{unit} cannot be started: its unit file is {load_state}"
+
             if _write_file(self._drop_in(unit), _controlled_drop_in(unit)):
                 self._unloaded_drop_ins.add(unit)
             if unit in self._unloaded_drop_ins:
                 await self._reload_manager(bus)
                 self._unloaded_drop_ins.remove(unit)
+
             code, reason = await self._run_job(bus, "StartUnit", unit)
             if code != OK:
                 return code, f"{reason}{await self._describe_result(bus, path)}"
+
             state = await self._wait_until_settled(bus, path, unit)
             if state not in RUNNING:
                 return GENERIC, f"{unit} is {state}{await self._describe_result(bus, path)}"
@@ -284,12 +287,14 @@ class Units:
             if not self._has_drop_in(unit):
                 self._begin_task(self._add_stop_ordering(bus, unit))
             return OK, ""
+
         load_state = str(await bus.property(path, UNIT, "LoadState"))
         if unit.startswith(UNIT_PREFIX):
             if load_state == "not-found":  # it has not been started here
                 return NOT_RUNNING, ""
             result = (await self._describe_result(bus, path)).strip(" ()")
             return NOT_RUNNING, result or "exit status 0, or stopped outside the cluster"
+
         if load_state in _UNUSABLE:
             return NOT_RUNNING, f"{unit} is {state}, and its unit file is {load_state}"
         detail = await self._describe_result(bus, path) if state == "failed" else ""
@@ -373,12 +378,14 @@ class Units:
             elif self._changing_units:
                 self._early_results[job] = result
             return
+
         unit = self._paths.get(message.path)
         if message.member != "PropertiesChanged" or unit is None or len(message.body) < 2:
             return
         state = message.body[1].get("ActiveState")
         if not isinstance(state, str) or state == self._states.get(unit):
             return
+
         self._states[unit] = state
         if unit not in self._changing_units and state not in CHANGING:
             self._changed(UnitChanged(unit, state))
@@ -413,6 +420,7 @@ class Units:
         bus = await connect(self._on_signal, self._sockets)
         if bus is None:
             return
+
         self._begin_task(bus.run())
         try:
             async with asyncio.timeout(5):

@@ -524,7 +524,6 @@ class Containers:
         for hosted in online:
             effects += self._step(hosted, Tick(), now)
         return effects
-        return failures + [effect for hosted in nodes for effect in self._step(hosted, Tick(), now)]
 
 
 def node_of(container: str, agent: tuple[str, str, str]) -> str:

@@ -96,10 +96,12 @@ def info(context: RequestContext, request: NodeInfo, now: Now) -> list[Effect]:
     if (remote := context.subject.node) is not None:
         identity = {"name": remote.name, "address": "", "port": 0, "fingerprint": "", "version": ""}
         return context.ok(result | identity | ({"managers": []} if request.managers else {}))
+
     if state := context.node.formation.setup_state:
         result["setup"] = state
     if not request.managers:
         return context.ok(result)
+
     name = context.life_cycle.own.me.name
 
     def answer(others: tuple[str, ...], _now: Now) -> list[Effect]:
@@ -119,6 +121,7 @@ def stop(context: RequestContext, request: NodeStop, now: Now) -> list[Effect]:
         raise NoCluster("this node is not in a cluster")
     if not name or context.life_cycle.is_me(node := _find_node(context, name)):
         return context.life_cycle.stop(context.answer, now)
+
     member = context.life_cycle.member
     if member is None:
         return _send_over_tcp(
@@ -126,6 +129,7 @@ def stop(context: RequestContext, request: NodeStop, now: Now) -> list[Effect]:
         )
     if node.id not in member.cluster_state.members:
         return _stop_absent(context, member.cluster_state, node, now)
+
     forwarded = json.dumps(NodeStop().to_json()).encode()
     caller = context.subject.to_text()
     effects = member.forwards.send(node.id, forwarded, caller, lambda _result, _last: [], now)
@@ -150,6 +154,7 @@ def _stop_absent(
             return context.ok({"stopping": name, "already": True})
         if "error" not in result[name]:
             return _answer_single(context, result[name])
+
         text = (
             f"{name} has left the cluster, and might still be running resources: "
             f"{result[name]['error']}"
@@ -169,6 +174,7 @@ def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]
     force = request.force
     if not request.nodes:
         return life_cycle.start(context.answer, now, force=force)
+
     result: NodeAnswers = {}
     awaited = {str(_find_node(context, name).name) for name in request.nodes}
 
@@ -181,6 +187,7 @@ def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]
     member = life_cycle.member
     offline = []
     forwarded = json.dumps(NodeStart().to_json()).encode()
+
     for name in sorted(awaited):
         target = _find_node(context, name)
         on_reply = partial(_collect_answer, name, answer)
@@ -193,6 +200,7 @@ def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]
             )
         else:
             offline.append(name)
+
     if offline:
         effects += _send_over_tcp(context, "start", tuple(offline), answer, now, force=force)
     return effects
@@ -210,8 +218,8 @@ def at_boot(context: RequestContext, request: AtBoot, now: Now) -> list[Effect]:
 
         def on_exit(event: ChildExited) -> list[Effect]:
             if event.exit.code == 0:
-                changed = any(word in event.exit.stderr for word in (b"Created ", b"Removed "))
-                return context.ok({"node": name, "on": request.on, "changed": changed})
+                has_changed = any(word in event.exit.stderr for word in (b"Created ", b"Removed "))
+                return context.ok({"node": name, "on": request.on, "changed": has_changed})
             why = event.exit.stderr.decode(errors="replace").strip() or "the command failed"
             return context.fail(Failed(f"systemctl {word} {SERVICE} on {name}: {why}", hint))
 
@@ -253,11 +261,13 @@ def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]
     if request.cluster != name:
         text = f"this node belongs to cluster {name!r}, not {request.cluster!r}"
         raise Refused([Finding.error("other-cluster", request.cluster, text)])
+
     if request.node and request.node != context.life_cycle.own.me.name:
         member = context.member
         node = member.cluster_state.config.named(request.node)
         if node is None or node.id not in member.cluster_state.members:
             raise Failed(f"{request.node} is not online", f"Run this on {request.node}.")
+
         forwarded = json.dumps(Destroy(request.cluster).to_json()).encode()
         caller = context.subject.to_text()
         done = {"destroying": request.node}
@@ -278,18 +288,20 @@ def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]
         def on_forgotten(answers: NodeAnswers) -> list[Effect]:
             """Reply to the client. It is a success if the node no longer knows this cluster."""
             answer = answers[request.node]
-            error = (
-                f"{request.node} was stopped, but its cluster state has not been deleted"
-                if answer.get("already")
-                else ""
-            )
+            error = ""
+            if answer.get("already"):
+                error = f"{request.node} was stopped, but its cluster state has not been deleted"
             error = answer.get("error", error)
+
             if not error or answer.get("code") in (PeerError.STRANGER, PeerError.NOT_IN_CLUSTER):
                 return context.ok(done)
             return context.fail(Failed(error))
 
         effects = member.forwards.send(node.id, forwarded, caller, on_left, now)
-        return [*effects, *([] if request.wait else context.ok(done))]
+        if not request.wait:
+            effects = [*effects, *context.ok(done)]
+        return effects
+
     return context.life_cycle.destroy(context.answer, now)
 
 
@@ -299,14 +311,17 @@ def cleanup(context: RequestContext, request: Cleanup, now: Now) -> list[Effect]
     target = 0  # all nodes
     if request.node:
         target = node_named(member.cluster_state.config, request.node).id
+
     cib = member.cluster_state.ledger.replica.cib
     resource = request.resource
     ids = histories_of(cib, resource, strict=request.strict) if resource else ("",)  # "": all
+
     if target and target not in member.cluster_state.members:
         locked = any(member.cluster_state.node_table.is_locked(target, id) for id in ids)
         # A refresh of an offline node is allowed if it clears a shutdown lock.
         if not (request.refresh and locked):
             raise Failed(f"{request.node} is not online, so its resources cannot be cleaned up")
+
     require_safe_cleanup(member.cluster_state, request, ids)
 
     def clean(later: Now) -> list[Effect]:
@@ -316,6 +331,7 @@ def cleanup(context: RequestContext, request: Cleanup, now: Now) -> list[Effect]
                 target, id, request.refresh, request.operation, request.interval_ms
             )
             effects += member.multicast(message, later)
+
         nodes = [member.cluster_state.name_of(id) for id in member.cluster_state.members]
         return [*effects, *context.ok({"nodes": [request.node] if request.node else nodes})]
 
