@@ -83,8 +83,8 @@ def read_settings(
     for key, value in settings_in(text or "", source).items():
         if key not in types:
             hint = f"Known keys: {', '.join(sorted(types))}."
-            what = f"{source}: setting"
-            findings.append(Finding.no_such("settings-unknown", what, key, types, hint))
+            kind = f"{source}: setting"
+            findings.append(Finding.no_such("settings-unknown", kind, key, types, hint))
         else:
             cleaned = value.translate(_STRIP_INVISIBLE).strip() if isinstance(value, str) else value
             _validate_and_set(values, key, cleaned, source, findings)

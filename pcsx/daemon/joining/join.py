@@ -216,8 +216,8 @@ class BaseJoiner:
                 "that the UDP port is open in both directions."
             )
             return self._end(TimedOut("waiting for this node to come online", seconds, hint))
-        what = f"{self.goal} ({_ACTIVITIES[self.stage]})"
-        return self._fail(TimedOut(what, seconds, "Check the pcsx log."))
+        activity = f"{self.goal} ({_ACTIVITIES[self.stage]})"
+        return self._fail(TimedOut(activity, seconds, "Check the pcsx log."))
 
     def _fail(self, error: PcsxError) -> list[Effect | Outcome]:
         """Give up, after deleting what was stored. A second failure ends the wait for that."""

@@ -45,21 +45,21 @@ class RingWait:
 
     def timed_out(self, limit_ms: int) -> TimedOut:
         """Return the error for a cluster that is not ready after *limit_ms*."""
-        what = "setup (waiting for the nodes to come online)"
+        description = "setup (waiting for the nodes to come online)"
         hint = "Check the pcsx log."
         if self._missing == self._nodes:
-            what = "the nodes did not form a cluster"
+            description = "the nodes did not form a cluster"
             hint = (
                 "Check that the UDP port is open in both directions on all nodes. On busy "
                 "machines, allow more time with --wait=5min."
             )
         elif self._missing:
-            what = f"{self._missing_names()} did not come online"
+            description = f"{self._missing_names()} did not come online"
             hint = (
                 f"Check that the UDP port on {self._missing_names()} is open in both directions, "
                 "and check the pcsx log there."
             )
-        return TimedOut(what, limit_ms / 1000, hint)
+        return TimedOut(description, limit_ms / 1000, hint)
 
     def _missing_names(self) -> str:
         return ", ".join(node.name for node in self._missing)

@@ -151,8 +151,8 @@ def require_attributes(
         stored_name = event.name if isinstance(event, Update | Delay) else ""
         _, name = placed(stored_name.removeprefix(PRIVATE))
         if not _may_set(facts, node, name, subject):
-            what = f"the attribute {name} of {node}" if node else "the status section"
-            raise NotAuthorised(subject.name, f"change {what}")
+            description = f"the attribute {name} of {node}" if node else "the status section"
+            raise NotAuthorised(subject.name, f"change {description}")
 
 
 def _may_set(facts: ToolFacts, node: str, name: str, subject: Subject) -> bool:

@@ -244,20 +244,20 @@ def names_of(config: RingConfig) -> dict[int, str]:
 def _describe_loss(
     voters: Voters, members: Collection[int], lost: Collection[int], names: dict[int, str]
 ) -> str:
-    gone = " and ".join(names[id] for id in sorted(lost))
+    lost_names = " and ".join(names[id] for id in sorted(lost))
     remaining = [id for id in sorted(members) if id not in lost]
     if not remaining:
-        return f"Without {gone}: no node would be left in this partition."
+        return f"Without {lost_names}: no node would be left in this partition."
     survivors = " ".join(names[id] for id in remaining)
     count = tally(voters, remaining)
     if count.quorate:
         votes = f"{count.votes} of {count.expected} votes"
-        return f"Without {gone}: {survivors} would continue, with {votes}."
+        return f"Without {lost_names}: {survivors} would continue, with {votes}."
     if voters.pair and len(remaining) == 1 and remaining[0] in voters.pair:
         outcome = (
             "would keep its own services running while it fences the lost node, and then continue "
             "alone"
         )
-        return f"Without {gone}: {survivors} {outcome}."
+        return f"Without {lost_names}: {survivors} {outcome}."
     votes = f"{count.votes} of the {count.needed} votes needed for quorum"
-    return f"Without {gone}: {survivors} would stop, with {votes}."
+    return f"Without {lost_names}: {survivors} would stop, with {votes}."
