@@ -71,7 +71,7 @@ def _show_change(run: Run, history: ChangeHistory, record: Record) -> None:
 def _show_timeline(run: Run, history: ChangeHistory, since: str, about: str) -> None:
     """Print the events of the timeline, newest first."""
     from pcsx.shell.history.timeline import parse_since, timeline
-    from pcsx.shell.pacemaker.cluster import find_pacemaker
+    from pcsx.shell.pacemaker.detection import find_pacemaker
     from pcsx.shell.pacemaker.history import pacemaker_timeline
 
     start_time = parse_since(since, datetime.now().astimezone()) if since else None

@@ -135,7 +135,7 @@ def command(
 
 def _explain_for_pacemaker(run: Run, question: _Question) -> bool:
     """Answer *question* from Pacemaker's scheduler inputs; False if the cluster is pcsx's."""
-    from pcsx.shell.pacemaker.cluster import find_pacemaker
+    from pcsx.shell.pacemaker.detection import find_pacemaker
     from pcsx.shell.pacemaker.why import PacemakerQuestion
 
     cluster = find_pacemaker(run)

@@ -18,7 +18,7 @@ def read_state(run: Run) -> tuple[Status, WorkingSet]:
     from pcsx.status.build import status_object
 
     if not run.is_live:
-        from pcsx.shell.pacemaker.cluster import find_pacemaker
+        from pcsx.shell.pacemaker.detection import find_pacemaker
 
         if cluster := find_pacemaker(run):
             return cluster.read_status()

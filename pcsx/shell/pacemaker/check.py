@@ -22,7 +22,8 @@ from pcsx.shell.base.files import read_text
 from pcsx.shell.core.run import Run
 from pcsx.shell.foreign.corosync_nodes import read_corosync_conf
 from pcsx.shell.output.status import signs, summary_line
-from pcsx.shell.pacemaker.cluster import PacemakerCluster, find_pacemaker
+from pcsx.shell.pacemaker.cluster import PacemakerCluster
+from pcsx.shell.pacemaker.detection import find_pacemaker
 from pcsx.status.model import Status
 from pcsx.text.listing import listed
 

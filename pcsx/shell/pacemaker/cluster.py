@@ -14,8 +14,6 @@ from pcsx.cib.nodes.members import members_of
 from pcsx.cib.pacemaker.of_pacemaker import (
     for_predictions,
     has_status,
-    is_from_pcsx,
-    pacemaker_version,
     without_unknown_options,
 )
 from pcsx.cib.state.triggers import exempt_triggers
@@ -26,13 +24,10 @@ from pcsx.readiness.pacemaker.facts import PacemakerForecast, predict_failovers
 from pcsx.readiness.pacemaker.losses import Progress
 from pcsx.readiness.pacemaker.stack import StackFacts
 from pcsx.readiness.parts import NEEDS_FAILOVER
-from pcsx.shell.base.called import is_called
 from pcsx.shell.context import CommandContext
-from pcsx.shell.pacemaker.access import mark_output
 from pcsx.shell.pacemaker.evidence import Evidence
 from pcsx.shell.pacemaker.fence_history import find_failures, parse_status_failures
 from pcsx.shell.pacemaker.settings import parse_sbd, parse_votes
-from pcsx.shell.pacemaker.source import PacemakerSource
 from pcsx.status.build import PacemakerFacts, status_object
 from pcsx.status.model import Status
 from pcsx.values import count_of
@@ -41,23 +36,8 @@ _QUIET_S: Final = 2.0
 """A forecast shows its progress only after this time."""
 
 
-def find_pacemaker(run: CommandContext, *, is_assumed: bool = False) -> PacemakerCluster | None:
-    """Return the Pacemaker cluster that *run* reads, or None if it reads something else.
-
-    With *is_assumed*, a file that names no manager counts as Pacemaker's.
-    """
-    if run.is_live or (is_called("pcs", "crm") and not run.is_read_only):
-        return None
-    cib = run.cib()
-    if isinstance(run.source, PacemakerSource):
-        return PacemakerCluster(run.source.evidence, _progress_of(run))
-    if is_from_pcsx(cib) or not (is_assumed or pacemaker_version(cib)):
-        return None
-    mark_output(run, evidence := Evidence(cib, run.file or ""))
-    return PacemakerCluster(evidence, _progress_of(run))
-
-
-def _progress_of(run: CommandContext) -> Progress:
+def progress_of(run: CommandContext) -> Progress:
+    """Return a callback that shows the progress of a forecast once it takes long."""
     began = time.monotonic()
 
     def show(node: str, number: int, count: int) -> None:

@@ -575,7 +575,7 @@ def check(run: Run, words: list[str]) -> None:
     """
     if not run.is_live:
         from pcsx.shell.pacemaker.check import check_failovers
-        from pcsx.shell.pacemaker.cluster import find_pacemaker
+        from pcsx.shell.pacemaker.detection import find_pacemaker
 
         if cluster := find_pacemaker(run, is_assumed=True):
             check_failovers(run, cluster)
