@@ -112,6 +112,7 @@ def verify_chain(
     count, remainder = divmod(len(message) - len(CHAIN_MARK), _FORMAT.size)
     if remainder or count > MAX_NODES:
         return 0
+
     own_key = public_of(identity, suite)
     trusted = {key for node in config.nodes for key in node.keys}
     for fields in _FORMAT.iter_unpack(message[len(CHAIN_MARK) :]):
@@ -123,6 +124,7 @@ def verify_chain(
         # Without this check, a removed node or a stranger could vouch for itself.
         if proof.issuer not in trusted:
             continue
+
         try:
             claim = _encode_claim(config, own_key, proof.serial, proof.subject)
             mac = _mac(identity, proof.issuer, claim, suite)
@@ -130,6 +132,7 @@ def verify_chain(
             return 0
         if not hmac.compare_digest(mac, proof.mac):
             return 0
+
         if proof.subject == caller:
             return proof.serial
         trusted.add(proof.subject)

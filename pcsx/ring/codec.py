@@ -279,6 +279,7 @@ class _CodeGenerator:
             return self._read_union(hint, v, pad)
         if get_origin(hint) is tuple:
             return self._read_tuple(hint, v, pad)
+
         if hint is bool:
             return [
                 f"{pad}{v} = d[p]; p += 1",
@@ -287,6 +288,7 @@ class _CodeGenerator:
             ]
         if hint is int:
             return _read_int(v, pad)
+
         if issubclass(hint, Enum):
             name = self._name(hint, "enum_")
             table = f"{name}_values"
@@ -294,6 +296,7 @@ class _CodeGenerator:
             start = self._read(str if issubclass(hint, StrEnum) else int, v, pad)
             # The table is faster. For other values, the enum decides whether it accepts them.
             return [*start, f"{pad}{v} = {table}[{v}] if {v} in {table} else {name}({v})"]
+
         if hint is float:
             return [f"{pad}{v}, p = read_float(d, p)"]
         if hint is bytes:
@@ -305,6 +308,7 @@ class _CodeGenerator:
             ]
         if hint is str:
             return [*self._read(bytes, v, pad), f"{pad}{v} = {v}.decode()"]
+
         if _is_flat(hint):
             return self._read_fields(hint, v, pad)
         return [f"{pad}{v}, p = read_{self._function(hint)}(d, p)"]
@@ -334,6 +338,7 @@ class _CodeGenerator:
                 items.append(self._local())
                 lines += self._read(arg, items[-1], pad)
             return [*lines, f"{pad}{v} = ({''.join(item + ', ' for item in items)})"]
+
         if _is_zero_sized(args[0]):
             raise TypeError(f"cannot encode a tuple of the zero-sized type {args[0]!r}")
         item = self._local()

@@ -304,11 +304,13 @@ def _check_fields(config: RingConfig) -> None:
         raise ValueError("the cluster's UUID is not 32 hex digits")
     if config.profile not in PROFILES:
         raise ValueError(f"the profile {config.profile!r:.40} is unknown")
+
     texts: list[object] = [config.name, *(word for pair in config.options for word in pair)]
     numbers = [config.lineage]
     for node in config.nodes:
         texts.append(node.name)
         numbers += (node.id, node.boot, node.over)
+
     voters: list[RingNode | WitnessConfig] = [*config.nodes]
     if config.witness is not None:
         voters.append(config.witness)
@@ -316,6 +318,7 @@ def _check_fields(config: RingConfig) -> None:
     for voter in voters:
         texts += (address.host for address in voter.addresses)
         numbers += (voter.votes, *(address.port for address in voter.addresses))
+
     for number in numbers:
         natural(number)
     if not all(isinstance(text, str) for text in texts):

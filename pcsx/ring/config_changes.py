@@ -42,12 +42,14 @@ def with_newcomer(
     # The newcomer would lack a key in one of the suites, and be cut off by the next stage.
     require_settled_suite(config, "add a node")
     _require_valid_name(config, name)
+
     key_owner = config.node_with_key(key)
     if key_owner is not None:
         raise Failed(
             f"{name} has the same identity key as {key_owner.name}; one is a clone of the other",
             f"Remove identity.key from the state directory on {name}, and restart pcsx there.",
         )
+
     link_count = len(config.nodes[0].addresses)
     if len(addresses) != link_count:
         raise Failed(
@@ -55,10 +57,12 @@ def with_newcomer(
             "Specify one address per link: pcsx cluster join TOKEN ADDRESS...",
         )
     _require_unused_addresses(config, addresses)
+
     taken = {node.id for node in config.nodes} | set(used)
     id = next((id for id in range(1, MAX_NODES + 1) if id not in taken), 0)
     if not id or len(config.nodes) >= MAX_NODES:
         raise Failed(f"all {MAX_NODES} node IDs in this cluster have been used")
+
     nodes = (*config.nodes, RingNode(id, NodeName(name), addresses, key, votes=0))
     nodes = tuple(sorted(nodes, key=lambda node: node.id))
     owed = read_node_numbers(config, RESTORE) | {id: 1}

@@ -62,6 +62,7 @@ class Outbox:
         """
         self.effects: list[MachineEffect] = []
         """The effects of this step that do not depend on the disk. Only `take` removes them."""
+
         self._held: list[MachineEffect] = []
         self._is_hard_dirty = False
         self._truncate_from = 0
@@ -203,6 +204,7 @@ class Outbox:
             tuple(self._intents),
             self.decided,
         )
+
         durable = Durable(
             self.hard,
             last.index if last else 0,
@@ -210,6 +212,7 @@ class Outbox:
             self._snapshot.index if self._snapshot else 0,
         )
         self._pending_writes.append(_PendingWrite(self._ticket, self._held, durable))
+
         self._is_hard_dirty = False
         self._truncate_from = 0
         self._snapshot = None

@@ -176,17 +176,20 @@ def tally(voters: Voters, nodes: Collection[int]) -> Tally:
     votes = {node.id: node.votes for node in config.nodes}
     if config.witness is not None:
         votes[WITNESS] = config.witness.votes
+
     expected = sum(votes.values())
     present = sum(votes.get(node, 0) for node in set(nodes))
     needed = expected // 2 + 1
     if tie_breaker(config) in nodes and expected % 2 == 0:
         needed = max(1, expected // 2)
     quorate = voters.have_quorum(nodes)
+
     absent = set(voters.ids).difference(nodes)
     absent_names = [str(node.name) for node in voters.nodes if node.id in absent]
     missing = " ".join(absent_names)
     if WITNESS in absent:
         missing = f"{missing} and the witness" if missing else "the witness"
+
     if quorate:
         reason = "all votes present" if not missing else f"without {missing}"
     elif voters.joint is not None and has_quorum(config, nodes):

@@ -55,6 +55,7 @@ from pcsx.status.model import (
     DcWait,
     NodeDetails,
     PrimitiveNotes,
+    PromotionWait,
     ResourceSummary,
     StateReply,
     Status,
@@ -72,6 +73,7 @@ from pcsx.status.services import add_service_health, promotion_wait
 from pcsx.status.ticket_status import ticket_objects
 
 if TYPE_CHECKING:
+    from pcsx.readiness.model import ReadinessFacts
     from pcsx.readiness.pacemaker.facts import PacemakerForecast
 
 SCHEMA: Final = "pcsx-status/1"
@@ -110,23 +112,21 @@ def status_object(
     """
     known_fault = "" if live is None else live["cluster"].get("scheduler_fault", "")
     work, stop_reasons, fault = read_for_status(cib, wall, known_fault)
+
     facts = decode_facts(live.get("reserve_facts")) if live else None
     forecast = pacemaker.forecast if pacemaker else None
     if forecast:
         facts = forecast.facts
-    if not stop_reasons and facts and facts["forecast"] and not is_small(work):
-        texts = facts["forecast"]["idle"]
-        details = facts["forecast"]["idle_details"]
-        stop_reasons = {
-            id: StopReason(text, *details.get(id) or ("other", ""))
-            for id, text in texts.items()
-            if _is_stopped(work, id)
-        }
+    if not stop_reasons and facts and not is_small(work):
+        stop_reasons = _forecast_stop_reasons(work, facts)
+
     unpromoted = dict(_unpromoted(work))
     shown = [rsc for rsc in work.resources if not is_checker(rsc)]
     total, disabled, blocked = instance_counts(work, shown)
     nodes = [_node_object(work, node, live) for node in work.nodes]
     unobserved = unobserved_nodes(work)
+    may_be_idle = (stop_reasons or unpromoted) and not fault
+
     status: Status = {
         "schema": SCHEMA,
         "source": "file" if live is None else "cluster",
@@ -154,14 +154,8 @@ def status_object(
         "failures": [_failure_object(work, failure) for failure in work.failures],
         "migrations": migration_objects(work),
         "unpromoted": list(unpromoted),
-        "promotion_waits": {
-            id: wait
-            for id, instances in unpromoted.items()
-            if (wait := promotion_wait(work, instances))
-        },
-        "not_meant_to_run": sorted(not_meant_to_run(cib, wall))
-        if (stop_reasons or unpromoted) and not fault
-        else [],
+        "promotion_waits": _promotion_waits(work, unpromoted),
+        "not_meant_to_run": sorted(not_meant_to_run(cib, wall)) if may_be_idle else [],
         "held_by_moves": held_resources(cib, wall),
         "reserve": forecast.readiness if forecast else assess_readiness(facts),
         "drilling": is_drilling(cib),
@@ -171,9 +165,42 @@ def status_object(
         "waits": _waits(live["cluster"]) if live else [],
         "problems": [],
     }
+
     if pacemaker:
         _apply_pacemaker(status, work, pacemaker)
+    _add_resource_health(status, work, live)
+    status["problems"] = problems(status)
+    return status, work
+
+
+def _forecast_stop_reasons(work: WorkingSet, facts: ReadinessFacts) -> dict[str, StopReason]:
+    """Return the reasons that the forecast gives for the resources that are still stopped."""
+    forecast = facts["forecast"]
+    if not forecast:
+        return {}
+
+    details = forecast["idle_details"]
+    return {
+        id: StopReason(text, *details.get(id) or ("other", ""))
+        for id, text in forecast["idle"].items()
+        if _is_stopped(work, id)
+    }
+
+
+def _promotion_waits(
+    work: WorkingSet, unpromoted: Mapping[str, list[Primitive]]
+) -> dict[str, PromotionWait]:
+    return {
+        id: wait
+        for id, instances in unpromoted.items()
+        if (wait := promotion_wait(work, instances))
+    }
+
+
+def _add_resource_health(status: Status, work: WorkingSet, live: DaemonFacts | None) -> None:
+    """Add what the services and their agents report to the resources in *status*."""
     add_service_health(leaves(status["resources"]), work)
+
     unmonitored = {
         node["name"]
         for node in status["nodes"]
@@ -181,8 +208,6 @@ def status_object(
     }
     paused = {rsc.id for top in work.resources for rsc in top.primitives() if rsc.maintenance}
     add_health(leaves(status["resources"]), live["nodes"] if live else (), unmonitored, paused)
-    status["problems"] = problems(status)
-    return status, work
 
 
 def _apply_pacemaker(status: Status, work: WorkingSet, pacemaker: PacemakerFacts) -> None:
@@ -193,21 +218,25 @@ def _apply_pacemaker(status: Status, work: WorkingSet, pacemaker: PacemakerFacts
     if doubt := describe_fencing_doubt(work.cib.cib):
         status["cluster"]["fencing"]["doubt"] = doubt
     status["ignored_resources"] = find_ignored_resources(work)
+
     online = [node.online and not node.is_lost for node in work.nodes if not node.is_bundle]
     status["counts"]["nodes"] = len(online)
     status["counts"]["nodes_online"] = sum(online)
     if forecast := pacemaker.forecast:
         status["pending_actions"] = forecast.pending_actions
         status["stale_nodes"] = forecast.stale_nodes
+
     members = [node.online for node in work.nodes if not node.is_pcmk_remote]
     if not work.quorate and 2 * sum(members) > len(members):
         reason = "most nodes are online, so check the expected votes and wait_for_all"
         status["cluster"]["quorum_reason"] = reason
+
     # A bundle is up while one replica is, like a clone.
     for bundle in (top for top in work.resources if isinstance(top, Bundle)):
         if any((replica.child or replica.container).active for replica in bundle.replicas):
             idle = (rsc for rsc in bundle.primitives() if not (rsc.active or rsc.promotable))
             status["not_meant_to_run"] += sorted({rsc.base_id for rsc in idle})
+
     # Between the two steps of a live migration, Pacemaker records a resource on both nodes.
     for leaf in leaves(status["resources"]):
         rsc = work.by_id.get(leaf["id"])
@@ -243,10 +272,12 @@ def _cluster_object(work: WorkingSet, live: DaemonFacts | None, fault: str) -> S
         "maintenance": options.maintenance_mode,
         "fencing": {"required": options.fencing_enabled, "devices": _device_count(work)},
     }
+
     if live is not None:
         unpublished = live["cluster"].keys() - ClusterSummary.__annotations__.keys()
         reported: ClusterSummary = _without(live["cluster"], {*unpublished, "scheduler_fault"})
         cluster = {**cluster, **reported, "dc": reported.get("dc") or cluster["dc"]}
+
     if fault:
         cluster["scheduler_fault"] = fault
     if live is None and options.no_quorum_policy == "ignore":
@@ -286,6 +317,7 @@ def _node_object(work: WorkingSet, node: Node, live: DaemonFacts | None) -> Stat
     }
     if node in work.unseen_remotes:
         derived["unseen"] = True
+
     if live is None:
         return derived
     reported = (entry for entry in live["nodes"] if entry["name"] == node.name)
@@ -318,6 +350,7 @@ def resource_object(
     if not isinstance(resource, Primitive):
         children = [resource_object(child, why, unobserved) for child in shown_children(resource)]
         return {**summary, "kind": _kind(resource), "children": children}
+
     notes = _describe_stop(why.get(resource.id) if why else None)
     if nodes := unknown_on(resource, unobserved):
         notes["unknown_on"] = nodes

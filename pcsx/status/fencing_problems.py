@@ -19,53 +19,84 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
     fencing = status["cluster"]["fencing"]
     if "doubt" in fencing or (fencing.get("all_duplicable") and not fencing["required"]):
         return
-    armed = [node for node in status["nodes"] if node.get("watchdog_ms") or _watchdog_failure(node)]
-    watchdog_timeout_ms = fencing.get("watchdog_timeout_ms", 0)
-    lacks_device = fencing["required"] and not fencing["devices"] and status["resources"]
-    disabled = [
-        resource["id"]
-        for resource in leaves(status["resources"] if lacks_device else [])
-        if resource["disabled"] and resource["agent"].startswith("stonith:")
-    ]
+
     # A node arms its watchdog only once it has quorum, so none is armed after a reset.
+    timeout_ms = fencing.get("watchdog_timeout_ms", 0)
     awaits_quorum = not status["cluster"]["quorate"]
-    if lacks_device and not armed and watchdog_timeout_ms and awaits_quorum:
+    if _lacks_device(status) and not _has_armed_watchdog(status) and timeout_ms and awaits_quorum:
         return
-    if disabled and not armed:
-        text = "Fencing is required, but all fence devices are disabled."
-        yield new_problem(kinds.DEVICES_DISABLED, text, resources=disabled)
-    elif lacks_device and not armed and _has_watchdog_device(status):
-        # The scheduler counts that device, as Pacemaker does, and so starts resources.
-        text = "No node can be fenced, because no watchdog is armed. Services will not fail over."
-        yield new_problem(kinds.WATCHDOGS_UNUSED, text)
-    elif lacks_device and not armed and watchdog_timeout_ms:
-        down = stopped_resources(status)
-        kind = kinds.DOWN_WITHOUT_WATCHDOG if down else kinds.WATCHDOG_UNUSABLE
-        text = "Fencing is required, but no watchdog is armed, so no resource will be started."
-        yield new_problem(kind, text, resources=down)
-    elif lacks_device and not armed:
-        down = stopped_resources(status)
-        kind = kinds.DOWN_WITHOUT_DEVICE if down else kinds.NO_FENCE_DEVICE
-        text = "Fencing is required, but no fence device exists: no resource will be started."
-        yield new_problem(kind, text, resources=down)
+
+    if _lacks_device(status) and not _has_armed_watchdog(status):
+        yield _no_method_problem(status)
     elif not fencing["required"]:
-        text = "Fencing is off, so a node failure can corrupt data."
-        if status["cluster"].get("freezes_alone"):
-            text = (
-                "Fencing is off, so services will not fail over between the two nodes. Add a fence "
-                "device or a witness (pcsx quorum witness add), or set requires=nothing on "
-                "services that can safely run twice."
-            )
-        # Enabling fencing without a device would end all starts and recovery.
-        can_fence = fencing["devices"] or (armed and watchdog_timeout_ms)
-        yield new_problem(kinds.FENCING_OFF if can_fence else kinds.NO_FENCING, text)
-    elif lacks_device and not watchdog_timeout_ms:
+        yield _fencing_off_problem(status)
+    elif _lacks_device(status) and not timeout_ms:
         yield new_problem(
             kinds.WATCHDOGS_UNUSED,
             "Watchdogs are the only fencing method, but stonith-watchdog-timeout is 0, so the "
             "resources of a lost node will not be recovered.",
         )
-    for fault in fencing.get("device_faults", ()):
+
+    yield from _power_state_problems(status)
+    yield from _unusable_watchdog_problems(status)
+
+
+def _lacks_device(status: Status) -> bool:
+    """Return whether the resources need fencing, but there is no fence device to do it."""
+    fencing = status["cluster"]["fencing"]
+    return fencing["required"] and not fencing["devices"] and bool(status["resources"])
+
+
+def _has_armed_watchdog(status: Status) -> bool:
+    """Return whether a watchdog is armed. A failed one counts, as it has its own problem."""
+    return any(node.get("watchdog_ms") or _watchdog_failure(node) for node in status["nodes"])
+
+
+def _no_method_problem(status: Status) -> Problem:
+    """Report that fencing is required, but there is neither a device nor an armed watchdog."""
+    disabled = [
+        resource["id"]
+        for resource in leaves(status["resources"])
+        if resource["disabled"] and resource["agent"].startswith("stonith:")
+    ]
+    if disabled:
+        text = "Fencing is required, but all fence devices are disabled."
+        return new_problem(kinds.DEVICES_DISABLED, text, resources=disabled)
+
+    if _has_watchdog_device(status):
+        # The scheduler counts that device, as Pacemaker does, and so starts resources.
+        text = "No node can be fenced, because no watchdog is armed. Services will not fail over."
+        return new_problem(kinds.WATCHDOGS_UNUSED, text)
+
+    down = stopped_resources(status)
+    if status["cluster"]["fencing"].get("watchdog_timeout_ms"):
+        kind = kinds.DOWN_WITHOUT_WATCHDOG if down else kinds.WATCHDOG_UNUSABLE
+        text = "Fencing is required, but no watchdog is armed, so no resource will be started."
+    else:
+        kind = kinds.DOWN_WITHOUT_DEVICE if down else kinds.NO_FENCE_DEVICE
+        text = "Fencing is required, but no fence device exists: no resource will be started."
+    return new_problem(kind, text, resources=down)
+
+
+def _fencing_off_problem(status: Status) -> Problem:
+    text = "Fencing is off, so a node failure can corrupt data."
+    if status["cluster"].get("freezes_alone"):
+        text = (
+            "Fencing is off, so services will not fail over between the two nodes. Add a fence "
+            "device or a witness (pcsx quorum witness add), or set requires=nothing on "
+            "services that can safely run twice."
+        )
+
+    # Enabling fencing without a device would end all starts and recovery.
+    fencing = status["cluster"]["fencing"]
+    has_watchdog = _has_armed_watchdog(status) and fencing.get("watchdog_timeout_ms")
+    can_fence = fencing["devices"] or has_watchdog
+    return new_problem(kinds.FENCING_OFF if can_fence else kinds.NO_FENCING, text)
+
+
+def _power_state_problems(status: Status) -> Iterator[Problem]:
+    """Report the fence devices that give no power state, or a wrong one, for a running node."""
+    for fault in status["cluster"]["fencing"].get("device_faults", ()):
         device = fault["device"]
         name = fault["node"]
         text = f"Fence device {device} does not report the power state of {name}."
@@ -75,11 +106,18 @@ def fencing_setup_problems(status: Status) -> Iterator[Problem]:
                 "Check which plug is configured for it."
             )
         yield new_problem(kinds.WRONG_POWER_STATE, text, nodes=[name], resources=[device])
+
+
+def _unusable_watchdog_problems(status: Status) -> Iterator[Problem]:
+    """Report the members that their watchdogs cannot fence, although fencing relies on that."""
+    fencing = status["cluster"]["fencing"]
+    watchdog_timeout_ms = fencing.get("watchdog_timeout_ms", 0)
     if not watchdog_timeout_ms or not fencing["required"]:
         return
 
+    awaits_quorum = not status["cluster"]["quorate"]
     for node in status["nodes"]:
-        if _watchdog_failure(node) or (awaits_quorum and node not in armed):
+        if _watchdog_failure(node) or (awaits_quorum and not node.get("watchdog_ms")):
             continue
         if node["online"] and node["type"] == "member" and not node.get("watchdog_bites"):
             yield new_problem(
@@ -136,6 +174,7 @@ def blocked_lock_problems(status: Status) -> Iterator[Problem]:
     agents = {rsc["agent"] for rsc in leaves(status["resources"]) if rsc["nodes"]}
     if not lost or agents.isdisjoint(LOCK_MANAGERS.values()):
         return
+
     fencing = status["cluster"]["fencing"]
     names = " and ".join(lost)
     text = f"GFS2, OCFS2 and shared volumes are blocked until {names} is fenced."
@@ -144,6 +183,7 @@ def blocked_lock_problems(status: Status) -> Iterator[Problem]:
     if not failed and (fencing["devices"] or has_watchdog) and fencing["required"]:
         yield new_problem(kinds.LOCKS_WAITING, text, nodes=lost)
         return
+
     why = "is not working" if fencing["required"] else "is off"
     text += f" Fencing {why}, so power the machine off and then confirm that it is off."
     yield new_problem(kinds.LOCKS_BLOCKED, text, nodes=lost)

@@ -15,20 +15,18 @@ from pcsx.status.resource_problems import has_stopped_services
 def node_problems(node: StatusNode, status: Status) -> Iterator[Problem]:
     """Report what is wrong with *node*, or why it is not available."""
     name = node["name"]
-
-    def problem(kind: kinds.ProblemKind, text: str) -> Problem:
-        return new_problem(kind, text, nodes=[name])
-
     if node.get("log"):
-        yield problem(kinds.LOG_FAULT, f"Node {name} {node['log']}.")
+        yield _problem(node, kinds.LOG_FAULT, f"Node {name} {node['log']}.")
     if node.get("tools"):
-        yield problem(
+        yield _problem(
+            node,
             kinds.TOOLS_UNUSABLE,
             f"Agents on node {name} cannot call crm_attribute and other tools, so resources "
             f"cannot be promoted there: {node['tools']}.",
         )
+
     if node.get("why") == "died" and node.get("held_out"):
-        yield problem(kinds.DAEMON_FAILED, f"Node {name} is {node['held_out']}.")
+        yield _problem(node, kinds.DAEMON_FAILED, f"Node {name} is {node['held_out']}.")
         if not node["unclean"]:
             return
     if node.get("broken_paths"):
@@ -36,13 +34,15 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[Problem]:
             f"Node {name} is running, but is excluded from the cluster: {node['broken_paths']}. "
             "Repair that network path."
         )
-        yield problem(kinds.NODE_EXCLUDED, text)
+        yield _problem(node, kinds.NODE_EXCLUDED, text)
         if not node["unclean"] and not node["lost"]:
             return
+
     has_left_running = node.get("left_running") and (node["lost"] or not node["unclean"])
     may_hold_services = not status["cluster"]["fencing"].get("all_duplicable")
     if may_hold_services and not (has_left_running or node["lost"] or node["unclean"]):
         yield from _unconfirmed_problems(node, status)
+
     if has_left_running:
         yield left_running_problem(node, status)
     elif node["lost"] and may_hold_services:
@@ -50,49 +50,75 @@ def node_problems(node: StatusNode, status: Status) -> Iterator[Problem]:
     elif node["unclean"]:
         yield unclean_problem(node, status)
     elif node["pending"]:
-        yield problem(kinds.NODE_JOINING, f"Node {name} is joining.")
-    elif not node["online"] and node.get("must_rejoin"):
+        yield _problem(node, kinds.NODE_JOINING, f"Node {name} is joining.")
+    elif problem := _offline_problem(node) or _administrative_problem(node, status):
+        yield problem
+
+    if node["health"]:
+        yield _problem(
+            node, kinds.NODE_UNHEALTHY, f"The health of node {name} is {node['health']}."
+        )
+
+
+def _problem(node: StatusNode, kind: kinds.ProblemKind, text: str) -> Problem:
+    return new_problem(kind, text, nodes=[node["name"]])
+
+
+def _offline_problem(node: StatusNode) -> Problem | None:
+    """Report why *node* is offline. A guest node that is merely stopped is no problem."""
+    name = node["name"]
+    if node["online"]:
+        return None
+
+    if node.get("must_rejoin"):
         text = (
             f"Node {name} is offline, and force-new was used to restart the cluster without it. "
             f"The node will not rejoin automatically. Start pcsx on {name}, and run the following "
             "command there."
         )
-        yield problem(kinds.NODE_MUST_REJOIN, text)
-    elif not node["online"] and node.get("held_out"):
-        yield problem(kinds.NODE_HELD_OUT, f"Node {name} is {node['held_out']}.")
-    elif not node["online"] and node.get("reach") == "up":
+        return _problem(node, kinds.NODE_MUST_REJOIN, text)
+    if node.get("held_out"):
+        return _problem(node, kinds.NODE_HELD_OUT, f"Node {name} is {node['held_out']}.")
+    if node.get("reach") == "up":
         text = (
             f"Node {name} is sending heartbeats, but is not a member. To see why, log in to that "
             "node and run pcsx status."
         )
-        yield problem(kinds.NODE_NOT_MEMBER, text)
-    elif not node["online"] and node["type"] != "guest" and node.get("why", "left") != "left":
+        return _problem(node, kinds.NODE_NOT_MEMBER, text)
+
+    if node["type"] == "guest":
+        return None
+    if node.get("why", "left") != "left":
         text = (
             f"Node {name} is offline. Power it on, and it will rejoin automatically. If it is "
             "already up, check pcsx status and journalctl -u pcsx on that node."
         )
-        yield problem(kinds.NODE_OFFLINE, text)
-    elif not node["online"] and node["type"] == "remote":
-        if node.get("unseen"):
-            text = (
-                f"Node {name} has not been connected since the cluster started, and might be "
-                "running services. They will not start until its "
-                "connection does, or until you confirm that it is off."
-            )
-            yield problem(kinds.REMOTE_UNSEEN, text)
-        else:
-            yield problem(kinds.REMOTE_OFFLINE, f"Node {name} is offline.")
-    elif not node["online"] and node["type"] != "guest":
-        yield problem(kinds.NODE_STOPPED, f"Node {name} is offline.")
-    elif node["standby"]:
-        yield problem(kinds.NODE_STANDBY, f"Node {name} is in standby.")
-    elif node["maintenance"] and node["type"] == "guest" and "manager" in status:
+        return _problem(node, kinds.NODE_OFFLINE, text)
+
+    if node["type"] != "remote":
+        return _problem(node, kinds.NODE_STOPPED, f"Node {name} is offline.")
+    if node.get("unseen"):
+        text = (
+            f"Node {name} has not been connected since the cluster started, and might be "
+            "running services. They will not start until its "
+            "connection does, or until you confirm that it is off."
+        )
+        return _problem(node, kinds.REMOTE_UNSEEN, text)
+    return _problem(node, kinds.REMOTE_OFFLINE, f"Node {name} is offline.")
+
+
+def _administrative_problem(node: StatusNode, status: Status) -> Problem | None:
+    """Report that *node* is in standby or in maintenance."""
+    name = node["name"]
+    if node["standby"]:
+        return _problem(node, kinds.NODE_STANDBY, f"Node {name} is in standby.")
+    if not node["maintenance"]:
+        return None
+
+    if node["type"] == "guest" and "manager" in status:
         text = f"Node {name}, or the resource that provides it, is in maintenance or unmanaged."
-        yield {**problem(kinds.NODE_MAINTENANCE, text), "next": "pcsx status --full"}
-    elif node["maintenance"]:
-        yield problem(kinds.NODE_MAINTENANCE, f"Node {name} is in maintenance.")
-    if node["health"]:
-        yield problem(kinds.NODE_UNHEALTHY, f"The health of node {name} is {node['health']}.")
+        return {**_problem(node, kinds.NODE_MAINTENANCE, text), "next": "pcsx status --full"}
+    return _problem(node, kinds.NODE_MAINTENANCE, f"Node {name} is in maintenance.")
 
 
 def _unconfirmed_problems(node: StatusNode, status: Status) -> Iterator[Problem]:
@@ -105,6 +131,7 @@ def _unconfirmed_problems(node: StatusNode, status: Status) -> Iterator[Problem]
     solo = fencing.get("solo")
     why = node.get("takeover_why")
     wait_s = node.get("takeover_s")
+
     if not fencing["required"] and solo and (solo["partner"], solo["state"]) == (name, "no-device"):
         state = "is lost"
         why = "a two-node cluster needs fencing to fail over"
@@ -112,6 +139,7 @@ def _unconfirmed_problems(node: StatusNode, status: Status) -> Iterator[Problem]
         state = "has not come online"
     else:
         return
+
     text = f"Node {name} {state}, and might still be running services."
     if wait_s is not None:
         text += f" Services will start after a wait of {wait_s} s."
@@ -135,6 +163,7 @@ def _lost_problem(node: StatusNode, at: str) -> Problem:
             f"that it is off{reason}.",
             nodes=[name],
         )
+
     left_s = node.get("since_s", 0) + wait_s - int(datetime.fromisoformat(at).timestamp())
     when = f"in {left_s} s" if left_s > 0 else "shortly"
     text = f"Node {name} is lost; its services will start elsewhere {when}."

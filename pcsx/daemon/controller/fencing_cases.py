@@ -299,68 +299,86 @@ class FencingCases:
         limit meanwhile, so that the next call does not close or assign it again.
         """
         effects: list[CaseEffect] = []
-        cluster_state = self._cluster_state
         while self._early_successes:
             _, (node, result) = self._early_successes.popitem()
             effects += self.handle_result(node, result, now)
-        still_open = cluster_state.ledger.open_cases()
+
+        still_open = self._cluster_state.ledger.open_cases()
         for closed in self._cases.keys() - {case.case for case in still_open}:
             del self._cases[closed]
+
         for case in still_open:
-            progress = self._cases.get(case.case)
-            running_on = [
-                id
-                for id in cluster_state.members
-                if case.case in cluster_state.node_table.nodes[id].fencing
-            ]
-            if progress is not None and (
-                self._has_new_boot(progress) or self._was_dropped(progress, running_on)
-            ):
-                # No result will come from this executor, but it may be assigned the case again.
-                progress.tried.discard(progress.executor)
-                if not running_on and case.lost and self._is_target_back(case):
-                    progress = None  # handled like a new case below, which closes it as void
-                else:
-                    # reassigned below
-                    progress.executor = 0
-                    progress.timeout_at_ms = now.ms
-            if self._is_target_removed(case):
-                if progress is None or progress.timeout_at_ms <= now.ms:
-                    self._cases[case.case] = _CaseProgress(0, now.ms + case.limit_ms)
-                    effects.append(self._close_case(case, "void", "the node was removed", now))
-                continue
-            if progress is not None and progress.executor in running_on:
-                effects += self._announce_executor(progress, case, running_on)
-            if progress is None:
-                if running_on:
-                    self._cases[case.case] = progress = self._new_progress(running_on[0], case, now)
-                    effects += self._announce_executor(progress, case, running_on)
-                elif case.lost and self._is_target_back(case):
-                    effects.append(
-                        self._close_case(case, "void", "the node is sending heartbeats again", now)
-                    )
-                    self._cases[case.case] = _CaseProgress(0, now.ms + case.limit_ms)
-                else:
-                    self._cases[case.case] = progress = _CaseProgress(executor=0, timeout_at_ms=0)
-                    effects += self._assign_executor(case, progress, now)
-            elif progress.reset_deadline_ms:
-                effects += self._await_watchdog(case, progress, now)
-            elif (
-                progress.timeout_at_ms <= now.ms
-                and running_on
-                and progress.executor not in running_on
-            ):
-                # The time is up, but another member is carrying the case out, so it takes over.
-                progress.executor = running_on[0]
-                progress.boot = self._boot_of(running_on[0])
-                progress.timeout_at_ms = now.ms + case.limit_ms
-                effects += self._announce_executor(progress, case, running_on)
-            elif progress.timeout_at_ms <= now.ms:
-                if progress.executor:
-                    progress.tried.add(progress.executor)
-                effects += self._assign_executor(
-                    case, progress, now, "timed out waiting for a result"
-                )
+            effects += self._advance_case(case, now)
+        return effects
+
+    def _advance_case(self, case: Fencing, now: Now) -> list[CaseEffect]:
+        cluster_state = self._cluster_state
+        progress = self._cases.get(case.case)
+        running_on = [
+            id
+            for id in cluster_state.members
+            if case.case in cluster_state.node_table.nodes[id].fencing
+        ]
+
+        if progress is not None and (
+            self._has_new_boot(progress) or self._was_dropped(progress, running_on)
+        ):
+            # No result will come from this executor, but it may be assigned the case again.
+            progress.tried.discard(progress.executor)
+            if not running_on and case.lost and self._is_target_back(case):
+                progress = None  # handled like a new case below, which closes it as void
+            else:
+                # reassigned below
+                progress.executor = 0
+                progress.timeout_at_ms = now.ms
+
+        effects: list[CaseEffect] = []
+        if self._is_target_removed(case):
+            if progress is None or progress.timeout_at_ms <= now.ms:
+                self._cases[case.case] = _CaseProgress(0, now.ms + case.limit_ms)
+                effects.append(self._close_case(case, "void", "the node was removed", now))
+            return effects
+        if progress is None:
+            return self._take_up_case(case, running_on, now)
+
+        if progress.executor in running_on:
+            effects += self._announce_executor(progress, case, running_on)
+        if progress.reset_deadline_ms:
+            effects += self._await_watchdog(case, progress, now)
+        elif progress.timeout_at_ms <= now.ms:
+            effects += self._replace_executor(case, progress, running_on, now)
+        return effects
+
+    def _take_up_case(self, case: Fencing, running_on: list[int], now: Now) -> list[CaseEffect]:
+        """Adopt the executor of a case without progress, or else close or assign the case."""
+        effects: list[CaseEffect] = []
+        if running_on:
+            self._cases[case.case] = progress = self._new_progress(running_on[0], case, now)
+            effects += self._announce_executor(progress, case, running_on)
+        elif case.lost and self._is_target_back(case):
+            effects.append(
+                self._close_case(case, "void", "the node is sending heartbeats again", now)
+            )
+            self._cases[case.case] = _CaseProgress(0, now.ms + case.limit_ms)
+        else:
+            self._cases[case.case] = progress = _CaseProgress(executor=0, timeout_at_ms=0)
+            effects += self._assign_executor(case, progress, now)
+        return effects
+
+    def _replace_executor(
+        self, case: Fencing, progress: _CaseProgress, running_on: list[int], now: Now
+    ) -> list[CaseEffect]:
+        """Hand a case whose time is up to a member that is carrying it out, or assign it again."""
+        effects: list[CaseEffect] = []
+        if running_on and progress.executor not in running_on:
+            progress.executor = running_on[0]
+            progress.boot = self._boot_of(running_on[0])
+            progress.timeout_at_ms = now.ms + case.limit_ms
+            effects += self._announce_executor(progress, case, running_on)
+        else:
+            if progress.executor:
+                progress.tried.add(progress.executor)
+            effects += self._assign_executor(case, progress, now, "timed out waiting for a result")
         return effects
 
     def _is_target_removed(self, case: Fencing) -> bool:

@@ -982,12 +982,17 @@ class Executor:
 
     def _update_known_state(self, order: ActionOrder, outcome: Outcome) -> None:
         """Update the resources that may run here, and the fence devices that are started."""
+        if order.task != "notify" and not order.interval_ms:
+            self.unprobed.pop(order.resource, None)
+            self.incoming.discard(order.resource)
+
+        self._update_failed_stops(order, outcome)
+        self._update_start_record(order, outcome)
+        self._update_active(order, outcome)
+
+    def _update_failed_stops(self, order: ActionOrder, outcome: Outcome) -> None:
         name = order.resource
         has_succeeded = outcome.rc == OK
-        started = self._started.get(name)
-        if order.task != "notify" and not order.interval_ms:
-            self.unprobed.pop(name, None)
-            self.incoming.discard(name)
 
         # A stop that was killed may have left the service on its way down, unseen by a monitor.
         has_ended = outcome.status == OperationStatus.DONE
@@ -997,6 +1002,12 @@ class Executor:
             outcome.rc == NOT_RUNNING and not order.interval_ms
         ):
             self._failed_stops.discard(name)
+
+    def _update_start_record(self, order: ActionOrder, outcome: Outcome) -> None:
+        """Update the record of the agent and the parameters with which the resource started."""
+        name = order.resource
+        has_succeeded = outcome.rc == OK
+        started = self._started.get(name)
 
         if order.task in _PARAMETER_SETTING_TASKS and started is not None:
             if has_succeeded:
@@ -1012,6 +1023,12 @@ class Executor:
                     self._started[name] = replace(record, tracked=True)
             elif outcome.rc == NOT_RUNNING and not order.interval_ms:
                 self._started.pop(name, None)
+
+    def _update_active(self, order: ActionOrder, outcome: Outcome) -> None:
+        """Forget a resource that has stopped, and remember one that may be running."""
+        name = order.resource
+        has_succeeded = outcome.rc == OK
+
         if order.task == "stop":
             if has_succeeded:
                 self._active.pop(name, None)

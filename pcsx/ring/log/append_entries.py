@@ -77,11 +77,12 @@ class Leader:
     def tick(self, leading: Leading, now: Now) -> None:
         """Expire missing voters, check quorum, and send the rounds and retries that are due."""
         state = self._state
-        if gone := [node for node, due_ms in leading.gone_at_ms.items() if now.ms >= due_ms]:
-            for node in gone:
+        if expired := [node for node, due_ms in leading.gone_at_ms.items() if now.ms >= due_ms]:
+            for node in expired:
                 del leading.gone_at_ms[node]
-            leading.gone.update(gone)
+            leading.gone.update(expired)
             self._reconfiguration.make_automatic_changes()
+
         if now.ms >= leading.round_due_ms:
             leading.round_due_ms = now.ms + state.round_ms
             responsive = {
@@ -95,6 +96,7 @@ class Leader:
                 return
             self._replication.begin_round(leading, now)
             self._reconfiguration.expire_former_timeout(leading, now)
+
         for node, progress in leading.progress.items():
             if node in state.members and progress.retry.is_due(now.ms):
                 progress.retry.back_off(now.ms)
@@ -144,6 +146,7 @@ class Leader:
         progress = leading.progress.get(sender) if leading is not None else None
         if leading is None or progress is None:
             return
+
         leading.record_stamp(sender, message.stamp, now.ms)
         if message.promise_ms:
             leading.heard_ms[sender] = now.ms
@@ -152,6 +155,7 @@ class Leader:
             self._replication.on_round_answer(leading, sender, message, now)
         else:
             self._on_no_promise(sender)
+
         if not message.granted:
             if not progress.snapshot and message.match + 1 < progress.next:
                 progress.rewind(message.match)
@@ -247,33 +251,39 @@ class Follower:
             self._send_response(sender, now, granted=False, match=state.durable_index, round_=0)
             return
         self._elections.accept(sender, message.term, now)
+
         for node, stamp in message.stamps:
             # A timestamp in the future is from an earlier boot's clock, and would extend the lease.
             if node == state.me and stamp <= now.ms:
                 state.seen_lease.see(message.term, stamp, message.lease_ms)
+
         # A node that has lost its log (an amnesiac) must not acknowledge anything until it is a
         # learner and has a new snapshot.
         if state.amnesiac:
             if message.round:
                 self._send_response(sender, now, granted=True, match=0, round_=message.round)
             return
+
         if message.round:
             boot = state.members[sender].counter if sender in state.members else 0
             # After a restart, this node keeps its promises only for the timeout on its disk.
             is_stored = state.entries.voters_index <= state.durable_index
             state.promise_ms = state.down_ms if is_stored else min(state.down_ms, state.promise_ms)
             state.promises.give(sender, message.term, now.ms + state.promise_ms, boot=boot)
+
         prev = message.prev_index
         # Without this check, two logs could have the same last entry and differ before it.
         if not self._has_entry(prev, message.prev_term):
             hint = self._find_conflict_hint(prev)
             self._send_response(sender, now, granted=False, match=hint, round_=message.round)
             return
+
         new_entries = [
             entry for entry in message.entries if not self._has_entry(entry.index, entry.term)
         ]
         if new_entries and not self._store(new_entries):
             return
+
         last = prev + len(message.entries)
         # Entries after *last* were not compared, and may be leftovers of a deposed leader.
         committed = min(message.commit, last)
@@ -281,6 +291,7 @@ class Follower:
             self._defer_apply(committed, message.commit, now)
         else:
             self._apply(committed, message.commit, now)
+
         if message.entries:
             self._send_response(
                 sender, now, granted=True, match=last, round_=message.round, wait=True

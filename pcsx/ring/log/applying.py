@@ -165,6 +165,7 @@ class Snapshots:
             self._out.send((sender,), SnapResp(state.term, message.index, 0))
             return
         self._elections.accept(sender, message.term, now)
+
         # While a node that lost its log is still a voter, a snapshot would restore its vote without
         # the later entries that it had acknowledged.
         if self._out.failed or (state.amnesiac and not message.fresh):
@@ -173,6 +174,7 @@ class Snapshots:
         if message.index <= state.commit_index and not state.amnesiac:
             self._acknowledge(sender, message)
             return
+
         if self._fetch_if_large(sender, message, now):
             return
         try:
@@ -180,10 +182,12 @@ class Snapshots:
         except (ValueError, KeyError, TypeError) as error:
             state.note(f"invalid snapshot from the leader: {error}")
             return
+
         if snapshot is None:
             received = SnapResp(state.term, message.index, len(self._assembly.received))
             self._out.send((sender,), received)
             return
+
         if len(snapshot.state) >= VALIDATE_IN_THREAD_BYTES:
             self._assembly = SnapshotAssembly()
             self._fetching = (sender, message, now.ms + FETCH_MS)
@@ -245,17 +249,20 @@ class Snapshots:
         state = self._state
         entries = self._state.entries
         has_same_entry = entries.term_at(snapshot.index) == snapshot.term
+
         if state.amnesiac:
             self._out.truncate(1)
             state.amnesiac = False
             state.note("copying the replicated log from the leader")
         elif not has_same_entry and state.last_index > snapshot.index:
             self._out.truncate(snapshot.index + 1)
+
         if has_same_entry:
             entries.compact(snapshot.index)
         else:
             entries.reset(snapshot.index, snapshot.term, snapshot.config)
             state.durable_index = snapshot.index
+
         state.snapshot = snapshot
         self._out.replace_snapshot(snapshot)
         state.set_commit_index(snapshot.index)
@@ -263,8 +270,10 @@ class Snapshots:
         self._bytes_since_snapshot = 0
         self._requested_index = 0
         state.on_config(snapshot.config, True)
+
         self._out.emit(Restore(snapshot.index, snapshot.state))
         self._out.emit(ConfigCommitted(snapshot.index, snapshot.config))
+
         for index in [index for index in state.tickets if index <= snapshot.index]:
             _, ticket = state.tickets.pop(index)
             self._out.emit(Proposed(ticket, 0, "it is unknown whether the change was committed"))
@@ -274,10 +283,12 @@ class Snapshots:
         state = self._state
         if not state.diverged or not state.can_vote:
             return
+
         if snapshot.index > state.commit_index:
             state.diverged = False
             self._install(snapshot)
             return
+
         index = snapshot.index
         if index < state.snapshot.index or state.entries.term_at(index) != snapshot.term:
             state.note(
@@ -285,6 +296,7 @@ class Snapshots:
                 "log"
             )
             return
+
         state.diverged = False
         self._store_snapshot(snapshot)
         self._out.emit(Restore(index, snapshot.state))

@@ -63,11 +63,13 @@ class Elections:
         # term. A blocked node must first see all voters (`wait_for_all`).
         if state.amnesiac or state.blocked or state.diverged or self._out.failed:
             return False
+
         # A clone of a node that has quorum on its own would start the original's services a second
         # time. A node that is known to lack committed entries may have an outdated list of voters,
         # and find a false quorum among them.
         if state.may_be_copy or state.last_index < state.known_commit_index:
             return False
+
         voters = state.voters
         loses_vote = state.is_changing and state.me in weights(state.committed_config)
         return (
@@ -89,14 +91,17 @@ class Elections:
             role.leader = 0
         if not isinstance(role, Following) or role.leader:
             return
+
         if any(report.leading for report in reports.values()):
             return
         if not state.voters.have_quorum(state.with_witness(reports)):
             return
+
         election = (tuple(sorted(reports)), state.term)
         if election == self._ranked_election:
             return
         self._ranked_election = election
+
         ranked = sorted(
             (node for node in reports if node in state.voters.ids and not reports[node].amnesiac),
             key=lambda node: (
@@ -206,9 +211,11 @@ class Elections:
             candidate.record_stamp(sender, message.stamp, now.ms)
         elif isinstance(candidate, Candidate):
             state.candidate_stamps[sender] = message.stamp
+
         is_pre = isinstance(message, PreVoteResp)
         if not isinstance(candidate, Candidate) or candidate.pre != is_pre:
             return
+
         # A late vote from an earlier term does not count: the voter may have chosen another node in
         # this one.
         if message.granted and message.term == candidate.term:
@@ -218,6 +225,7 @@ class Elections:
                 candidate.supported_ms = max(candidate.supported_ms, supported_ms)
             self.count_vote(candidate, sender, now)
             return
+
         if message.granted:
             return
         if message.term > state.term and message.term >= candidate.term:

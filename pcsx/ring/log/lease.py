@@ -162,6 +162,7 @@ class Rounds:
         newest = voters.agreed(answered)
         if newest <= self.confirmed or newest not in self._open_rounds:
             return False
+
         shortest_ms = min(
             (promise for number, promise in self._answers.values() if number >= newest),
             default=None,
@@ -171,12 +172,16 @@ class Rounds:
         self.confirmed_ms = sent.sent_ms
         if shortest_ms is not None:
             self.lease_ms = shortest_ms * LEASE_PERCENT // 100
+
         # The lease counts from when the round was sent. Counted from the answer, a delay in the
         # network would let it outlast the promises.
         self.lease_until_ms = max(self.lease_until_ms, sent.sent_ms + self.lease_ms)
         self.lease_from = sent.stamps
+
         self._open_rounds = {
-            number: r for number, r in self._open_rounds.items() if number >= newest
+            number: open_round
+            for number, open_round in self._open_rounds.items()
+            if number >= newest
         }
         return True
 

@@ -173,9 +173,12 @@ class Log(RaftState):
             case Leading() as leading:
                 role = "leader"
                 until_ms = leading.rounds.lease_until_ms
-                followers = tuple((n, p.match) for n, p in sorted(leading.progress.items()))
+                followers = tuple(
+                    (node, progress.match) for node, progress in sorted(leading.progress.items())
+                )
             case Candidate(pre=pre):
                 role = "precandidate" if pre else "candidate"
+
         if self.out.failed:
             role = "disk failed"
         elif self.amnesiac:
@@ -186,6 +189,7 @@ class Log(RaftState):
             role = "diverged"
         elif self.blocked and role == "follower":
             role = "blocked"
+
         return LogStatus(
             role,
             self.term,

@@ -153,21 +153,25 @@ def automatic_change(config: RingConfig, facts: LeaderFacts) -> tuple[RingConfig
         if node in facts.gone and len(voters) > 2 and is_on(config, "last_man_standing"):
             reason = f"node {node} has left, and cannot vote until it has caught up"
             return without_vote(config, node), reason
+
     departed_boots = read_node_numbers(config, LEFT)
     for node in sorted(owed_votes(config)):
         # A daemon that has left is about to exit, and would take the restored vote with it.
         if node in facts.caught_up and facts.boots.get(node, 0) > departed_boots.get(node, -1):
             return with_vote(config, node), f"node {node} has caught up, and is voting again"
+
     nodes = tuple(
         replace(node, boot=max(node.boot, facts.boots.get(node.id, 0))) for node in config.nodes
     )
     if nodes != config.nodes:
         return replace(config, nodes=nodes), "admitting restarted nodes"
+
     # Absent nodes are not awaited. This leader's entries need that level already, and only the
     # stored level keeps a node of an older release from receiving them.
     if config.level < facts.oldest_level:
         reason = f"raising the stored feature level {config.level} to {facts.oldest_level}"
         return replace(config, level=facts.oldest_level), reason
+
     level = config.level + 1
     if not held_back(config, facts.boots, facts.speaks, level):
         reason = f"all nodes support feature level {level}; activating it"
@@ -243,6 +247,7 @@ class Reconfiguration:
         # earlier leader, and the two could have disjoint quorums.
         if not isinstance(leading, Leading) or not leading.noop_committed:
             return "this node is not the leader"
+
         was_requested = leading.queued_change is not None or any(
             index >= state.entries.voters_index
             and state.entries.at(index).kind is not EntryKind.APP
@@ -250,6 +255,7 @@ class Reconfiguration:
         )
         if state.is_changing and was_requested:
             return "a configuration change is in progress"
+
         current = state.voters.newest
         # Without voters no leader could be elected, and in another lineage no node could connect.
         if config.lineage != current.lineage or not weights(config):
@@ -262,6 +268,7 @@ class Reconfiguration:
         # Nodes that do not support the level would be refused, which could cost quorum.
         if config.level > current.level:
             return "the feature level is raised automatically once all nodes support the next one"
+
         old_voters = weights(current)
         for node in weights(config):
             if node not in old_voters and node not in (state.me, WITNESS):
@@ -280,6 +287,7 @@ class Reconfiguration:
         state = self._state
         leading = self._state.role
         assert isinstance(leading, Leading)
+
         current = state.voters.newest
         admitted = {node.id: node.boot for node in current.nodes}
         config = replace(
@@ -291,12 +299,14 @@ class Reconfiguration:
                 for node in sorted(config.nodes, key=lambda node: node.id)
             ),
         )
+
         # In one step, the old and the new voters could each elect a leader.
         if is_voters_change(current, config):
             payload = encode_joint_payload(current, config)
             entry = self._replication.append(leading, EntryKind.JOINT, payload)
         else:
             entry = self._replication.append(leading, EntryKind.CONFIG, config.to_bytes())
+
         if ticket:
             state.tickets[entry.index] = (state.term, ticket)
         self.update_followers(leading)
@@ -342,6 +352,7 @@ class Reconfiguration:
         leading = self._state.role
         if not isinstance(leading, Leading) or not leading.noop_committed:
             return
+
         reports = state.log_states.items()
         amnesiacs = {node for node, log in reports if log.amnesiac and node in state.members}
         failed = set(filter(state.has_failed_disk, state.failed_disks))
@@ -350,6 +361,7 @@ class Reconfiguration:
             progress = leading.progress[node]
             if not progress.snapshot and not progress.match:
                 progress.begin_snapshot(state.snapshot.index, 0)
+
         if state.is_changing:
             return
         facts = LeaderFacts(
@@ -364,6 +376,7 @@ class Reconfiguration:
             speaks=state.spoken,
             oldest_level=state.features[0],
         )
+
         change = automatic_change(state.voters.newest, facts)
         if change is not None:
             config, reason = change

@@ -61,6 +61,7 @@ class Replication:
                 self.flush_entries(leading, now, round_=0)
             elif leading.flush_due_ms is None:
                 leading.flush_due_ms = now.ms + COLLECT_MS
+
         is_announce_due = leading.announce_due_ms is not None and now.ms >= leading.announce_due_ms
         if is_announce_due or (
             leading.announce and self._state.commit_index == self._state.last_index
@@ -91,18 +92,19 @@ class Replication:
                 self.ask_witness(leading, round_, now)
             if node not in members:
                 continue
+
             progress = leading.progress[node]
             if not progress.snapshot and progress.next <= self._entries.base_index:
                 progress.begin_snapshot(self._state.snapshot.index, now.ms)
                 self.send_snapshot_chunk(node, progress)
             if progress.snapshot:
-                nodes_without_room.setdefault(1, []).append(
-                    node
-                )  # index 1 always passes the log matching check
+                # Index 1 always passes the log matching check.
+                nodes_without_room.setdefault(1, []).append(node)
             elif progress.has_room:
                 nodes_with_room.setdefault(progress.next, []).append(node)
             else:
                 nodes_without_room.setdefault(progress.next, []).append(node)
+
         for first, group in sorted(nodes_with_room.items()):
             self._send_from(leading, first, group, now, round_)
         if round_:
@@ -123,6 +125,7 @@ class Replication:
                 )
             if not entries and not round_:
                 return
+
             self._out.send(group, self.build_message(leading, first, round_, entries))
             size = sum(len(entry.payload) for entry in entries)
             first += len(entries)
@@ -133,6 +136,7 @@ class Replication:
                 progress.commit_sent = commit
                 if entries:
                     progress.retry.start(now.ms)
+
             group = [node for node in group if leading.progress[node].has_room]
             round_ = 0
             if first > flushed or not group:
@@ -240,6 +244,7 @@ class Replication:
         progress = leading.progress.get(WITNESS)
         if progress is None or not state.witness_reachable:
             return
+
         responsive = [
             node
             for node, heard_ms in leading.heard_ms.items()
@@ -247,6 +252,7 @@ class Replication:
         ]
         responsive = [node for node in responsive if not state.has_failed_disk(node)]
         is_needed = not state.voters.have_quorum({state.me, *responsive})
+
         # If only the witness knew of an entry, it would refuse every candidate for good.
         last = state.durable_index if is_needed else 0
         if not round_ and last < progress.next:
@@ -254,6 +260,7 @@ class Replication:
         term = self._entries.term_at(last) if last else 0
         if term is None:
             last = term = 0
+
         progress.next = max(progress.next, last + 1)
         lease_ms = leading.rounds.lease_ms
         request = App(state.term, last, term, state.commit_index, round_, lease_ms, (), ())
@@ -266,10 +273,12 @@ class Replication:
         if not snapshot.config.has(node):  # the node would conclude that it was removed
             state.snapshot_lacks_node = state.committed_config.has(node)
             return
+
         if progress.snapshot != snapshot.index:
             progress.snapshot = snapshot.index
             progress.offset = 0
         offset = progress.offset
+
         config = state.committed_config
         chunk = InstallSnap(
             state.term,

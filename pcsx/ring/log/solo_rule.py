@@ -228,11 +228,13 @@ class SoloRule:
         if refusal:
             self._out.emit(Proposed(event.ticket, 0, refusal))
             return
+
         state.note(f"restarting the cluster with the new history ID {event.lineage:016x}")
         state.blocked = False
         state.known_commit_index = 0
         for node, _ in event.boots:
             state.promises.void_boot(node)
+
         config = forced(
             state.voters.newest,
             state.me,

@@ -172,6 +172,7 @@ def _decode_records(body: bytes) -> list[Record] | None:
         end = offset + _RECORD.size + length
         if end > len(body) or crc32(body[offset + 8 : end]) != checksum:
             return None
+
         if kind == _TRUNCATE:
             has_commit_point = length >= _COMMIT_POINT.size
             decided = (
@@ -217,6 +218,7 @@ def scan(data: bytes) -> Scan:
                 offset,
                 _classify_bad_head(data, offset, _last_batch_number(batches)),
             )
+
         number, slot, length, checksum = head
         start = offset + HEAD_BYTES
         end = start + length
@@ -224,12 +226,14 @@ def scan(data: bytes) -> Scan:
         records = _decode_records(body) if len(body) == length and crc32(body) == checksum else None
         if records is None:
             return Scan(tuple(batches), offset, _classify_bad_body(data, offset, end, number))
+
         tail = data[end : end + len(_TAIL)]
         if not all(byte in (0, expected) for byte, expected in zip(tail, _TAIL, strict=False)):
             return Scan(tuple(batches), offset, Damage.AMNESIAC)
         # A gap means that a batch in between was lost, and it may have been acknowledged.
         if batches and number != _last_batch_number(batches) + 1:
             return Scan(tuple(batches), offset, Damage.AMNESIAC)
+
         batches.append((number, slot, tuple(records)))
         offset = end + len(_TAIL)
 
@@ -322,6 +326,7 @@ def replay(segments: Sequence[bytes], *, slot: Slot | None, snapshot: tuple[int,
     end = 0
     newest_slot_number = 0
     records: list[Record] = []
+
     for position, data in enumerate(segments):
         segment = scan(data)
         end = segment.end
@@ -337,9 +342,11 @@ def replay(segments: Sequence[bytes], *, slot: Slot | None, snapshot: tuple[int,
             records += batch_records
         if damage is Damage.AMNESIAC:
             break
+
     # An outdated hard state could repeat a vote, and a shortened log could lack commits.
     if slot is None or slot.number < newest_slot_number or batch < slot.batch:
         damage = Damage.AMNESIAC
+
     intents = tuple(record for record in records if isinstance(record, SoloIntent))
     entries = _rebuild_entries(records, *snapshot)
     if damage is Damage.AMNESIAC or entries is None:
@@ -358,12 +365,14 @@ def _rebuild_entries(records: Iterable[Record], index: int, term: int) -> list[L
             while entries and entries[-1].index >= record.index:
                 entries.pop()
             continue
+
         last = entries[-1].index if entries else None
         if last is not None and record.index != last + 1:
             if record.index <= last or record.index > index + 1:
                 return None
             entries.clear()  # a snapshot was installed in between
         entries.append(record)
+
     entries = [entry for entry in entries if entry.index > index]
     if entries and entries[0].index != index + 1:
         return None

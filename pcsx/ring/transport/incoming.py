@@ -40,6 +40,7 @@ class Incoming:
         data = event.data
         header = HEADER.unpack_from(data)
         _, kind, _, _, session, counter = header
+
         if packets.BEAT <= kind < packets.DEATH_NOTICE:
             channel = state.directory.get(session)
             if not isinstance(channel, SealedChannel):
@@ -75,16 +76,20 @@ class Incoming:
             peer.association.reject(channel)
             self._handshakes.on_refusal(peer.id, packets.WIRE.decode(plain), now_ms, out)
             return
+
         if not channel.confirmed and peer.association.confirm(channel, now_ms):
             self._handshakes.on_session_established(peer, channel, now_ms, out)
+
         health = peer.health
         health.heard_ms = max(health.heard_ms, now_ms)
         if health.reach is not Reach.UP:
             report(self._state.detector.record_packet(health, now_ms), out)
+
         if event.link >= len(peer.links):
             raise Dropped("link")
         link = peer.links[event.link]
         link.record_packet(len(event.data), event.source, now_ms)
+
         if kind == packets.BEAT:
             self._on_heartbeat(peer, channel, link, plain, now_ms, out)
         elif kind == packets.WHOLE:
@@ -106,6 +111,7 @@ class Incoming:
                 self._probes.on_message(peer, control, now_ms, out)
         elif kind == packets.FAREWELL:
             self._on_peer_exit(peer, ReachReason.LEFT, now_ms, out)
+
         if not event.data[packets.FLAGS_AT] & packets.QUIET:
             self._beats.send_early_if_near(now_ms)
 
@@ -118,48 +124,58 @@ class Incoming:
         now_ms: int,
         out: list[HeartEffect],
     ) -> None:
+        """Update the link, and what is known about the peer. See `packets.Heartbeat`."""
         detector = self._state.detector
         health = peer.health
         fields, payload = packets.unpack_beat(plain)
         (
             flags,
             links_heard,
-            size,
+            size_heard,
             number,
             sent_ms,
             echo_ms,
             held_ms,
             brain_age_ms,
-            _,
-            fresh,
-            hears,
+            _stall_ms,
+            recently_heard,
+            reachable,
             row_seq,
-            _,
+            _payload_length,
         ) = fields
+
         link.record_heartbeat(
             number=number,
             sent_ms=sent_ms,
             echo_ms=echo_ms,
             held_ms=held_ms,
             reaches=bool(links_heard >> link.index & 1),
-            size=size,
+            size=size_heard,
             now_ms=now_ms,
         )
         channel.reads_direct = bool(flags & packets.READS_DIRECT)
+
         # The same heartbeat arrives on every link. Only its first copy updates the peer's health.
         if number <= health.number:
             return
         health.number = number
-        health.fresh = fresh
+
+        # The nodes that the peer has heard within its last three heartbeats, as a bit mask.
+        health.fresh = recently_heard
         health.fresh_ms = now_ms
-        row = health.row
-        if row is None or row.seq != row_seq or row.boot != channel.boot:
-            doubtful = bool(flags & packets.DOUBTFUL)
-            detector.store_row(
-                Reachability(peer.id, channel.boot, row_seq, hears << 1, doubtful), now_ms
-            )
+
+        # The nodes that it can reach form its row of the reachability matrix. A heartbeat keeps
+        # node 1 in bit 0, but a row uses the node id as the bit number.
+        known_row = health.row
+        if known_row is None or known_row.seq != row_seq or known_row.boot != channel.boot:
+            is_doubtful = bool(flags & packets.DOUBTFUL)
+            reachable_by_id = reachable << 1
+            row = Reachability(peer.id, channel.boot, row_seq, reachable_by_id, is_doubtful)
+            detector.store_row(row, now_ms)
+
         if brain_age_ms > BRAIN_SLOW_MS or health.why is ReachReason.BRAIN:
             report(detector.record_brain_age(health, brain_age_ms, now_ms), out)
+
         if payload != health.beat:
             health.beat = payload
             out.append(ReportToBrain(BeatHeard(peer.id, channel.boot, payload)))
@@ -171,6 +187,7 @@ class Incoming:
         channel = self._state.directory.get(session)
         if not isinstance(channel, SealedChannel):
             raise Dropped("session")
+
         key = channel.notice_key_in
         suite = channel.suite
         if kind == packets.DEATH_NOTICE:
@@ -181,10 +198,12 @@ class Incoming:
             why = ReachReason.PANIC
             boot = open_panic_notice(data, panic_key(key, suite), suite)
             text = f"the kernel of node {channel.node} panicked"
+
         peer = self._state.peers.get(channel.node)
         # A replayed notice about an earlier incarnation must not take down the current one.
         if peer is None or boot != channel.boot or boot != peer.association.newest_boot:
             raise Dropped("session")
+
         peer.association.ended = boot
         out.append(Note("heart", text))
         self._on_peer_exit(peer, why, now_ms, out)

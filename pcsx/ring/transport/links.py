@@ -161,13 +161,20 @@ class Link:
             self.echo_ms = sent_ms
             self.echo_at_ms = now_ms
         self.reaches = reaches
+
         if echo_ms:
             rtt_ms8 = (now_ms - echo_ms - held_ms) << 3
             if 0 <= rtt_ms8 < 1 << 20:
-                old = self.rtt_ms8
-                self.rtt_ms8 = rtt_ms8 if old < 0 else old + ((rtt_ms8 - old) >> 3)
+                old_rtt_ms8 = self.rtt_ms8
+                self.rtt_ms8 = (
+                    rtt_ms8 if old_rtt_ms8 < 0 else old_rtt_ms8 + ((rtt_ms8 - old_rtt_ms8) >> 3)
+                )
+
         if size != self.size:
-            self.size = next((s for s in reversed(PACKET_SIZES) if s <= size), PACKET_SIZES[0])
+            self.size = next(
+                (known_size for known_size in reversed(PACKET_SIZES) if known_size <= size),
+                PACKET_SIZES[0],
+            )
 
     def forget(self) -> None:
         """Reset the link for a restarted peer, which has a new clock and new sequence numbers."""

@@ -46,16 +46,19 @@ class MessageQueue:
         state = self._state
         payload = frame.payload
         assert len(payload) <= MESSAGE_MAX, "the message exceeds 1 MB"
+
         fragments_by_size: dict[int, list[bytes]] = {}
         for node in frame.nodes:
             peer = state.peers.get(node)
             if peer is None or peer.association.current is None:
                 state.counters.drop("nosession")
                 continue
+
             size = state.best_link(peer, now_ms).size
             if len(payload) <= max_message_size(size):
                 self._small_messages.setdefault(node, []).append(payload)
                 continue
+
             if self.size + len(payload) > QUEUE_MAX:
                 state.counters.drop("queue")
                 continue

@@ -176,11 +176,13 @@ class Handshake:
         self._curve = _CURVES[curve]
         assert static is None or isinstance(static, self._curve)
         assert len(psk) == (KEY_BYTES if has_psk else 0)
+
         self._messages = [message.split() for message in _PATTERNS[pattern]]
         if psk_position == "0":
             self._messages[0].insert(0, "psk")
         elif psk_position:
             self._messages[int(psk_position) - 1].append("psk")
+
         self._initiator = initiator
         self._entropy = entropy
         self._psk = psk
@@ -188,6 +190,7 @@ class Handshake:
         self._theirs = {"s": peer_key} if peer_key else {}
         """Both are keyed by token: `s` is the static key, and `e` the ephemeral key."""
         self._turn = 0
+
         self._state = _SymmetricState(name.encode(), _CIPHERS[cipher], _HASHES[hash])
         self._state.mix_hash(prologue)
         for letter, is_own in zip(pattern, (initiator, not initiator), strict=True):

@@ -48,6 +48,7 @@ class PeerChanges:
         rekey = state.local.psks[0] != local.psks[0]
         state.config = config
         state.local = local
+
         own_node = config.node(local.me)
         for node in config.nodes:
             if node.id != local.me:
@@ -59,6 +60,7 @@ class PeerChanges:
                     state.notices_changed = True
                 if rekey or peer.association.uses_stale_key:
                     peer.association.renew()
+
         # A removed peer has only its old keys. Drop it once their cipher suite is retired.
         for id, association in list(state.removed_peers.items()):
             if not set(association.local.suites) <= set(local.suites):
@@ -70,12 +72,14 @@ class PeerChanges:
         """Add or update *node*. Its sessions are closed only if its key or ours has changed."""
         state = self._state
         state.removed_peers.pop(node.id, None)
+
         link_count = min(len(own_node.addresses), len(node.addresses))
         options = dict(state.config.options)
         priorities = tuple(
             _parse_priority(options.get(f"link{i}_priority")) for i in range(link_count)
         )
         paths = PeerLinks(node.addresses[:link_count], priorities)
+
         peer = state.peers.get(node.id)
         # Compare our own secret, because the configuration may not have its latest key yet.
         identity = state.local.identity
@@ -89,16 +93,19 @@ class PeerChanges:
             if peer is not None:
                 association.inherit_from(peer.association)
                 peer.association = association
+
         if peer is None:
             peer = Peer(node, association, paths, state.detector.add(node.id))
             state.peers[node.id] = peer
             return peer
+
         old_links = [(link.address, link.priority) for link in peer.links]
         if old_links != [(link.address, link.priority) for link in paths.links]:
             for link, previous in zip(paths.links, peer.links, strict=False):
                 link.inherit_from(previous)
             peer.paths = paths
             peer.links = paths.links
+
         peer.node = peer.association.peer = node
         peer.association.local = state.local
         peer.refusal = None

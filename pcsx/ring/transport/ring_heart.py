@@ -105,6 +105,7 @@ class RingHeart(HeartState):
         beats = self.beats
         if self.messages.parts:
             self.messages.send_parts(now_ms, out)
+
         if now_ms >= beats.due_ms:
             late_ms = now_ms - beats.due_ms
             self.counters.record_delay(now_ms, late_ms, detector.timers.beat_ms)
@@ -119,6 +120,8 @@ class RingHeart(HeartState):
             report(detector.tick(now_ms, 0), out)
         else:
             report(detector.rows_due(now_ms), out)
+
+        # A row uses the node id as the bit number, whereas `fresh` keeps node 1 in bit 0.
         is_steady = self._verdict_due_ms is None and detector.fresh == detector.row.hears >> 1
         self._verdict_due_ms = None if is_steady else detector.verdict_due_ms(now_ms)
 

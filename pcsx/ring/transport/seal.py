@@ -104,15 +104,18 @@ class SealedChannel:
         """The session id in incoming packets. *theirs* is the id in outgoing packets."""
         self.theirs = theirs
         self.created_ms = created_ms
+
         self.ends_ms = 0
         """When the session expires after being replaced, or 0 if it has not been replaced."""
         self.confirmed = False
         """Whether a packet from the peer has been decrypted, which proves that it is live."""
+
         self.notice_key_out = notice_key_out
         self.notice_key_in = notice_key_in
         self.direct_keys = direct_keys
         self.reads_direct = False
         """Whether the peer's brain reads the direct path with these keys."""
+
         self.sent = 0
         self.highest_received = 0
         self._mask = 0

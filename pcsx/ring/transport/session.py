@@ -266,22 +266,26 @@ class Association:
         self.rivals = Rivals()
         self.offer: FeatureOffer | None = None
         """The feature levels of the newest authenticated boot, even if it was refused."""
+
         self._directory = directory
         self._older: list[SealedChannel] = []
         self._pending: list[SealedChannel] = []
         self._expired: SealedChannel | None = None
         """The last session, if it has expired. A crash kernel may still send its notice."""
+
         self._must_renew = False
         self._attempts: dict[int, Attempt] = {}
         self._handshake_ids = handshake_ids
         """Yields the ids of outgoing handshakes, which increase during a boot."""
         self._highest_handshake = (0, 0)
+
         self._refused_ms: int | None = None
         self._cookie = b""
         self._cookie_ms = 0
         self._last_macs: list[bytes] = []
         self._tries = 0
         self._next_try_ms = 0
+
         self._requested_psk = b""
         """The cluster key in the peer's last handshake request, since the last `renew`."""
         self._own_key_used = b""
@@ -434,9 +438,11 @@ class Association:
         if not self._is_urgent:
             key_pairs = [pair for pair in key_pairs if pair.suite is local.suites[0]]
         key_pair = key_pairs[max(0, self._tries - 1) % len(key_pairs)]
+
         if len(self._attempts) >= ATTEMPTS_MAX:
             oldest = min(self._attempts, key=lambda session_id: self._attempts[session_id].seq)
             del self._attempts[oldest], self._directory[oldest]
+
         seq = next(self._handshake_ids)
         session_id = self._new_session_id()
         suite = key_pair.suite
@@ -448,6 +454,7 @@ class Association:
             packet = head + handshake.write(head, hello)
         except InvalidKey:  # The peer's configured key is not a valid point.
             return []
+
         attempt = Attempt(self, handshake, psk, key_pair, seq, now_ms)
         self._attempts[session_id] = self._directory[session_id] = attempt
         cookie = self._cookie if now_ms - self._cookie_ms < COOKIE_MS else b""
@@ -506,12 +513,14 @@ class Association:
         end = HEADER_SIZE + _INIT.size
         if len(data) <= end + KEY_BYTES + 2 * _MAC_SIZE or self.is_initiator:
             raise Dropped("malformed")
+
         _, _, counter = _INIT.unpack_from(data, HEADER_SIZE)
         is_newer = (counter, header.counter) > self._highest_handshake
         if not is_newer and counter == self._highest_handshake[0]:
             raise Dropped("replay")
         if not is_newer and not self._may_refuse(now_ms):
             raise Dropped("refused")
+
         local = self.local
         try:
             handshake = self._create_handshake(data[:end], key_pair, psk)
@@ -522,6 +531,7 @@ class Association:
             raise Dropped("malformed")
         if hello.boot == self.ended:
             raise Dropped("dead")
+
         refusal = self._check_boot(hello.lineage, hello.boot)
         if is_newer:
             self.offer = FeatureOffer(self.peer.id, hello.boot, hello.features)
@@ -534,6 +544,7 @@ class Association:
             if is_newer and not self._may_refuse(now_ms):
                 raise Dropped("refused")
             self._refused_ms = now_ms
+
         session_id = self._new_session_id()
         welcome = Welcome(local.lineage, local.boot, local.offer, cipher)
         if refusal is not None:
@@ -544,6 +555,7 @@ class Association:
         head += _RESPONSE.pack(local.me, self.peer.id, session_id)
         reply = head + handshake.write(head, WIRE.encode(welcome))
         reply += _mac(psk, self._peer_key(suite), reply)
+
         if refusal is None:
             self._highest_handshake = (counter, header.counter)
             channel = self._create_channel(
@@ -557,6 +569,7 @@ class Association:
                 now_ms,
             )
             self._keep_pending(channel)
+
         is_other_lineage = hello.lineage != local.lineage and not self.removed
         return CallReply(
             reply, _lineage_refusal(hello.lineage, local.lineage) if is_other_lineage else None
@@ -566,16 +579,17 @@ class Association:
         """Complete the handshake *attempt* with the peer's response *data*."""
         psk, key_pair = self.keys_of(data, proofs=1)
         end = HEADER_SIZE + _RESPONSE.size
-        if (psk, key_pair.key) != (attempt.psk, attempt.key_pair.key) or len(
-            data
-        ) <= end + _MAC_SIZE:
+        has_same_keys = (psk, key_pair.key) == (attempt.psk, attempt.key_pair.key)
+        if not has_same_keys or len(data) <= end + _MAC_SIZE:
             raise Dropped("malformed")
+
         _, _, theirs = _RESPONSE.unpack_from(data, HEADER_SIZE)
         handshake = attempt.handshake
         local = self.local
         welcome = self._read(handshake, data[:end], data[end:-_MAC_SIZE])
         if not isinstance(welcome, Welcome):
             raise Dropped("malformed")
+
         session_id = Header(*HEADER.unpack_from(data)).session
         del self._attempts[session_id], self._directory[session_id]
         if welcome.verdict:
@@ -583,10 +597,12 @@ class Association:
         if welcome.boot == self.ended:
             raise Dropped("dead")
         self.offer = FeatureOffer(self.peer.id, welcome.boot, welcome.features)
+
         if welcome.cipher not in local.ciphers_in(key_pair.suite):
             raise Dropped("malformed")
         if self.current is not None and attempt.seq < self.current.seq:
             raise Dropped("late")
+
         channel = self._create_channel(
             handshake,
             key_pair.suite,
@@ -597,11 +613,11 @@ class Association:
             theirs,
             now_ms,
         )
-        refusal = self._check_boot(welcome.lineage, welcome.boot) or self._check_features(
-            welcome.features
-        )
+        refusal = self._check_boot(welcome.lineage, welcome.boot)
+        refusal = refusal or self._check_features(welcome.features)
         if refusal is not None:
             return CallOutcome(channel, refuse=refusal)
+
         self._directory[channel.mine] = channel
         channel.confirmed = True
         self._own_key_used = key_pair.key
@@ -674,6 +690,7 @@ class Association:
             return Refusal("REMOVED", f"node {self.peer.id} was removed from the cluster")
         if lineage != self.local.lineage:
             return _lineage_refusal(self.local.lineage, lineage)
+
         # `over` is the last boot that was fenced. Its services may be running elsewhere by now.
         if 0 < boot.counter == self.peer.over:
             return Refusal(
@@ -681,6 +698,7 @@ class Association:
                 f"node {self.peer.id} (daemon run ID {boot.counter}) was declared down and must "
                 "restart to rejoin",
             )
+
         newest = self.newest_boot
         floor = max(self.peer.boot, self.peer.over, 0 if newest is None else newest.counter)
         # A counter that goes backwards means an old copy of the disk, which may have lost votes and

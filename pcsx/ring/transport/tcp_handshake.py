@@ -90,16 +90,19 @@ class TcpHandshake:
             self.unseal(data)
             self.is_open = True
             return []
+
         if self._opener:
             noise.read(data)
             answer = noise.write(self._salt)
             self._ciphers = noise.split()
             return [answer]
+
         if not self._commitment:
             self._commitment = noise.read(data[len(self._head) :])
             if len(self._commitment) != KEY_BYTES:
                 raise BadMessage("the commitment is missing")
             return [noise.write()]
+
         salt = noise.read(data)
         if not hmac.compare_digest(_commitment(noise.peer_key, salt), self._commitment):
             raise BadMessage("the message does not match the commitment")

@@ -70,12 +70,14 @@ class Batches:
         """Bytes of all numbered messages."""
         self._last_broadcast_seq = 0
         """Highest sequence number of a message that all members need."""
+
         self._batch_count = 0
         """Number of messages in the batch."""
         self._awaited_count = 0
         """Number of messages in the batch whose ordering another node is waiting for."""
         self._waiting_nodes: set[int] = set()
         """Nodes on which a client is waiting for the batch."""
+
         self._flushed_ms = -BATCH_MS
         self._was_large = False
         """Whether the last batch was so large that it is worth collecting the next one."""
@@ -120,6 +122,7 @@ class Batches:
         last = self._last_seq
         only_group_messages = self._last_broadcast_seq <= last - count
         is_full = count >= BATCH_MESSAGES
+
         ready = []
         for member in self._members:
             if last - member.sent >= BATCH_MESSAGES or self._size - member.sent_size >= BATCH_BYTES:
@@ -130,6 +133,7 @@ class Batches:
                 ready.append(member)
             elif member.held_until_ms is None:
                 member.held_until_ms = member.expected_ms
+
         if is_full:
             return self._flush(self._members, now_ms)
         send_at_ms = now_ms
@@ -138,6 +142,7 @@ class Batches:
             send_at_ms = max(now_ms, self._flushed_ms + (LOCAL_BATCH_MS if is_local else BATCH_MS))
         if not more and now_ms == send_at_ms:
             return self._flush(ready, now_ms)
+
         hold_deadlines = [peer.held_until_ms for peer in self._members]
         self.deadline_ms = min(
             ms for ms in (send_at_ms, self._unread_due_ms, *hold_deadlines) if ms is not None
@@ -176,11 +181,13 @@ class Batches:
                 member.sent_size = size
             member.is_answered = True
             member.held_until_ms = None
+
         if ready and self._batch_count:
             self._was_large = self._awaited_count >= BATCH_FROM
             self._flushed_ms = now_ms
         self._batch_count = self._awaited_count = 0
         self._waiting_nodes.clear()
+
         due_ms = unread_ms = None
         for member in self._members:
             if (until_ms := member.held_until_ms) is None:

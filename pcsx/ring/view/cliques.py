@@ -53,6 +53,7 @@ def group_of(
     }:
         if not any(unreachable.values()):
             break
+
         worst = max(
             group,
             key=lambda node: (
@@ -65,6 +66,7 @@ def group_of(
         )
         group.remove(worst)
         dropped.append(worst)
+
     if me in group:
         return tuple(group)
     return group_of(me, dropped, cuts, weight, leader)

@@ -124,6 +124,7 @@ class CoordinatorOrder(TotalOrder):
         batches = self._batches
         is_own = sender == self._me
         previous = sequence = self._received_upto
+
         items = []
         for safe, payload in messages:
             sequence += 1
@@ -138,11 +139,13 @@ class CoordinatorOrder(TotalOrder):
                 self._undelivered[number] = safe, payload
             number += 1
         self._received_upto = sequence
+
         if self._highest_safe <= self._delivered:
             self._delivered = sequence
             self.outlet.deliver(previous + 1, items)
         else:
             self._deliver()
+
         if sends := batches.take(now_ms, self._out.batching):
             self._send(sends, now_ms)
         if not self._others:  # otherwise acknowledgements make messages stable

@@ -96,6 +96,7 @@ class MemberOrder(TotalOrder):
             self._queue_due_ms = now_ms
             return
         self._queue_due_ms = None
+
         first = number = self._next_send_number
         batch = []
         is_direct = True
@@ -111,6 +112,7 @@ class MemberOrder(TotalOrder):
             batch.append(message)
             if is_direct and (safe or not self._is_group_message(payload)):
                 is_direct = False
+
         if not batch:
             return
         self._next_send_number = number
@@ -150,6 +152,7 @@ class MemberOrder(TotalOrder):
         is_ack_request = not items and stable <= self._stable < self._received_upto
         old_acked = self._acked
         old_received_upto = self._received_upto
+
         self.store(first, items)
         self._highest_seq = max(self._highest_seq, first + len(items) - 1)
         for sender, number, _, _ in items:
@@ -157,11 +160,13 @@ class MemberOrder(TotalOrder):
                 self._mark_ordered(number)
         if self._ordered_upto < self._next_send_number - 1:
             self._resend.start(now_ms)
+
         self._stable = max(self._stable, min(stable, self._highest_seq))
         self._deliver()
         self._discard_stable()
         self._schedule_nack(now_ms, filled=self._received_upto > old_received_upto)
         self._schedule_ack(now_ms)
+
         # The coordinator has missed our last acknowledgement, so resend it.
         if is_ack_request and self._acked == old_acked == self._received_upto == first - 1:
             self._send_ack()
@@ -177,6 +182,7 @@ class MemberOrder(TotalOrder):
         if not (items and first - 1 == sequence == self._highest_seq):
             self.on_ordered(first, stable, items, now_ms)
             return
+
         stored = self._items
         me = self._me
         for item in items:
@@ -188,6 +194,7 @@ class MemberOrder(TotalOrder):
                 self._undelivered.pop(number, None)
         self._received_upto = self._highest_seq = self._delivered = sequence
         self.outlet.deliver(first, items)
+
         if self._ordered_upto < self._next_send_number - 1:
             self._resend.start(now_ms)
         if stable > self._stable:

@@ -126,11 +126,13 @@ class Views:
         """Returns the nodes on which a client is waiting for a message, or None for all nodes."""
         self.has_new_view = False
         self.has_new_joins = False
+
         self._me = me
         self._boot = boot
         self._timers = config.timers
         self._out = out
         self._log_report = log_report
+
         self._last_joins: dict[int, tuple[Boot, int]] = {}
         self._join_number = 0
         self._epoch_durable = 0
@@ -301,6 +303,7 @@ class Views:
         """Handle expired timers."""
         if self.order is not None and not self._stopped:
             self.order.tick(now.ms)
+
         match self._state:
             case Gathering() as state:
                 self._tick_gathering(state, now)
@@ -314,6 +317,7 @@ class Views:
                 if state.invite_ms is not None and now.ms >= state.invite_ms:
                     state.invite_ms = now.ms + self._invite_every_ms
                     self._send(self.peers.outside(), replace(self._build_join(), silent=()))
+
         if self.peers.review_ms is not None and now.ms >= self.peers.review_ms:
             self.peers.review_ms = None
             self._reconsider_view("a link is working in only one direction", now)
@@ -402,9 +406,11 @@ class Views:
             state.join_due_ms = min(state.join_due_ms, state.sent_ms + len(proposed))
             state.proposed = proposed
             state.repeats = 0
+
         if now.ms >= state.join_due_ms:
             self._send_join(state, now)
         self.has_new_joins = True
+
         agreed = all(
             node == self._me or (node in joins and joins[node].proposed == proposed)
             for node in proposed
@@ -414,6 +420,7 @@ class Views:
                 state.timeout_at_ms, state.settle_ms + self._response_timeout_ms
             )
         state.agreed = agreed
+
         includes_all_nodes = len(proposed) == len(self.peers.config.nodes)
         if agreed and proposed[0] == self._me and (includes_all_nodes or now.ms >= state.settle_ms):
             self._commit(proposed, now)
@@ -443,6 +450,7 @@ class Views:
             return
         if sender not in self.peers.reachable() or self.peers.states[sender].boot != boot:
             return
+
         self._last_joins[sender] = (boot, join.number)
         self.peers.update_rows(join.rows)
         is_member = self.members.get(sender) == boot
@@ -452,6 +460,7 @@ class Views:
         refused = self._me in join.silent or self.peers.is_invited_later(sender, now)
         if refused and not is_member and isinstance(self._state, Operational):
             return
+
         self.peers.silent.discard(sender)
         match self._state:
             case Gathering() as state:
@@ -721,6 +730,7 @@ class Views:
         old = self.view
         assert old is None or old.id < view.id, "view ids must increase"
         unsent = self._finish_old_view(install)
+
         self.view = view
         self.peers.inside = view.nodes
         self.peers.inside_boots = {member.node: member.boot for member in view.members}
@@ -731,6 +741,7 @@ class Views:
         self.peers.delay_invitations(view, now)
         self.peers.joins.clear()
         self.proposed = view.nodes
+
         old_members = self.members
         self.members = self._members_of(view)
         joined = tuple(m.node for m in view.members if old_members.get(m.node) != m.boot)
@@ -742,6 +753,7 @@ class Views:
         self._out.emit(Regular(view, joined, left))
         names = " ".join(map(self.peers.name, view.nodes))
         self._note(f"view {view.id.epoch}.{view.id.coordinator}: {names}", "view")
+
         for departed in left:
             # A member that merely responded too late, as when all start together, is not flapping.
             is_lost = (
@@ -750,9 +762,11 @@ class Views:
             )
             if (is_lost or departed.why is ReachReason.REBOOTED) and self._me in old_members:
                 self.peers.damping.lost(departed.node, now.ms, departed.boot)
+
         self.peers.silent = set(self.peers.outside())
         self._report_exclusion(view)
         self.has_new_view = True
+
         waiting = [*unsent, *self._waiting]
         self._waiting = []
         for safe, payload in waiting:

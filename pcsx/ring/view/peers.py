@@ -44,6 +44,7 @@ class Peers:
         """Members of the view."""
         self.inside_boots: dict[int, Boot] = {}
         """The boots in which they entered it."""
+
         self.silent: set[int] = set()
         """Nodes that send heartbeats but did not answer the membership protocol."""
         self.held: dict[int, int] = {}
@@ -54,6 +55,7 @@ class Peers:
         """
         self.review_ms: int | None = None
         """When the next suspected cut will have lasted long enough to count."""
+
         self._me = me
         self._boot = boot
         self._note = note

@@ -58,6 +58,7 @@ def _plan_copies(cut: Cut, group: Mapping[int, Flush]) -> Iterator[Copy]:
             if sequence not in held[node]
         }
     )
+
     run: Copy | None = None
     for sequence in missing:
         holder = min(node for node in group if sequence in held[node])

@@ -160,26 +160,8 @@ class ReplicaRole:
             if may_act and (report := self.follow(record, request)):
                 return report
 
-        # Without a server, only say what it is waiting for.
-        if not self._server.postmaster() and record is not None and record.primary == self._me:
-            return None, warning(
-                "was the primary, but its data directory is empty. If no node has the "
-                "data and you want to create a new database, disable the resource and run: "
-                f"{self._cluster.forget}"
-            )
-        is_empty = record is None and not self._server.postmaster() and self._server.is_blank()
-        if is_empty and self._me == self._server.parameters.first:
-            return None, warning(
-                "its data directory is empty, and the cluster has no record of a "
-                "database. To create a new one, disable the resource and enable it again"
-            )
-        if not self._server.postmaster() and self._server.is_marked("damaged"):
-            error = self._server.last_error()
-            return None, warning(
-                f"cannot replay its WAL, and is waiting for a primary to clone: {error}"
-            )
-        if not self._server.postmaster():
-            return None, self._rebuild.progress("empty, waiting for a primary to clone")
+        if report := self._check_without_server(record):
+            return report
 
         if self._server.is_open():
             try:
@@ -198,6 +180,31 @@ class ReplicaRole:
         return None, warning(
             "has replayed its WAL, but cannot accept connections until a primary is running"
         )
+
+    def _check_without_server(self, record: DatabaseRecord | None) -> Report | None:
+        """Say what this node is waiting for, or return None if its server is running."""
+        if not self._server.postmaster() and record is not None and record.primary == self._me:
+            return None, warning(
+                "was the primary, but its data directory is empty. If no node has the "
+                "data and you want to create a new database, disable the resource and run: "
+                f"{self._cluster.forget}"
+            )
+
+        is_empty = record is None and not self._server.postmaster() and self._server.is_blank()
+        if is_empty and self._me == self._server.parameters.first:
+            return None, warning(
+                "its data directory is empty, and the cluster has no record of a "
+                "database. To create a new one, disable the resource and enable it again"
+            )
+
+        if not self._server.postmaster() and self._server.is_marked("damaged"):
+            error = self._server.last_error()
+            return None, warning(
+                f"cannot replay its WAL, and is waiting for a primary to clone: {error}"
+            )
+        if not self._server.postmaster():
+            return None, self._rebuild.progress("empty, waiting for a primary to clone")
+        return None
 
     def _is_last_primary(self, record: DatabaseRecord | None) -> bool:
         """Return whether the recorded timeline is this server's, and has no successor."""
@@ -357,32 +364,18 @@ class ReplicaRole:
 
     def follow(self, record: DatabaseRecord, request: str = "") -> Report | None:
         """Follow the primary, rebuilding first if necessary. Return None if it is not running."""
-        server = self._server
         primary = record.primary
         is_open = self._server.is_open()
-        grace_ends_s = time.monotonic() + OFFLINE_GRACE_S
-
-        def is_primary_lost(*_: object) -> bool:
-            return time.monotonic() >= grace_ends_s and self._cluster.is_offline(primary)
-
-        seen = self._peers.survey([primary, *([self._me] if is_open else [])], is_primary_lost)
-        source = seen.get(primary)
-        own = seen.get(self._me)
-        if source is not None and own is not None and own.replayed > source.end:
-            # A standby that has just connected may have replayed more since the primary answered.
-            source = self._peers.survey([primary]).get(primary)
+        source, own = self._survey_positions(primary, is_open=is_open)
         if source is None or not source.is_primary:
             return None
-        if own is not None and own.system != source.system:
-            return None, warning(
-                f"{primary} is running a different database; {server.data} is left untouched"
-            )
-        if source.system != record.system or record.timeline not in (0, source.timeline):
-            # Never rewind to match a server that somebody has promoted or restored manually.
-            return None, warning(f"is not following {primary}, which is on an unexpected timeline")
+        if refusal := self._refuse_wrong_primary(record, own, source):
+            return refusal
+
         try:
             slot = literal(rules.slot_of(self._me))
             rows = self._peers.ask(primary, *(command.format(slot=slot) for command in _RENEW_SLOT))
+
             if request:
                 # In this order, `--wait` cannot see the request cleared but the old health message.
                 self._cluster.report(None, AgentHealth(f"preparing to follow {primary}"))
@@ -390,6 +383,7 @@ class ReplicaRole:
             if request == "copy":
                 self._rebuild.begin(primary, source, is_requested=True)
                 return None, self._rebuild.progress()
+
             if own is not None:
                 source = self._peers.with_forks(primary, source)
                 own, is_assumed = self._with_own_forks(own, source)
@@ -397,6 +391,7 @@ class ReplicaRole:
                     return self._rejoin(primary, own, source, divergence, is_accepted=bool(request))
         except ActionFailed as error:
             return None, warning(f"cannot follow {primary}: {error}")
+
         if own is not None:
             is_wal_missing = rules.is_wal_gone(own, source)
         else:
@@ -409,9 +404,10 @@ class ReplicaRole:
                     "accepts no connections, so its WAL cannot be compared with the primary's. To "
                     f"reinitialize it and keep the old data, run: {self._cluster.command('reinit')}"
                 )
-        if is_wal_missing or not server.has_data() or self._rebuild.is_unfinished():
+        if is_wal_missing or not self._server.has_data() or self._rebuild.is_unfinished():
             self._rebuild.begin(primary, source)
             return None, self._rebuild.progress()
+
         if own is not None and own.is_settled:
             self._rebuild.release()
             if self._evidence.is_unordered():
@@ -419,16 +415,59 @@ class ReplicaRole:
         self.connect_to(primary)
         if own is None:
             return None, AgentHealth(f"is replaying WAL from {primary}")
+        return self._await_streaming(record, own, source)
+
+    def _survey_positions(
+        self, primary: str, *, is_open: bool
+    ) -> tuple[WalPosition | None, WalPosition | None]:
+        """Return the positions of *primary* and, if it *is_open*, of this server."""
+        grace_ends_s = time.monotonic() + OFFLINE_GRACE_S
+
+        def is_primary_lost(*_: object) -> bool:
+            return time.monotonic() >= grace_ends_s and self._cluster.is_offline(primary)
+
+        nodes = [primary, self._me] if is_open else [primary]
+        positions = self._peers.survey(nodes, is_primary_lost)
+        source = positions.get(primary)
+        own = positions.get(self._me)
+
+        if source is not None and own is not None and own.replayed > source.end:
+            # A standby that has just connected may have replayed more since the primary answered.
+            source = self._peers.survey([primary]).get(primary)
+        return source, own
+
+    def _refuse_wrong_primary(
+        self, record: DatabaseRecord, own: WalPosition | None, source: WalPosition
+    ) -> Report | None:
+        """Say why the server at *source* must not be followed, or return None if it may be."""
+        primary = record.primary
+        if own is not None and own.system != source.system:
+            return None, warning(
+                f"{primary} is running a different database; {self._server.data} is left untouched"
+            )
+        if source.system != record.system or record.timeline not in (0, source.timeline):
+            # Never rewind to match a server that somebody has promoted or restored manually.
+            return None, warning(f"is not following {primary}, which is on an unexpected timeline")
+        return None
+
+    def _await_streaming(
+        self, record: DatabaseRecord, own: WalPosition, source: WalPosition
+    ) -> Report:
+        """Wait briefly for WAL to arrive. If none does, say why, or begin a rebuild."""
+        server = self._server
+        primary = record.primary
         if wait(lambda: self._read_receiver(primary), 1) and (
             receiver := self._read_receiver(primary)
         ):
             return self._describe(record, receiver, may_act=True)
+
         if self._is_delayed():  # PostgreSQL reconnects only when it needs more WAL
             return None, _REPLAYING.plus(_DELAYED)
         if not own.is_settled:
             return None, _REPLAYING
         if server.sql("SELECT pg_is_wal_replay_paused()") == [["t"]]:
             return None, warning(f"WAL replay is paused, so it is not replicating from {primary}")
+
         if self._lacks_next_segment(primary, own, source):
             self._rebuild.begin(primary, source)
             return None, self._rebuild.progress()
