@@ -138,6 +138,7 @@ class InstalledAgents:
         """Return the file of the agent *name*, or None if it does not exist."""
         if parse_agent(str(name)) != name:
             return None
+
         bundled = Path(__file__).parent / "bundled"
         match name:
             case AgentName("ocf", "pcsx", type_):

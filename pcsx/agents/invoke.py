@@ -148,6 +148,7 @@ def invocation_of(
     argv = _argv(call.agent, call.task, host)
     if isinstance(argv, Outcome):
         return argv
+
     env = base_environment(host)
     unit: UnitTask | None = None
     secrets: tuple[Secret, ...] = ()
@@ -161,9 +162,16 @@ def invocation_of(
         env["PCSX_TIMEOUT_MS"] = str(call.timeout_ms)
         script = f"{host.init_dir}/{call.agent[2]}" if call.agent[0] == "service" else ""
         unit = UnitTask(unit_of(call.agent[2]), call.task, script)
+
     hidden = hidden_values(dict(call.params), host, metadata)
     return Invocation(
-        argv, _finish_environment(env, host), b"", call.timeout_ms, unit, secrets, hidden
+        argv,
+        env=_finish_environment(env, host),
+        stdin=b"",
+        timeout_ms=call.timeout_ms,
+        unit=unit,
+        secrets=secrets,
+        hidden=hidden,
     )
 
 
@@ -259,6 +267,7 @@ def _argv(agent: tuple[str, str, str], task: str, host: Host) -> tuple[str, ...]
         return Outcome(
             INSTALLED, OperationStatus.NOT_INSTALLED, f"'{name}' is not a valid agent name"
         )
+
     match agent:
         case ("ocf", "pcsx", type_):
             if type_ not in OCF_AGENTS:
@@ -286,6 +295,7 @@ def base_environment(host: Host) -> dict[str, str]:
     path = configured.get("PATH") or host.path
     if host.compat_dir:
         path = f"{host.compat_dir}:{path}"
+
     env = {
         **configured,
         "PATH": path,
@@ -299,6 +309,7 @@ def base_environment(host: Host) -> dict[str, str]:
         "HA_LOGFACILITY": host.log_facility,
         "PCMK_LOGFACILITY": host.log_facility,
     }
+
     if host.compat_dir:
         env["HA_SBIN_DIR"] = host.compat_dir
     if host.var_run:
@@ -331,16 +342,19 @@ def _ocf_environment(call: Call, host: Host) -> dict[str, str]:
         "OCF_OUTPUT_FORMAT": "text",
         "OCF_RESKEY_crm_feature_set": AGENT_FEATURE_SET,
     }
+
     for name, value in call.params:
         if name == "OCF_CHECK_LEVEL":
             env[name] = value
         elif name != "crm_feature_set":
             env[f"OCF_RESKEY_{name}"] = value
+
     meta = _complete_meta(call, host)
     if "OCF_CHECK_LEVEL" in meta:
         env.setdefault("OCF_CHECK_LEVEL", meta["OCF_CHECK_LEVEL"])
     for name, value in meta.items():
         env[f"OCF_RESKEY_CRM_meta_{name}"] = value
+
     if call.traced:
         env["OCF_TRACE_RA"] = "1"
         env["OCF_TRACE_FILE"] = "/dev/stderr"
@@ -409,6 +423,7 @@ def fence_invocation(
         return Outcome(
             INSTALLED, OperationStatus.NOT_INSTALLED, f"'{type_}' is not a valid fence agent name"
         )
+
     options = {
         key: value
         for key, value in params.items()
@@ -417,16 +432,19 @@ def fence_invocation(
     options["action"] = action
     if target:
         options["nodename"] = target
-        for argument in ("plug",) if is_plugin(type_) else _plug_arguments(params, metadata):
+        arguments = ("plug",) if is_plugin(type_) else _plug_arguments(params, metadata)
+        for argument in arguments:
             if options.get(argument, "dynamic") == "dynamic":
                 options[argument] = plug or target
     if host.compat_dir and type_ == "fence_scsi":
         options.setdefault(_CMAPCTL_PARAMETER, f"{host.compat_dir}/corosync-cmapctl")
+
     lines = [
         f"{key}={value}" for key, value in sorted(options.items()) if _is_single_line(key, value)
     ]
     stdin = ("\n".join(lines) + "\n").encode()
     env = _finish_environment(untranslated(base_environment(host)) | _FENCER_ENVIRONMENT, host)
+
     # A device's list of plugs is compared with node names, so it must not be masked. Users never
     # see it.
     masks_secrets = action not in ("list", "list-status")

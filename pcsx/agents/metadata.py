@@ -123,11 +123,12 @@ def parse_metadata(text: bytes) -> AgentDescription:
     """
     if len(text) > MAX_BYTES:
         raise _refused(f"The metadata is {len(text)} bytes, which exceeds the limit of {MAX_BYTES}")
-    start = min(
-        (i for i in (text.find(b"<?xml"), text.find(b"<resource-agent")) if i >= 0), default=-1
-    )
+
+    positions = (text.find(b"<?xml"), text.find(b"<resource-agent"))
+    start = min((position for position in positions if position >= 0), default=-1)
     if start < 0:
         raise _refused("The agent did not return any metadata")
+
     parser = etree.XMLParser(
         resolve_entities=False,
         no_network=True,
@@ -141,13 +142,16 @@ def parse_metadata(text: bytes) -> AgentDescription:
         raise _refused(f"The agent's metadata is not well-formed XML: {error}") from error
     if root.tag != "resource-agent":
         raise _refused(f"The agent's metadata is a <{root.tag}>, not a <resource-agent>")
+
     return AgentDescription(
         name=root.get("name", ""),
         version=_text(root, "version") or root.get("version", ""),
         shortdesc=_text(root, "shortdesc") or root.get("shortdesc", ""),
         longdesc=_text(root, "longdesc"),
         parameters=_parameters(root),
-        actions=tuple(_action(el) for el in root.iterfind("actions/action") if el.get("name")),
+        actions=tuple(
+            _action(element) for element in root.iterfind("actions/action") if element.get("name")
+        ),
     )
 
 

@@ -95,6 +95,7 @@ def outcome_of(standard: str, task: str, exit: Exit) -> Outcome:
         return _exec_failure_outcome(exit.errno)
     if exit.code is None:
         return Outcome(GENERIC, OperationStatus.ERROR, f"killed by {signal_name(exit.signal)}")
+
     if standard == "stonith":
         return _fence_outcome(exit)
     rc = exit.code

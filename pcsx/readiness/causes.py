@@ -33,12 +33,14 @@ def find_cause(explainer: Explainer, stopped: Primitive) -> Cause:
         *dict.fromkeys(member for dependency in chain for member in dependency.top.primitives())
     ]
     nodes = [node for node in explainer.work.nodes if node.available and not node.is_bundle]
+
     nodes_by_exclusion: dict[tuple[str, str], list[str]] = {}
     for node in nodes:
         if exclusion := next(
             filter(None, (_find_exclusion(explainer, rsc, node) for rsc in suspects)), None
         ):
             nodes_by_exclusion.setdefault(exclusion, []).append(node.name)
+
     failed_id = next((id for id, location in nodes_by_exclusion if not location), "")
     # A failure is reported even if there are other causes, since it must be cleaned up first. Bans
     # are reported only if they cover every available node.
@@ -56,6 +58,7 @@ def find_cause(explainer: Explainer, stopped: Primitive) -> Cause:
         id, location = next(iter(nodes_by_exclusion))
         verb = "resource clear" if location.startswith(f"cli-ban-{id}-on-") else "why"
         return Cause(id, listed(texts), f"pcsx {verb} {id}")
+
     for suspect in suspects:
         if suspect.assigned is None and any(
             reason.why is Why.NO_MEMORY for reason in explainer.applicable_reasons(suspect)
@@ -63,6 +66,7 @@ def find_cause(explainer: Explainer, stopped: Primitive) -> Cause:
             # The reason does not name the guest, so that all guests are listed in one warning.
             why = "the other hosts do not have enough memory available"
             return Cause(suspect.base_id, why, "pcsx node utilization", lacks_memory=True)
+
     root = chain[-1]
     return Cause(root.base_id, _scheduler_reason(explainer, root), f"pcsx why {root.base_id}")
 

@@ -65,6 +65,7 @@ def check_ports(
         if _is_lost(address, check, node):
             text = f"it listens on {address}, which would not be assigned when it starts"
             yield CheckRemark(FAULTS, text, FAILED)
+
     # The port may legitimately be held by the resource itself, or by one that it excludes.
     must_be_free = activity.is_stopped(check.resource) and activity.active.isdisjoint(check.rivals)
     if not must_be_free:
@@ -75,6 +76,7 @@ def check_ports(
             # For a VIP, `free_port` has already checked everything that could conflict.
             if excuse is None or not excuse.is_certain:
                 yield classify_unmet(unmet, excuses)
+
     if listeners:
         return  # the real ports are known, so there is no need to guess
     for port in check.probable_ports:

@@ -183,6 +183,7 @@ class FenceGrader:
             return Assessment(Grade.FAILS, f"{subject} {why}", _CONFIG_COMMAND)
         if why := self._failure(id, executor):
             return Assessment(Grade.FAILS, f"{subject} {why}", test_command)
+
         if id not in self._device_problems:
             self._device_problems[id] = self._find_device_problems(id)
         problem_for_all, problem_if_untested = self._device_problems[id]
@@ -190,6 +191,7 @@ class FenceGrader:
             return problem_for_all or CHECKED
         if problem_if_untested:
             return problem_if_untested
+
         if self._is_monitor_enough(id, executor):
             return CHECKED
         return Assessment(

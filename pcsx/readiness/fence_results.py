@@ -73,11 +73,13 @@ class NodeEvidence:
             if device in self.tests and (self.tests[device].result == PASSED) != is_answering:
                 del self.tests[device]
             self.answering[device] = is_answering
+
         test = self.tests.get(device)
         if test is not None and test.result == UNLISTED and covers_node is not None:
             test = None  # from before the restart; the device has been queried since
         if test is not None and (test.result != PASSED or covers_node):
             return test
+
         if covers_node is False:
             return DeviceResult(UNLISTED)
         if not is_answering and queries.fault:

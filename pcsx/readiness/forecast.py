@@ -127,6 +127,7 @@ class LossForecaster:
         self._dead_links = _find_dead_links(cib, work)
         self._depends_on_choice = bool(self._unfit) or has_competing_services(cib)
         """Whether the choice among the standbys can decide if a service recovers."""
+
         self._running: dict[Part, list[str]] = {}
         """The nodes on which each part is currently running."""
         for part, instance in list_parts(work):
@@ -139,6 +140,7 @@ class LossForecaster:
                 self._running.setdefault(part, []).append(
                     instance.active[0].name if has_role else node
                 )
+
         # If services compete for nodes, a new plan may displace a service that the previous plan
         # started. The DC computes that plan at the next event, so the loss of any node stops the
         # service.
@@ -147,6 +149,7 @@ class LossForecaster:
         for part, instance in displaced:
             self._running.setdefault(part, []).append(instance.active[0].name)
         self._has_displaced = bool(displaced)
+
         self.failing_starts: dict[str, list[FailingStart]] = {}
         self.successors: dict[str, dict[str, str]] = {}
         self.barred: list[BarredStandby] = []
@@ -251,6 +254,7 @@ class LossForecaster:
             }
             if not attempted:
                 break
+
             starts = self.failing_starts.setdefault(lost.name, [])
             for (id, node), instance in attempted.items():
                 # A resource may also leave a surviving node, to follow one that fails over.
@@ -261,6 +265,7 @@ class LossForecaster:
                     start = FailingStart(instance.topmost.id, id, node, stays_there)
                     if start not in starts and len(starts) < DOWN_MAX:
                         starts.append(start)
+
             # The last attempt bans all known failures at once, so the final plan contains none.
             is_last = attempt == len(after.nodes) - 1
             bans = sorted(self._unfit) if is_last else [*bans, *attempted]
@@ -311,21 +316,25 @@ class LossForecaster:
         candidates = Candidates(self.cib, self._wall)
         bars = _find_bars(work)
         available = {node.name for node in work.nodes if node.available and not node.is_bundle}
+
         services: dict[str, list[Part]] = {}
         for part in self._running:
             services.setdefault(part.service, []).append(part)
+
         services_by_nodes: dict[Placement, list[str]] = {}
         members: dict[str, list[str]] = {}
         for service, parts in services.items():
             top = candidates.work.by_id.get(service)
             if top is None or top.is_connection:
                 continue
+
             ids = [*dict.fromkeys(part.primitive for part in parts)]
             if isinstance(top, Bundle):
                 ids = []
                 placed = [replica.container for replica in top.replicas[:1]]
             else:
                 placed = [candidates.primitives[id] for id in ids]
+
             roles = [part for part in parts if part.is_promoted] or parts
             active_nodes = sorted({node for part in roles for node in self._running[part]})
             allowed = {node.name for rsc in placed for node in candidates.allowed_nodes(rsc)}
@@ -333,8 +342,11 @@ class LossForecaster:
             others = sorted(allowed & available - {*active_nodes})
             self.barred += (barred[name] for name in others if name in barred)
             standbys = [
-                n for n in others if n not in barred and (service, n) not in self._too_small
+                standby
+                for standby in others
+                if standby not in barred and (service, standby) not in self._too_small
             ]
+
             services_by_nodes.setdefault((tuple(active_nodes), tuple(standbys)), []).append(service)
             if ids != [service]:
                 members[service] = ids

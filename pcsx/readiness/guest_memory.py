@@ -38,6 +38,7 @@ def memory_warnings(base: Cib, new: Cib, wall: datetime) -> Iterator[tuple[str, 
     ]
     if not starting:
         return
+
     transition = decide(work)
     too_large = {id for why, id, _, _ in work.notes if why is Why.NO_MEMORY}
     for rsc in starting:
@@ -45,6 +46,7 @@ def memory_warnings(base: Cib, new: Cib, wall: datetime) -> Iterator[tuple[str, 
             size_mib = rsc.memory.size_mib
             reason = f"no host has {size_mib} MiB of memory available for it"
             yield rsc.id, f"{rsc.id} will not start, because {reason}"
+
     if not (started := [rsc.id for rsc in starting if rsc.assigned is not None]):
         return
     down = forecast(carry_out(new, transition, wall=wall).cib, wall)["down"]

@@ -90,17 +90,20 @@ class LossAnalysis:
             return Obstacle("there is no quorum")
         if not others:
             return Obstacle("no other node is online")
+
         able_voters = others - self._unable_to_vote
         if any(not self._faults[voter]["witness"] for voter in able_voters):
             able_voters.add(WITNESS)
         if self._has_quorum(able_voters):
             return None
+
         if not self._has_quorum(others | {WITNESS}):
             are_all_online = all(
                 voter in self._faults for voter in self._voters.ids if voter != WITNESS
             )
             why = "the other nodes have too few votes for quorum"
             return Obstacle(why, "pcsx quorum status" if are_all_online else "")
+
         non_voters = [self._facts.names[voter] for voter in sorted(others & self._unable_to_vote)]
         if self._voters.has_witness and WITNESS not in able_voters:
             non_voters.append("the witness")

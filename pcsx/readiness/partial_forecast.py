@@ -68,8 +68,8 @@ def update_forecast(
         result = forecast(cib, wall)
     else:
         unchanged = {id for id, _ in inputs.checksums.items() & previous.checksums.items()}
-        fresh = forecast(inputs.without(unchanged), wall)
-        result = _merge(fresh, previous.forecast, unchanged, inputs.owners)
+        updated = forecast(inputs.without(unchanged), wall)
+        result = _merge(updated, previous.forecast, unchanged, inputs.owners)
     return ForecastResult(result, inputs.context, inputs.checksums)
 
 
@@ -91,6 +91,7 @@ class _Inputs:
             if all(resource.get("class") != "stonith" for resource in inner):
                 self._owner_of[top] = id = top.get("id", "")
                 self.owners |= {resource.get("id", ""): id for resource in inner}
+
         # Join the services that constraints connect, then checksum the elements of each set.
         partition = ResourcePartition()
         has_shared_constraint = False
@@ -106,6 +107,7 @@ class _Inputs:
             else:
                 # A constraint between a service and a fence device ties that to the context.
                 has_shared_constraint |= any(referenced)
+
         serialized: dict[str, list[bytes]] = {}
         for element, owner in self._owner_of.items():
             serialized.setdefault(partition.root(owner), []).append(etree.tostring(element))
@@ -115,10 +117,12 @@ class _Inputs:
                 if owner := self.owners.get(history.get("id", "").partition(":")[0], ""):
                     self._owner_of[history] = owner
                     serialized[partition.root(owner)] += (node, etree.tostring(history))
+
         checksum_by_root = {root: fast_checksum_of(parts) for root, parts in serialized.items()}
         # Without checksums, no service counts as unchanged.
         tops = set() if has_shared_constraint else {*self.owners.values()}
         self.checksums = {top: checksum_by_root[partition.root(top)] for top in tops}
+
         context = self._copy_without({*self.owners.values()})
         for name in [name for name in context.attrib if name not in ("have-quorum", "dc-uuid")]:
             del context.attrib[name]  # Ignore the version numbers and the time of the last change.
@@ -144,39 +148,43 @@ class _Inputs:
 
 
 def _merge(
-    fresh: LossForecast, previous: LossForecast, unchanged: set[str], owners: Mapping[str, str]
+    updated: LossForecast, previous: LossForecast, unchanged: set[str], owners: Mapping[str, str]
 ) -> LossForecast:
-    """Return the forecast *fresh*, plus the entries of *previous* for the *unchanged* services."""
+    """Return *updated*, plus the entries of *previous* for the *unchanged* services."""
     services: dict[Placement, list[str]] = {}
-    for result in (previous, fresh):
+    for result in (previous, updated):
         for group in result["takeovers"]:
-            if ids := [id for id in group["services"] if result is fresh or id in unchanged]:
+            if ids := [id for id in group["services"] if result is updated or id in unchanged]:
                 services.setdefault((tuple(group["on"]), tuple(group["standbys"])), []).extend(ids)
+
     idle = {
         id: why
         for id, why in previous["idle"].items()
         if owners.get(id.partition(":")[0]) in unchanged
     }
-    idle = dict([*idle.items(), *fresh["idle"].items()][:IDLE_MAX])
-    details = previous["idle_details"] | fresh["idle_details"]
+    idle = dict([*idle.items(), *updated["idle"].items()][:IDLE_MAX])
+    details = previous["idle_details"] | updated["idle_details"]
+
     down = {
         node: [entry for entry in previous["down"].get(node, ()) if entry["service"] in unchanged]
         + entries
-        for node, entries in fresh["down"].items()
+        for node, entries in updated["down"].items()
     }
+
     dead_links = [link for link in previous["dead_links"] if link.service in unchanged]
     successors = {id: nodes for id, nodes in previous["successors"].items() if id in unchanged}
     members = {id: ids for id, ids in previous["members"].items() if id in unchanged}
     stopped = {id: kind for id, kind in previous["stopped"].items() if id in unchanged}
     return {
-        **fresh,
-        "stopped": dict([*stopped.items(), *fresh["stopped"].items()][:DOWN_MAX]),
-        "barred": [bar for bar in previous["barred"] if bar.service in unchanged] + fresh["barred"],
+        **updated,
+        "stopped": dict([*stopped.items(), *updated["stopped"].items()][:DOWN_MAX]),
+        "barred": [bar for bar in previous["barred"] if bar.service in unchanged]
+        + updated["barred"],
         "down": {node: entries[:DOWN_MAX] for node, entries in down.items()},
         "takeovers": takeover_groups(services),
-        "dead_links": dead_links + fresh["dead_links"],
+        "dead_links": dead_links + updated["dead_links"],
         "idle": idle,
         "idle_details": {id: details[id] for id in idle},
-        "successors": successors | fresh["successors"],
-        "members": members | fresh["members"],
+        "successors": successors | updated["successors"],
+        "members": members | updated["members"],
     }

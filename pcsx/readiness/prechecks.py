@@ -43,6 +43,7 @@ def run_precheck(
     new_checks = {check.resource: check for check in checks}
     old_checks = {check.resource: check for check in committed}
     stopping = {id for id, old in old_checks.items() if id in active and new_checks.get(id) != old}
+
     # A port that a *rival* holds is no conflict. The resources that the change stops are added as
     # rivals, because their ports are free by the time of the start, as after a rename.
     selected = [
@@ -51,12 +52,17 @@ def run_precheck(
         if check.resource in resources
     ]
     released = _released_addresses(old_checks, new_checks, activity, resources)
-    selected = [replace(c, lost_addresses=released.difference(c.addresses)) for c in selected]
+    selected = [
+        replace(selected_check, lost_addresses=released.difference(selected_check.addresses))
+        for selected_check in selected
+    ]
+
     report = run(selected).report
     report["everywhere"] = []
     for check in selected:
         id = check.resource
         old = old_checks.get(check.resource)
+
         # A running instance proves that its prerequisites are up, unless the change affects them.
         is_same = old is not None and old.prerequisites == check.prerequisites
         are_up = id in active and stopping <= {id} and is_same
@@ -64,6 +70,7 @@ def run_precheck(
             _check_without_excuses(report, check, run)
         if id in report[INVALID]:
             _weigh_validation(report, check, old, run, is_active=id in active)
+
         # If only a lost address is at fault, the standbys lack it too, whatever else they excuse.
         is_suspect = bool(check.lost_addresses) and id in report[FAULTS]
         if (

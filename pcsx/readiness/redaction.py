@@ -34,7 +34,9 @@ def without_details(facts: ReadinessFacts, readable: Collection[str]) -> Readine
     return {
         **facts,
         "nodes": [*map(_redact_node, facts["nodes"])],
-        "readiness": {node: redactor.redact_report(r) for node, r in facts["readiness"].items()},
+        "readiness": {
+            node: redactor.redact_report(report) for node, report in facts["readiness"].items()
+        },
         "forecast": None if forecast is None else redactor.redact_forecast(forecast),
         "failed_moves": {node: [*map(name, ids)] for node, ids in facts["failed_moves"].items()},
         "extra_copies": [UncontrolledCopy(name(id), node) for id, node in facts["extra_copies"]],
@@ -99,6 +101,7 @@ class Redactor:
                 for id, setup in report["setups"].items()
             },
         }
+
         why = "an administrator can see the reason with pcsx cluster check"
         for kind in KINDS:
             redacted[kind] = dict.fromkeys(map(name, report[kind]), why)

@@ -184,7 +184,12 @@ class _Round:
         activity = self._activity
         last_trial = self._previous.trials.get(id)
         trial = update_trial(
-            check, activity, last_trial, examination.files, self._stamp, paths["files"]
+            check,
+            activity,
+            previous=last_trial,
+            files=examination.files,
+            stamp=self._stamp,
+            traits=paths["files"],
         )
         if trial:
             self._trials[id] = trial

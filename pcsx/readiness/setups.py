@@ -47,11 +47,13 @@ def describe_setup(
         config = None  # a standby cannot read it, and it is the same on all nodes
     if config is None and not programs:
         return None
+
     missing = [
         SETUP_DEFECTS["program"].format(name=name)
         for name in programs
         if not _is_runnable(node, name, is_script=name in _health_scripts(check))
     ]
+
     expired: list[str] = []
     checksum = ""
     changed_s = 0
@@ -66,8 +68,10 @@ def describe_setup(
             texts = (*config.lines, *missing)
             checksum = checksum_of(f"{text}\n".encode(errors="replace") for text in texts)[:8]
             changed_s = max(map(ctime_s, config.sources), default=0)
+
     # A resource of an unknown type that starts earlier may provide the missing files.
-    defects = dict.fromkeys((*expired, *(() if check.providers else missing)))
+    all_defects = expired if check.providers else [*expired, *missing]
+    defects = dict.fromkeys(all_defects)
     return {"checksum": checksum, "changed_s": changed_s, "defects": [*defects][:_DEFECTS_MAX]}
 
 

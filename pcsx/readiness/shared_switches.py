@@ -62,4 +62,6 @@ def _switches(device: Device, node: str) -> list[tuple[str, str]]:
     port = "" if params.get("ipport") in _DEFAULT_PORTS else params.get("ipport", "")
     endpoint = repr((host, port, [params.get(name, "").rstrip("/") for name in _SELECTORS]))
     is_bmc = _BMC_AGENT.search(device.agent) and argument not in _SELECTORS
-    return [(endpoint, plug) for plug in ([""] if is_bmc else plugs)]
+    if is_bmc:
+        return [(endpoint, "")]
+    return [(endpoint, plug) for plug in plugs]

@@ -215,24 +215,27 @@ def start_checks(cib: Cib, wall: datetime, name: str) -> list[StartCheck]:
     candidates = Candidates(cib, wall)
     if (node := candidates.work.nodes_by_name.get(name.lower())) is None or node.in_maintenance:
         return []
+
     health_checks: dict[str, list[ConfiguredCheck]] = {}
     for entry in configured(cib):
         if not (entry.check.is_of_network or entry.check.is_warning_only):
             health_checks.setdefault(entry.resource, []).append(entry)
+
     rivals: dict[str, set[str]] = {}
     for colocation in candidates.work.colocations:
         if colocation.score <= NEVER:
             for own, other in permutations((colocation.dependent.top, colocation.primary.top)):
                 rivals.setdefault(own.id, set()).update(rsc.base_id for rsc in other.primitives())
+
     virtual_ips = _virtual_ips(candidates)
     return [
         _build_check(
             candidates,
             rsc,
             node,
-            health_checks.get(id, []),
-            rivals.get(rsc.top.id, set()),
-            virtual_ips.get(id, set()),
+            health_checks=health_checks.get(id, []),
+            rivals=rivals.get(rsc.top.id, set()),
+            virtual_ips=virtual_ips.get(id, set()),
         )
         for id, rsc in candidates.primitives.items()
         if _is_wanted(rsc) and node in candidates.allowed_nodes(rsc)

@@ -57,11 +57,13 @@ class TakeoverTable:
         self._reports = facts["readiness"]
         forecast = facts["forecast"] or NO_FORECAST
         self._validated = {node: {*report["validated"]} for node, report in self._reports.items()}
+
         self._remarks: dict[tuple[str, str], dict[RemarkKind, str]] = {}
         """The reason for each kind of remark, by resource and node."""
         for remark in remarks:
             for node in remark.nodes:
                 self._remarks.setdefault((remark.resource, node), {})[remark.kind] = remark.why
+
         self._dead_links = {
             (link.service, link.node): link.check for link in forecast["dead_links"]
         }
@@ -69,10 +71,12 @@ class TakeoverTable:
         self._successors = forecast["successors"]
         self._down = forecast["down"]
         self._skips_faults = forecast["skips_faults"]
+
         self._barred: dict[str, dict[str, Assessment]] = {}
         """The standbys that the scheduler would not try, by service."""
         for bar in forecast["barred"]:
             self._barred.setdefault(bar.service, {})[bar.node] = _assess_bar(bar)
+
         self.rows = [
             self._build_row(service, group)
             for group in forecast["takeovers"]
@@ -151,24 +155,30 @@ class TakeoverTable:
             return Assessment(
                 Grade.UNCHECKABLE, f"{service} is a bundle, and bundles are not checked"
             )
+
         assessments = [self._assess_primitive(id, node) for id in members]
         if node in self._reports and self._reports[node]["setups"]:
             for id in members:
                 if differing_node := find_drift(self._reports, id, node, active):
                     why = f"the configuration of {id} differs between {node} and {differing_node}"
                     assessments.append(Assessment(Grade.UNCHECKABLE, why))
+
         # A drill tests the service from another machine. It can fail because of a firewall even
         # though all local checks pass.
         if service in self._facts["failed_moves"].get(node, ()):
             why = f"{service} failed on {node} during a drill; run pcsx drill {service} again"
             assessments.append(Assessment(Grade.EXCUSED, why, f"pcsx drill {service}"))
+
         # The agent would report a successful start, and keep whatever it finds there, such as the
         # wrong file system on the mount point.
         for id, host in self._facts["extra_copies"]:
             if host == node and id in members:
                 why = f"{id} is already active on {node}, outside of the cluster's control"
                 assessments.append(Assessment(Grade.EXCUSED, why, _CHECK_COMMAND))
-        assessments += (assess_standby(*m, node) for m in self._replicated_members(service))
+
+        assessments += (
+            assess_standby(*member, node) for member in self._replicated_members(service)
+        )
         if service in self._successors:
             assessments += self._assess_agent_health(service, node, is_primary=False)
         return weakest(assessments) if len(assessments) > 1 else assessments[0]
@@ -194,16 +204,14 @@ class TakeoverTable:
                 entry["name"] == node and not entry["remote"] for entry in self._facts["nodes"]
             )
             why = "services are not checked on remote nodes"
-            return Assessment(
-                Grade.UNCHECKABLE,
-                f"{node} has not reported the results of its readiness checks"
-                if is_member
-                else why,
-            )
+            if is_member:
+                why = f"{node} has not reported the results of its readiness checks"
+            return Assessment(Grade.UNCHECKABLE, why)
         if fault := report["fault"]:
             return Assessment(
                 Grade.SUSPECT, f"the readiness checks on {node} did not finish ({fault})"
             )
+
         reasons = self._remarks.get((id, node), {})
         severity = report["severities"].get(id)
         if reasons or severity:
@@ -218,6 +226,7 @@ class TakeoverTable:
             assessment = Assessment(Grade.UNCHECKABLE, f"{id} has not been checked on {node}")
         else:
             assessment = CHECKED
+
         tested_s = report["tested"].get(id)
         return Assessment(Grade.TESTED, tested_s=tested_s) if tested_s else assessment
 
@@ -240,6 +249,7 @@ def _assess_remarks(
     if FAULTS in reasons or (severity in (FAILED, FATAL) and INVALID not in reasons):
         why = f"{id} cannot start on {node} ({reasons.get(FAULTS, unlisted)})"
         return Assessment(Grade.FAILS, why, _CHECK_COMMAND)
+
     kind: RemarkKind
     if severity == LATE:
         grade = Grade.SUSPECT

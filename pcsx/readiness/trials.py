@@ -37,7 +37,14 @@ def update_trial(
     if previous is None or previous.call != run.call:
         # The parameters may have changed between the start and these checks.
         is_current = dict(run.params) == dict(check.params)
-        return Trial(run.call, definition, tuple(files), stamp(files), is_current, traits)
+        return Trial(
+            call=run.call,
+            definition=definition,
+            files=tuple(files),
+            stamp=stamp(files),
+            is_current=is_current,
+            traits=traits,
+        )
     is_current = previous.definition == definition and previous.stamp == stamp(previous.files)
     # Otherwise an old test would hide a document root that has been made unreadable since.
     is_current &= all(previous.traits.get(path, now) == now for path, now in traits.items())

@@ -91,15 +91,21 @@ def assess_readiness(facts: ReadinessFacts | None) -> Readiness:
             problems=[],
             advice=[],
         )
+
     remarks = collect_remarks(facts["readiness"])
     table = TakeoverTable(facts, remarks)
     fencing = {node["name"]: node["fencing"] for node in facts["nodes"] if node["fencing"]}
     losses = {node["name"]: _assess_loss(node, facts, table, remarks) for node in facts["nodes"]}
     problems = [*_problems(facts, losses, remarks)]
+
     # A service that is already down counts as an outage for every node. This is added after
     # `problems` is computed, because the status already warns about such a service.
     if present := [*_present_outages(facts)]:
-        losses = {n: loss._replace(outages=present + loss.outages) for n, loss in losses.items()}
+        losses = {
+            node_name: loss._replace(outages=present + loss.outages)
+            for node_name, loss in losses.items()
+        }
+
     missing_inputs = [*_missing_inputs(facts)]
     unverified_facts = (
         *missing_inputs,
@@ -107,8 +113,13 @@ def assess_readiness(facts: ReadinessFacts | None) -> Readiness:
     )
     gaps = [Assessment(Grade.UNCHECKABLE, why) for why in unverified_facts]
     overall = weakest((*gaps, *(loss.assessment for loss in losses.values())))
-    state: ReadinessState = "unknown" if missing_inputs or not losses else "whole"
-    state = "lost" if any(loss.is_unsafe for loss in losses.values()) else state
+
+    state: ReadinessState = "whole"
+    if any(loss.is_unsafe for loss in losses.values()):
+        state = "lost"
+    elif missing_inputs or not losses:
+        state = "unknown"
+
     text = "not ready for failover" if present else _headline(state, overall, losses, table)
     is_new = not facts["has_services"]
     lacks_device = facts["lacks_fence_device"]
@@ -221,11 +232,13 @@ def _assess_loss(
     fencing = node["fencing"]
     if node["obstacle"] is not None:
         return _Loss([_Outage(*node["obstacle"])], [], [])
+
     down = [*_planned_outages(name, facts, remarks)]
     doubts = [*node["doubts"]]
     evidence = [] if fencing is None else [fencing]
     if fencing is not None and fencing.grade >= Grade.EXCUSED:
         doubts.append(fencing)
+
     rows = [row for row in table.rows if name in row.on]
     for row in rows:
         recovery = table.assess_recovery(row, name)
@@ -233,6 +246,7 @@ def _assess_loss(
             down.append(_Outage(recovery.why, recovery.next, (row.service,)))
         elif recovery.grade >= Grade.EXCUSED:
             doubts.append(recovery)
+
     if facts["replicas"]:
         for row in table.rows:
             copies = table.assess_copies(row, name)
@@ -240,6 +254,7 @@ def _assess_loss(
                 down.append(_Outage(copies.why, copies.next, (row.service,)))
             elif copies.grade > Grade.CHECKED:
                 evidence.append(copies)
+
     if standbys := [assessment for row in rows for assessment in row.standbys.values()]:
         evidence.append(weakest(standbys))
     return _Loss(_group_by_cause(down), doubts, evidence)
@@ -292,6 +307,7 @@ def _problems(
     """Yield the status warnings. Nodes whose loss has the same consequence share one warning."""
     yield from _carrier_problems(facts["readiness"])
     yield from silent_problems(facts["faults"])
+
     nodes: dict[tuple[str, str], list[str]] = {}
     for name, loss in losses.items():
         suspects = (doubt for doubt in loss.doubts if doubt.grade is Grade.SUSPECT)
@@ -301,16 +317,19 @@ def _problems(
         ]
         for cause in causes:
             nodes.setdefault(cause, []).append(name)
+
     for (why, command), names in nodes.items():
         if command:
             text = _sentence(f"If {listed(names, 'or')} fails, {why}")
             yield new_problem(kinds.FAILOVER_AT_RISK, text, nodes=names, commands=command)
+
     if facts["needs_witness"]:
         yield new_problem(
             kinds.WITNESS_OF_ONE_NODE if facts["is_single_node"] else kinds.WITNESS_NEEDED,
             "The cluster depends on the witness's vote, so it will lose quorum if the witness "
             "fails.",
         )
+
     # Without this, a monitoring system would see OK for as long as readiness is unknown.
     if facts["forecast"] is not None and (fault := facts["forecast"]["fault"]):
         text = _sentence(f"Node failures cannot be simulated: {fault}")
@@ -319,6 +338,7 @@ def _problems(
         if fault := report["fault"]:
             text = _sentence(f"The readiness checks on {name} failed: {fault}")
             yield new_problem(kinds.READINESS_UNKNOWN, text, nodes=[name])
+
     for remark in remarks:
         if remark.is_problem:
             text = _sentence(remark.text)

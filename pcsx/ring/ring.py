@@ -137,10 +137,12 @@ class Ring:
         """Number of messages dropped: malformed, or not from a member."""
         self.features = features
         """The feature levels that this release supports."""
+
         self.out = Outbox(recovered.hard)
         self.log = Log(me, boot, recovered, random, self.out, self._on_config, features)
         self.views = Views(me, boot, self._config, self.out, lambda: self.log.report)
         self._disks = DiskFaults(self.log)
+
         self._quorum: Quorum | None = None
         """The last reported quorum."""
         self._quorum_inputs: object = None
@@ -152,16 +154,20 @@ class Ring:
         """The end of the quorum that was confirmed before the failure timeout was shortened."""
         self._log_due_ms: int | None = None
         """When the log or quorum needs a tick. Ordered messages do not affect it."""
+
         self._boot = boot
         self._identities = (identity, *others)
         self._usable_suites = usable_suites
         self._psks = psks
+
         self._refused: dict[int, str] = {}
         """The nodes that do not support the cluster's feature level, with the reasons."""
         self._is_too_old = False
         """Whether this release is too old for the cluster's feature level."""
+
         self._has_started = False
         self._has_left = False
+
         self._changed_config: RingConfig | None = None
         """A configuration that was not passed to `views` yet."""
         self._addresses: dict[int, tuple[tuple[Address, ...], tuple[Address, ...]]] = {}
@@ -310,12 +316,14 @@ class Ring:
         early = self._early_config
         if early is not None and early.config.has(self.me) and self.log.commit_index < early.index:
             config = replace(early.config, level=config.level)
+
         for id, (old, new) in self._addresses.items():
             nodes = tuple(
                 replace(node, addresses=new) if node.id == id and node.addresses == old else node
                 for node in config.nodes
             )
             config = replace(config, nodes=nodes)
+
         identity, *others = self._identities
         if others:
             configured_keys = config.node(self.me).keys if config.has(self.me) else ()
@@ -327,6 +335,7 @@ class Ring:
             )
             identity = next(matching_secrets, identity)
             others = [secret_key for secret_key in self._identities if secret_key != identity]
+
         return ConfigureHeart(
             self.me,
             self._boot,
@@ -455,11 +464,13 @@ class Ring:
         if self.views.has_new_joins:
             self.views.has_new_joins = False
             self._report_joins_to_log(now)
+
         self.log.settle(now)
         self._disks.settle(now)
         self.views.peers.leader = self.log.leader
         self._follow_timeout()
         self._check_quorum(now)
+
         self._log_due_ms = earlier(self.log.deadline_ms, self._disks.deadline_ms)
         if self.has_quorum:
             self._log_due_ms = earlier(self._log_due_ms, self._quorum_until_ms)
@@ -483,6 +494,7 @@ class Ring:
         except Malformed:
             self.dropped += 1
             return False
+
         sender = frame.node
         if isinstance(message, _VIEW_MESSAGES):
             self.views.on_view_message(sender, frame.boot, message, now)
@@ -644,6 +656,7 @@ class Ring:
         has_confirmed_leader = (
             confirmed and log.leader != self.me and log.leader in self.views.members
         )
+
         inputs = (
             voters,
             view,
@@ -656,12 +669,14 @@ class Ring:
         if view is None or inputs == self._quorum_inputs:
             return
         self._quorum_inputs = inputs
+
         count = tally(voters, log.with_witness(self.views.members))
         # Only the leader needs to reach the witness, and it resigns if it does not. A follower that
         # counted by its own link would act as a local DC, and stop what the leader starts.
         if not count.quorate and has_confirmed_leader and voters.has_witness:
             with_witness = tally(voters, {*self.views.members, WITNESS})
             count = with_witness if with_witness.quorate else count
+
         quorate = count.quorate
         reason = count.reason
         # The view may be outdated, as after a pause of this machine. The others may have taken over
@@ -671,6 +686,7 @@ class Ring:
             reason = "no leader has been confirmed"
         elif not quorate and not log.log_caught_up:
             reason += "; newer changes may exist on other nodes"
+
         flags = flags_of(voters, blocked=log.blocked)
         quorum = Quorum(quorate, count.votes, count.expected, count.needed, reason, flags)
         if quorum != self._quorum:

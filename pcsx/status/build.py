@@ -303,7 +303,7 @@ def _node_object(work: WorkingSet, node: Node, live: DaemonFacts | None) -> Stat
     derived: StatusNode = {
         "name": node.name,
         "id": node.id,
-        "type": "guest" if node.is_guest else "remote" if node.is_pcmk_remote else "member",
+        "type": _node_type(node),
         "state": node_status(node),
         "online": node.online and not node.is_lost,
         "lost": node.is_lost,
@@ -325,6 +325,12 @@ def _node_object(work: WorkingSet, node: Node, live: DaemonFacts | None) -> Stat
     details: NodeDetails = _without(next(reported, NodeDetails()), unpublished)
     recovery = live["cluster"].get("recovery", {}).get(node.name, {})
     return {**derived, **details, **recovery}
+
+
+def _node_type(node: Node) -> Literal["member", "remote", "guest"]:
+    if node.is_guest:
+        return "guest"
+    return "remote" if node.is_pcmk_remote else "member"
 
 
 def _without(value: _T, keys: Iterable[str]) -> _T:

@@ -30,6 +30,7 @@ def check_objects(
     """
     online = [node for node in work.nodes if node.online and not node.unclean]
     nodes_with_checker = {node for rsc in work.by_base_id.get(CHECKER, ()) for node in rsc.active}
+
     objects: list[StatusCheck] = []
     for configured in checks:
         check = configured.check
@@ -40,6 +41,7 @@ def check_objects(
         reporting_nodes = online if check.is_of_network else running
         results = {node.name: node.attrs.get(configured.attribute) for node in reporting_nodes}
         missing = [name for name, result in results.items() if result in (FAILS, UNSURE)]
+
         objects.append(
             {
                 "resource": configured.resource,
@@ -78,12 +80,13 @@ def check_problems(checks: Sequence[StatusCheck]) -> Iterator[Problem]:
             )
         elif entry["fails"]:
             failing.setdefault((entry["check"], nodes), []).append(entry)
+
     for (check, nodes), entries in failing.items():
         cut_off = [*filter(is_cut_off, entries)]
         names = [entry["resource"] for entry in cut_off or entries]
-        resource_list = ", ".join(names[:3]) + (
-            f" and {len(names) - 3} more" if len(names) > 3 else ""
-        )
+        resource_list = ", ".join(names[:3])
+        if len(names) > 3:
+            resource_list += f" and {len(names) - 3} more"
         if cut_off:
             text = (
                 f"The health check {check} is failing on {nodes}, so clients might not reach "
@@ -93,6 +96,7 @@ def check_problems(checks: Sequence[StatusCheck]) -> Iterator[Problem]:
         else:
             text = f"The health check {check} of {resource_list} is failing on {nodes}."
             yield _failing_problem(kinds.CHECK_FAILING, text, entries)
+
     if unchecked := sorted({node for entry in checks for node in entry["unchecked"]}):
         text = (
             f"Health checks are not running on {', '.join(unchecked)}. They require a "

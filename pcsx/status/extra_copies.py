@@ -69,15 +69,19 @@ def _problem_of(copy: ExtraCopy, instances: Sequence[StatusPrimitive]) -> Iterat
     id = name.partition(":")[0]
     kind = kinds.STARTED_BY_HAND
     elsewhere = sorted({other for rsc in instances for other in rsc["nodes"]} - {node})
+
     if any(rsc["pending"] == "migrate_to" for rsc in instances):
         return  # during a live migration, it appears on the target before that is recorded
+
     if all(rsc["disabled"] for rsc in instances):
         text = (
             f"{name} is disabled, but is running on {node}. Refresh the resource so that the "
             "cluster stops it."
         )
     elif role == Role.PROMOTED.label:
-        primaries = sorted(n for rsc in instances if rsc["role"] == role for n in rsc["nodes"])
+        primaries = sorted(
+            primary for rsc in instances if rsc["role"] == role for primary in rsc["nodes"]
+        )
         beside = f" in addition to the primary on {', '.join(primaries)}" if primaries else ""
         text = (
             f"{name} is promoted on {node}{beside}, although the cluster did not promote it. Back "

@@ -27,6 +27,8 @@ def limits_object(work: WorkingSet, cib: Cib) -> FenceLimits:
         rsc.base_id not in unusable and not _uses_template(cib, rsc, unusable) for rsc in devices
     )
     has_others |= work.options.watchdog_timeout_ms != 0
+
+    disk_reports = reader_reports(cib) if sbd_devices(cib) else {}
     kept_off = {id: cause for node in work.nodes for id, cause in kept_off_causes(node).items()}
     return {
         "kept_off": [{"resource": id, "cause": cause} for id, cause in sorted(kept_off.items())],
@@ -61,7 +63,7 @@ def limits_object(work: WorkingSet, cib: Cib) -> FenceLimits:
         ],
         "disk_faults": [
             {"node": name, "fault": report.fault}
-            for name, report in (reader_reports(cib) if sbd_devices(cib) else {}).items()
+            for name, report in disk_reports.items()
             if report is not None and report.fault
         ],
     }
@@ -83,6 +85,7 @@ def limit_problems(status: Status) -> Iterator[Problem]:
         for rsc in leaves(status["resources"])
         if rsc.get("why_code") == "suspended"
     }
+
     for suspended in limits["kept_off"]:
         if (id := suspended["resource"]) not in reported:
             text = (
@@ -90,10 +93,12 @@ def limit_problems(status: Status) -> Iterator[Problem]:
                 "not be started and will not cause any more fencing."
             )
             yield new_problem(kinds.SUSPENDED, text, resources=[id])
+
     for out in limits["kept_out"]:
         yield new_problem(
             kinds.NODE_KEPT_OFF, out["text"], nodes=[out["node"]], commands=out["next"]
         )
+
     for stuck in limits["stuck"]:
         id = stuck["resource"]
         node = stuck["node"]
@@ -102,6 +107,7 @@ def limit_problems(status: Status) -> Iterator[Problem]:
             f"fail over until you have repaired {node} and cleaned it up."
         )
         yield new_problem(kinds.STANDBY_STUCK, text, nodes=[node], resources=[id])
+
     for postponed in limits["postponed"]:
         id = postponed["resource"]
         node = postponed["node"]
@@ -118,11 +124,13 @@ def limit_problems(status: Status) -> Iterator[Problem]:
             "the other nodes would lose quorum without it."
         )
         yield new_problem(kinds.FENCING_POSTPONED, text, nodes=[node], resources=[id])
+
     for device in limits["unusable"]:
         id = device["device"]
         text = f"Fence device {device['text']}. {device['advice']}"
         kind = kinds.NO_USABLE_DEVICE if device["severity"] == "critical" else kinds.DEVICE_UNUSABLE
         yield new_problem(kind, text, resources=[id])
+
     for fault in limits["disk_faults"]:
         node = fault["node"]
         text = f"Node {node} cannot read all of its SBD disks: {fault['fault']}."

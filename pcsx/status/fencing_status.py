@@ -80,6 +80,7 @@ def fencing_explanation(
     solo = _solo_without(fencing, name)
     progress = describe_fencing(fencing, name)
     confirm = confirm_advice(name)
+
     if solo and solo["state"] == "started-alone":
         return (
             f"This node started while {name} was offline, and therefore will not fence it. Start "
@@ -91,6 +92,7 @@ def fencing_explanation(
         return f"It was stopped cleanly, so it will not be fenced. Start it, or {confirm}"
     if solo and solo["state"] == "no-device":
         return f"No fence device can fence it from this node. To take over its services, {confirm}"
+
     if hold and _is_delayed_by_hold(fencing, name):
         return f"{_HOLD_TEXTS[hold]} Turn off maintenance mode, or {confirm}"
     if _has_only_watchdogs(fencing) and is_online:
@@ -98,6 +100,7 @@ def fencing_explanation(
             "A watchdog cannot fence a node that is still responding. Stop the failed resource on "
             f"{name} by hand and clean it up, or power {name} off."
         )
+
     if _failure_of(fencing, name) is not None:
         if _has_only_watchdogs(fencing):
             return f"Its watchdog is not known to have reset it. Start {name}, or {confirm}"
@@ -113,7 +116,9 @@ def fencing_explanation(
 
 def fencing_hold_reason(*, is_maintenance: bool, is_managing: bool) -> FencingHold | None:
     """Return why the scheduler fences no node, if so. *is_managing*: a resource is managed."""
-    return "maintenance" if is_maintenance else None if is_managing else "unmanaged"
+    if is_maintenance:
+        return "maintenance"
+    return None if is_managing else "unmanaged"
 
 
 def unclean_problem(node: StatusNode, status: Status) -> Problem:

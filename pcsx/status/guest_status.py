@@ -22,6 +22,7 @@ def migration_objects(work: WorkingSet) -> list[StatusMigration]:
         for rsc, migration in work.failed_migrations.items()
         if is_stuck(migration) or migration.outcome is MigrationOutcome.UNKNOWN
     ]
+
     for rsc in work.sized_guests:
         if rsc not in work.failed_migrations and (host := _host_without_successor(work, rsc)):
             assert rsc.memory is not None

@@ -32,18 +32,22 @@ def pacemaker_problems(status: Status) -> Iterator[Problem]:
     """Report what the CIB leaves unknown, ignored resources, pending actions and stale nodes."""
     if not status["observed"]:
         yield new_problem(kinds.NO_STATUS, f"T{NO_STATUS[1:]}.")
+
     if doubt := status["cluster"]["fencing"].get("doubt"):
         text = f"Fencing is unknown, because {doubt}. Check the configuration on a node."
         if stopped := stopped_resources(status):
             text += f" The cluster is not running {listed(stopped)}."
         yield new_problem(kinds.FENCING_UNKNOWN, text)
+
     for id, error in status.get("ignored_resources", {}).items():
         yield new_problem(kinds.IGNORED, f"Pacemaker ignores {id}: {error}.", resources=[id])
+
     if actions := status.get("pending_actions"):
         text = f"Pacemaker is about to {', '.join(actions[:_ACTIONS_MAX])}"
         if len(actions) > _ACTIONS_MAX:
             text += f", and has {len(actions) - _ACTIONS_MAX} more actions pending"
         yield new_problem(kinds.ACTIONS_PENDING, f"{text}.")
+
     for name in status.get("stale_nodes", ()):
         text = (
             f"Node {name} is in the CIB, but not in corosync.conf. If it is a leftover, remove it "

@@ -53,6 +53,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
         text = f"{describe_conflict(nodes)}."
         yield new_problem(kinds.OTHER_MANAGER, text, nodes=nodes)
         return
+
     yield from address_problems(status)
     may_start = cluster["quorate"] or cluster.get("ignores_quorum")
     # A file that was written by hand has no DC, and says nothing about quorum.
@@ -61,6 +62,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     )
     if "manager" in status:
         yield from pacemaker_problems(status)
+
     if not may_start and is_real:
         reason = cluster.get("quorum_reason") or "too few nodes are online"
         text = f"No quorum: {reason}."
@@ -70,6 +72,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
         if left_out := cluster.get("left_out"):
             text = f"This node is excluded from the cluster: {left_out}."
             yield new_problem(kinds.EXCLUDED, text)
+
     yield from lone_node_problems(status)
     if fault := cluster.get("scheduler_fault"):
         yield new_problem(kinds.SCHEDULER_FAULT, f"{fault}.")
@@ -78,6 +81,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     if not (cluster["fencing"]["required"] and cluster["fencing"].get("has_sbd")):
         yield from fencing_setup_problems(status)
     yield from limit_problems(status)
+
     if cluster["maintenance"]:
         text = (
             "The cluster is in maintenance mode, so resources are not started, stopped or "
@@ -88,6 +92,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     if cluster.get("cipher_stage", "settled") != "settled":
         text = "A cipher suite change is in progress, and both suites are accepted."
         yield new_problem(kinds.CIPHER_CHANGE, text)
+
     yield from turn_problems(status)
     updated = {turn["node"] for turn in status["rolling"]}
     if status["observed"]:
@@ -96,10 +101,12 @@ def _find_problems(status: Status) -> Iterator[Problem]:
                 continue
             is_standby = node["standby"] and node["name"] not in updated
             yield from node_problems({**node, "standby": is_standby}, status)
+
     yield from blocked_lock_problems(status)
     yield from uncovered_node_problems(status)
     yield from map(migration_problem, status["migrations"])
     yield from ticket_problems(status)
+
     yield from active_resource_problems(status)
     if may_start:  # without quorum nothing starts, which is reported once, above
         yield from stopped_resource_problems(status)
@@ -107,6 +114,7 @@ def _find_problems(status: Status) -> Iterator[Problem]:
     yield from health_problems(leaves(status["resources"]))
     yield from replica_problems(leaves(status["resources"]))
     yield from failure_problems(status)
+
     yield from check_problems(status["checks"])
     yield from _alert_problems(cluster.get("alert_faults", ()))
     yield from status["reserve"]["problems"]

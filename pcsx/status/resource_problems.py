@@ -31,6 +31,7 @@ def active_resource_problems(status: Status) -> Iterator[Problem]:
 def _resource_problems(resource: StatusPrimitive, status: Status) -> Iterator[Problem]:
     id = resource["name"]
     nodes = resource["nodes"]
+
     if resource["orphan"] and resource["active"] and not resource["blocked"]:
         # Never advise a refresh. The cluster would forget the service, and start it a second time
         # if it has been renamed.
@@ -136,6 +137,7 @@ def failure_problems(status: Status) -> Iterator[Problem]:
     for failure in status["failures"]:
         if failure["task"] not in MOVES or failure["resource"] not in guests:
             failures.setdefault(failure["resource"], []).append(failure)
+
     for id, failed in failures.items():
         instances = _instances(status, id)
         healthy = [rsc for rsc in instances if not rsc["failed"] and rsc["pending"] != "start"]
@@ -143,6 +145,7 @@ def failure_problems(status: Status) -> Iterator[Problem]:
         description = _describe_failure(id, failed, status)
         conjunction = " and" if _was_found_stopped(_newest(failed)) else "; it"
         nodes = dict.fromkeys(failure["node"] for failure in failed)
+
         kind = kinds.FAILED_OPERATION
         if healthy_nodes and any(rsc["failed"] and rsc["nodes"] for rsc in instances):
             text = f"{description}{conjunction} has not been recovered there yet."

@@ -28,6 +28,7 @@ def turn_problems(status: Status) -> Iterator[Problem]:
     for turn in status["rolling"]:
         node = turn["node"]
         since = turn["since"]
+
         if turn["phase"] == FAILED:
             text = f"The rolling update failed on {node} at {since}: {turn['reason']}"
         elif status["observed"] and node not in online and turn["phase"] != REBOOTING:
@@ -38,6 +39,7 @@ def turn_problems(status: Status) -> Iterator[Problem]:
                 f"Node {node} is undergoing a rolling update, and has been {activity} since {since}"
             )
             text += "; release its turn only if it is stuck"
+
         text = (
             f"{text.removesuffix('.')}. No other node will be updated until this node's turn is "
             "released."

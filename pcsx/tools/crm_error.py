@@ -42,11 +42,14 @@ def crm_error(call: ToolCall) -> ToolResult:
     is_list = "list" in options or not numbers
     lines = []
     xml = []
-    for number in sorted(known) if is_list else numbers:
+    shown_numbers = sorted(known) if is_list else numbers
+    for number in shown_numbers:
         unknown = "Unknown exit status" if "exit" in options else f"Unknown error {abs(number)}"
         key = number if options.keys() & {"exit", "rc"} else abs(number)
         name, text = known.get(key, ("CRM_EX_UNKNOWN" if "exit" in options else "Unknown", unknown))
-        prefix = "" if "name" not in options else f"{name:<26}  " if is_list else f"{name} - "
+        prefix = ""
+        if "name" in options:
+            prefix = f"{name:<26}  " if is_list else f"{name} - "
         lines.append(f"{number:5}: {prefix}{text}" if is_list else f"{prefix}{text}")
         values = {"code": number, "name": name if "name" in options else None, "description": text}
         xml.append(element("result-code", values))

@@ -288,7 +288,8 @@ async def start_server(
     runner = web.AppRunner(server.app(), access_log=None, handle_signals=False)
     await runner.setup()
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    for candidate_port in (port, 0) if any_port else (port,):
+    candidate_ports = (port, 0) if any_port else (port,)
+    for candidate_port in candidate_ports:
         listener = socket.socket(family)
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:

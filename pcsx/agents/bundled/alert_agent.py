@@ -153,12 +153,19 @@ def _send_by_smtp(options: Options, mail: EmailMessage, sender: str, addresses: 
     endpoint = urlsplit(f"//{server}")
     host = endpoint.hostname or ""
     is_local = _is_loopback(endpoint.hostname or "")
-    tls = options.get("tls") or (
-        "tls" if endpoint.port == 465 else "none" if is_local else "starttls"
-    )
+    tls = options.get("tls")
+    if not tls and endpoint.port == 465:
+        tls = "tls"
+    elif not tls:
+        tls = "none" if is_local else "starttls"
     if "user" in options and tls == "none" and not is_local:
         raise DeliveryError("refusing to send a password without TLS; remove tls=none")
-    port = endpoint.port or (465 if tls == "tls" else 587 if "user" in options else 25)
+
+    if tls == "tls":
+        port = endpoint.port or 465
+    else:
+        port = endpoint.port or (587 if "user" in options else 25)
+
     try:
         smtp = (
             smtplib.SMTP_SSL(host, port, timeout=RESPONSE_TIMEOUT_S, context=_tls_context(options))
@@ -185,6 +192,7 @@ def _send_by_smtp(options: Options, mail: EmailMessage, sender: str, addresses: 
         raise DeliveryError(f"{server}: {error.smtp_code} {text}", status) from None
     except OSError as error:
         raise DeliveryError(f"{server}: {_reason(error)}") from None
+
     try:
         smtp.quit()
     except OSError:
@@ -376,15 +384,18 @@ def post(
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
         raise DeliveryError("no URL is configured; set the secret_url or url_file option")
+
     host = parts.netloc.rpartition("@")[2]
     shown = _shown_host(parts)
     format_name = options.get("format") or ("slack" if host == "hooks.slack.com" else "json")
+
     headers = {"Content-Type": "application/json", "User-Agent": "pcsx"}
     if "token" in options:
         headers["Authorization"] = f"Bearer {options['token']}"
     elif parts.username is not None:
         account = f"{unquote(parts.username)}:{unquote(parts.password or '')}"
         headers["Authorization"] = f"Basic {b64encode(account.encode()).decode()}"
+
     body = json.dumps(FORMS[format_name](message)).encode()
     opener = build_opener(_NoRedirects, HTTPSHandler(context=_tls_context(options)))
     try:

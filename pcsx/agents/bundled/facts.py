@@ -216,6 +216,7 @@ def query(request: str) -> dict[str, object]:
     command = QUERIES.get(name) or _find_service_query(name)
     if command is None or argument.startswith("-"):
         sys.exit(f"ocf-exit-reason:invalid query: {request}")
+
     argv = [word.replace("{}", argument) for word in command]
     try:
         result = subprocess.run(
@@ -234,8 +235,10 @@ def query(request: str) -> dict[str, object]:
         sys.exit(f"ocf-exit-reason:cannot run {argv[0]}: {error.strerror}")
     except subprocess.TimeoutExpired:
         sys.exit(f"ocf-exit-reason:{argv[0]} did not finish within {TIMEOUT_S} s")
+
     if result.returncode < 0:
         sys.exit(f"ocf-exit-reason:{argv[0]} was killed by signal {-result.returncode}")
+
     try:
         drop_probed_blocks(name, argument, result.stdout)
     except OSError as error:
@@ -262,7 +265,11 @@ def virsh(request: str, search_path: str = PATH) -> dict[str, object]:
     uri, stdin, verb, *options = json.loads(request)
     if verb not in VIRSH_VERBS or not all(option.startswith("--") for option in options):
         sys.exit(f"ocf-exit-reason:invalid query: virsh {verb}")
-    argv = ("virsh", "--quiet", f"--connect={uri}", verb, *options, *["/dev/stdin"] * bool(stdin))
+
+    argv = ["virsh", "--quiet", f"--connect={uri}", verb, *options]
+    if stdin:
+        argv.append("/dev/stdin")
+
     try:
         result = subprocess.run(
             argv,

@@ -102,6 +102,7 @@ def processes(entries: list[tuple[str, str]]) -> list[int]:
     root_pids = {value for key, value in entries if key == "pid"}
     parents: dict[int, int] = {}
     pids: set[int] = set()
+
     for name in os.listdir("/proc"):
         if not name.isdigit():
             continue
@@ -120,6 +121,7 @@ def processes(entries: list[tuple[str, str]]) -> list[int]:
                 continue
         if environment & markers or f"{pid} {fields[19]}" in root_pids:
             pids.add(pid)
+
     has_grown = True
     while has_grown:
         children = {pid for pid, parent in parents.items() if parent in pids} - pids

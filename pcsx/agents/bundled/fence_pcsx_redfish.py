@@ -130,6 +130,7 @@ class Connection:
         if body is not None:
             data = json.dumps(body).encode()
             headers["Content-Type"] = "application/json"
+
         was_open = self._https.sock is not None
         is_sent = False
         is_complete = False
@@ -177,11 +178,13 @@ class Redfish:
         port = options.get("ipport", "443")
         if not (port.isascii() and port.isdigit() and int(port) < 65536):
             raise FenceError(f"'{port}' is not a valid port")
+
         self._endpoint = options["ip"]
         self._session = ""
         self._bmc = Connection(options["ip"], int(port), pin)
         self._machine: Any = {}
         """The BMC's last description of the system."""
+
         try:
             self._root, _ = self._bmc.ask("GET", ROOT)
             self._account = options["username"], password_of(options)
@@ -199,6 +202,7 @@ class Redfish:
         user, password = self._account
         self._bmc.login = {}
         self._session = ""
+
         pair = f"{user}:{password}".encode(errors="surrogateescape")
         login = {"Authorization": f"Basic {base64.b64encode(pair).decode()}"}
         if sessions := _json_get(root, "Links", "Sessions", "@odata.id") or (
@@ -295,6 +299,7 @@ class Redfish:
         """Force the power to *state*. A machine that must be fenced cannot shut down gracefully."""
         if state == "on" and self._reported_state == "poweringoff":
             raise Unsettled(f"{self._endpoint}: the machine is still powering off")
+
         reset = _json_get(self._machine, "Actions", "#ComputerSystem.Reset")
         target = (
             _json_get(reset, "target") or f"{self._system.rstrip('/')}/Actions/ComputerSystem.Reset"
@@ -303,6 +308,7 @@ class Redfish:
         if state == "on":
             allowed = _json_get(reset, "ResetType@Redfish.AllowableValues") or ()
             kind = "ForceOn" if "ForceOn" in allowed and "On" not in allowed else "On"
+
         lost_before = self._bmc.lost_responses
         try:
             self._ask("POST", target, {"ResetType": kind})

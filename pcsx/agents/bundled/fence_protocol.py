@@ -128,6 +128,7 @@ class FenceAgent:
             f"<longdesc>{_xml_escape(self.long)}</longdesc>",
             "<parameters>",
         ]
+
         for name, kind, default, text, old in self.parameters:
             required = ' required="1"' if default is None else ""
             obsoletes = f' obsoletes="{old}"' if old else ""
@@ -144,6 +145,7 @@ class FenceAgent:
                     f'<shortdesc lang="en">{_xml_escape(text)}</shortdesc>',
                     "</parameter>",
                 ]
+
         lines += ["</parameters>", "<actions>"]
         for action in (*self.actions, "metadata", "validate-all"):
             automatic = ' automatic="0"' if action == "on" else ""
@@ -156,11 +158,13 @@ class FenceAgent:
         current_names = {entry[4]: entry[0] for entry in self.parameters if entry[4]}
         current_names |= {"option": "action", "port": "plug"}
         known = {entry[0] for entry in self.parameters} | {"nodename"}
+
         requested: dict[str, str] = {}
         for line in stdin.splitlines():
             key, equals, value = line.strip().partition("=")
             if equals and not key.startswith("#"):
                 requested[current_names.get(key.strip(), key.strip())] = value.strip()
+
         arguments = iter(argv)
         for word in arguments:
             key, equals, value = word.lstrip("-").partition("=")
@@ -171,6 +175,7 @@ class FenceAgent:
             elif not equals:
                 value = next(arguments, "")
             requested[current_names.get(key, key)] = value or "1"
+
         defaults = {entry[0]: entry[2] for entry in self.parameters if entry[2]}
         return defaults | {key: value for key, value in requested.items() if key in known}
 
@@ -178,6 +183,7 @@ class FenceAgent:
         """Run the requested action and exit as the protocol requires."""
         words = sys.argv[1:]
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(FAILED))  # so that it logs out
+
         try:
             try:
                 stdin = "" if words[-1:] == ["metadata"] else self._read_request()
@@ -193,6 +199,7 @@ class FenceAgent:
         except Exception as error:  # any error of a library: the state was not verified
             print(f"{self.name}: {type(error).__name__}: {error}", file=sys.stderr)
             status = FAILED
+
         sys.stdout.flush()
         sys.stderr.flush()
         os._exit(status)  # do not wait for a library's threads or a hung session
@@ -269,10 +276,12 @@ class FenceAgent:
                 for name, alias in plugs:
                     print(f"{name},{alias}")
             return OK
+
         if action == "status":
             is_off = device.state(plug) == "off"
             print(f"Status: {'OFF' if is_off else 'ON'}")
             return OFF if is_off else OK
+
         if action in ("off", "reboot"):
             switch_and_verify(device, plug, "off", options, self._initial_state)
         if action == "on":
@@ -285,6 +294,7 @@ class FenceAgent:
                 print(
                     f"{self.name}: the machine did not power on again: {failure}", file=sys.stderr
                 )
+
         print("Success")
         return OK
 
@@ -304,6 +314,7 @@ def switch_and_verify(
         except Unanswered as failure:  # only the power state can show whether it has worked
             unanswered = str(failure)
         time.sleep(_seconds(options, "power_wait"))
+
     deadline = time.monotonic() + _seconds(options, "power_timeout")
     confirmations = 0
     last_result = "nothing"

@@ -109,12 +109,14 @@ class AgentForkServer:
         try:
             signal.set_wakeup_fd(-1)
             signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+
             # An agent switches to a database's account, which must not get at root's other calls.
             for link in (self._daemon, self._wakeup, self._waker, *self._controls.values()):
                 link.close()
             for stream, descriptor in enumerate(outputs, 1):
                 os.dup2(descriptor, stream)
                 os.close(descriptor)
+
             _run_call(code, control, call_fd)
             status = 0
         except SystemExit as exit:

@@ -144,6 +144,7 @@ def server_pid(settings: ServerSettings) -> int:
 def start(settings: ServerSettings) -> int:
     if server_pid(settings):
         return OK
+
     try:
         os.makedirs(settings.directory, exist_ok=True)
         listening = socket.socket(settings.family, socket.SOCK_STREAM)
@@ -155,10 +156,12 @@ def start(settings: ServerSettings) -> int:
             f"cannot listen on {settings.ip} port {settings.port_text}: {error.strerror}"
         )
         return GENERIC
+
     sys.stdout.flush()
     sys.stderr.flush()
     if os.fork() == 0:
         run_daemon(settings, listening)
+
     # The server is listening already, so clients are served; wait only for its pid file.
     for _ in range(500):
         if server_pid(settings):
@@ -203,6 +206,7 @@ def serve(settings: ServerSettings, listening: socket.socket) -> NoReturn:
             else:
                 client.settimeout(CLIENT_TIMEOUT_S)
                 clients[client] = [b"", now]
+
         for client in [connection for connection in clients if connection in ready]:
             try:
                 data = client.recv(4096)
@@ -219,6 +223,7 @@ def serve(settings: ServerSettings, listening: socket.socket) -> NoReturn:
                     pass
             client.close()
             del clients[client]
+
         for client in [
             connection
             for connection, (_, since) in clients.items()
@@ -282,9 +287,11 @@ def stop(settings: ServerSettings) -> int:
         while server_pid(settings) and time.monotonic() < deadline:
             time.sleep(0.005)
         pid = server_pid(settings)
+
     if pid:
         report_exit_reason(f"process {pid} did not exit")
         return GENERIC
+
     try:  # noqa: SIM105
         os.unlink(settings.pid_file)
     except FileNotFoundError:

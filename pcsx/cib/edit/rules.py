@@ -344,7 +344,8 @@ def rule_element(conf: Element, part: Part, id: str, attributes: dict[str, str])
         rule.set("boolean-op", part.word)
     for name, value in attributes.items():
         rule.set(name, value)
-    for child in part.parts if isinstance(part, CompoundRule) else (part,):
+    operands = part.parts if isinstance(part, CompoundRule) else (part,)
+    for child in operands:
         _add_location_part(conf, rule, child, taken)
     return rule
 
@@ -440,7 +441,8 @@ def _build_set_rule(conf: Element, part: Part, parent_id: str, taken: set[str]) 
     id = _reserve_id(conf, taken, f"{parent_id}-rule")
     rule = etree.Element("rule", id=id)
     rule.set("boolean-op", part.word if isinstance(part, CompoundRule) else "and")
-    for child in part.parts if isinstance(part, CompoundRule) else (part,):
+    operands = part.parts if isinstance(part, CompoundRule) else (part,)
+    for child in operands:
         rule.append(_build_set_condition(conf, child, id, taken))
     return rule
 

@@ -191,7 +191,8 @@ def put_pairs(
     They are sorted by name, or with *as_given* unsorted. pcs does not sort options of the cluster
     and default values.
     """
-    for name, value in values.items() if as_given else sorted(values.items()):
+    ordered_values = values.items() if as_given else sorted(values.items())
+    for name, value in ordered_values:
         old = next((pair for pair in pairs.findall("nvpair") if pair.get("name") == name), None)
         if value == "" and not keep_empty:
             if old is not None:

@@ -264,7 +264,8 @@ def write(value: XmlObject) -> etree._Element:
         element.set(name, text)
     for field_name in dict.fromkeys(target[0] for target in mapping.children.values()):
         content = getattr(value, field_name)
-        for child in content if isinstance(content, tuple) else (content,):
+        field_values = content if isinstance(content, tuple) else (content,)
+        for child in field_values:
             if child is not None:
                 element.append(child.to_xml())
     for text in extra.children:

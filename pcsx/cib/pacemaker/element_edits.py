@@ -149,7 +149,8 @@ def _create(root: Element, options: Mapping[str, str]) -> None:
         section = _find_matching(root, new) if new.get("id") is None else None
     if section is None:
         raise ElementEditError(EditFailure.MISSING, "No such device or address")
-    for element in list(new) if new.tag == section.tag else [new]:
+    additions = list(new) if new.tag == section.tag else [new]
+    for element in additions:
         if element.get("id") is not None and _find_matching(section, element) is not None:
             raise ElementEditError(
                 EditFailure.EXISTS, f"File exists ({element.tag} {element.get('id')})"
@@ -227,7 +228,8 @@ def _delete(root: Element, options: Mapping[str, str]) -> None:
             for element in (section if section is not None else root).iter(str(wanted.tag))
             if all(element.get(name) == value for name, value in wanted.attrib.items())
         ]
-    for element in matching if "delete-all" in options else matching[:1]:
+    deletions = matching if "delete-all" in options else matching[:1]
+    for element in deletions:
         if (parent := element.getparent()) is not None:
             parent.remove(element)
 

@@ -183,7 +183,8 @@ def _find_previous_text(value: _Value, before: list[_Value], after: list[_Value]
         return before[0].text
     candidates = [other for other in before if other.conditions == value.conditions]
     has_same_count = len(candidates) == sum(other.conditions == value.conditions for other in after)
-    for attribute in ("score", "id") if has_same_count else ("score",):
+    tie_breakers = ("score", "id") if has_same_count else ("score",)
+    for attribute in tie_breakers:
         if len({other.text for other in candidates}) > 1:
             candidates = [
                 other

@@ -55,6 +55,7 @@ class Admissions:
         cluster_state = self._cluster_state
         if not cluster_state.quorum.quorate:
             return []
+
         effects: list[CommitFact] = []
         for id, node in sorted(cluster_state.node_table.nodes.items()):
             boot = node.boot.counter
@@ -62,12 +63,14 @@ class Admissions:
                 self._admitting.pop(id, None)
                 self._ending.pop(id, None)
                 continue
+
             if not cluster_state.must_admit(id):
                 self._admitting.pop(id, None)
             elif self._admitting.get(id) != boot:
                 self._admitting[id] = boot
                 effects += map(CommitFact, revocations(cluster_state, now))
                 effects.append(CommitFact(Admitted(id, boot)))
+
             # Without fencing, an absent remote node is treated like a node that has left.
             is_lost = (
                 not cluster_state.fencing
@@ -76,6 +79,7 @@ class Admissions:
             )
             if is_lost and not boot:  # it has not responded since the cluster started
                 boot = cluster_state.newest_boot(id)
+
             has_left = node.why is ReachReason.LEFT or self._is_emptied(id, at_rest=at_rest)
             if not node.present and (has_left or is_lost or self._has_ended_with_machine(id)):
                 if cluster_state.is_clean_down(id) or covers(
@@ -90,9 +94,11 @@ class Admissions:
                         effects.append(CommitFact(BootEnded(id, boot, LEFT)))
             else:
                 self._ending.pop(id, None)
+
         # The departure of a node whose status was forgotten must not block planning.
         for id in self._ending.keys() - cluster_state.node_table.nodes.keys():
             del self._ending[id]
+
         for record in read(cluster_state.ledger.tickets):
             effects += self._clear_left_running(record, now, at_rest)
         return effects

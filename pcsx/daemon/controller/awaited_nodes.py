@@ -92,6 +92,7 @@ class AwaitedNodes:
         down_ms = cluster_state.config.timers.down_ms
         if not cluster_state.is_ghost(node.id):
             self._fenced_since_ms.pop(node.id, None)
+
         if cluster_state.is_unseen(node.id) and cluster_state.quorum.quorate:
             if not cluster_state.fencing and cluster_state.declarations.covers_all_services:
                 return None
@@ -101,17 +102,20 @@ class AwaitedNodes:
                 _, end_ms = takeover_wait
                 until_ms = began_ms + FOREVER_MS if end_ms is None else max(until_ms, end_ms)
             return until_ms, f"waiting for {node.name}, which has not come online yet"
+
         # The node was fenced, but is still in the view.
         if cluster_state.is_ghost(node.id):
             since_ms = self._fenced_since_ms.setdefault(node.id, now.ms)
             why = f"waiting for the fenced node {node.name} to stop sending heartbeats"
             return since_ms + 2 * down_ms, why
+
         if node_state is None or node_state.present:
             return None
         # Only the log knows this node, which was stopped with its resources running.
         if node_state.left_running and node_state.recalled:
             until_ms = began_ms + cluster_state.options.dc_deadtime_ms
             return until_ms, f"waiting for {node.name}, which has not come online yet"
+
         reach = cluster_state.reach.get(node.id)
         died = node_state.why is ReachReason.DIED and not cluster_state.is_clean_down(node.id)
         if reach is None or not (died or node_state.left_running):

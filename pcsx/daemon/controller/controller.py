@@ -88,10 +88,12 @@ class Controller:
         self._term_and_quorum = (0, False)
         self.number = 0
         """The number of the newest transition."""
+
         self._plans = PlanRequests(cluster_state)
         self._delayed_until_ms = 0
         """The end of all delays of the next plan together; 0 if there is none."""
         self._delay_reason = ""
+
         self._admissions = Admissions(cluster_state, self._has_machine_stopped)
         self.takeover_waits = UnfencedTakeover(cluster_state, takeover)
         self.runs = Runs(
@@ -104,6 +106,7 @@ class Controller:
         self._removals = PendingRemovals(cluster_state)
         self.faults = SchedulerFaults(cluster_state)
         self._awaited = AwaitedNodes(cluster_state, self.takeover_waits)
+
         self.blocked: tuple[tuple[str, str], ...] = ()
         self.notices: tuple[str, ...] = ()
         self.at_rest = False
@@ -174,6 +177,7 @@ class Controller:
                 self._cases.remember_success(event.node, event.result)
             self._reset()
             return []
+
         effects: list[ControllerEffect] = []
         term_and_quorum = (self.cluster_state.term, self.cluster_state.quorum.quorate)
         if term_and_quorum != self._term_and_quorum:
@@ -181,22 +185,26 @@ class Controller:
             # answered.
             self._reset()
             self._term_and_quorum = term_and_quorum
+
         is_new_dc = self.takeover_waits.began_ms is None
         if is_new_dc:
             self.takeover_waits.began_ms = now.ms
             self._plans.record_change(now, is_delayed=False)
             effects += probe_migration_targets(self.cluster_state)
             effects.append(Note("controller", f"acting as DC, term {self.cluster_state.term}"))
+
         self._take_evidence(event, now)
         effects += self._handle(event, now)
         if is_new_dc or isinstance(event, ReplanNeeded | MembershipChanged | Planned):
             effects += self._reprobes.update_scopes(now)
+
         effects += self.runs.resume_committed(now)
         effects += self.runs.resume_throttled(now)
         effects += self._advance_interlock(now)
         effects += self._report_idle()
         effects += self._admissions.entries_to_commit(now, at_rest=self.at_rest)
         effects += self.runs.leaving.release_recorded(self.runs.may_disconnect)
+
         if self.runs.fencing.has_waiting and self._can_fence:
             effects += self.runs.apply(self.runs.fencing.resume(now), now)
         effects += self.takeover_waits.take_over(now)
@@ -402,7 +410,10 @@ class Controller:
             reported = self.faults.record_failure(event.failure)
             self._plans.record_failure(now, self.faults.retry_ms)
             self.at_rest = False
-            return [*reported, *(self.decisions.store_failure(event) if is_new else ())]
+            if not is_new:
+                return [*reported]
+            return [*reported, *self.decisions.store_failure(event)]
+
         if not self._plans.accept(event.transition, now):
             return []
         if not self._reprobes.accept(event.transition, event.unmanaged):
@@ -410,6 +421,7 @@ class Controller:
             self.at_rest = False
             text = "probing the resources that may have been started or stopped manually"
             return [Note("controller", text)]
+
         transition = with_target_stops_first(event.transition, self.cluster_state)
         transition = with_safe_orders(with_urgent_completion(transition))
         last = self.cluster_state.last_transition
@@ -418,12 +430,14 @@ class Controller:
         self.notices = transition.notices
         self._has_run = True
         self._reprobes.begin(transition, self.cluster_state.order_term, self.number)
+
         effects: list[ControllerEffect] = [*stored, *self.faults.record_success(transition)]
         effects += self._describe(transition)
         was_repeating = self._repeats.text
         self._repeats.record_transition(transition, now)
         if self._repeats.text and not was_repeating:
             effects.append(Note("controller", self._repeats.text))
+
         is_partial = _is_partial(transition)
         return effects + self.runs.begin(self.number, transition, now, is_partial=is_partial)
 

@@ -128,10 +128,12 @@ class FencingActions:
         fence_action = _fence_action(action)
         if state.ledger.open_case(target) is not None or target in self._proposed_targets:
             return []
+
         cause = cause_of(run.transition, target, state, now) if fence_action != "on" else None
         # A responsive node is not fenced during another fencing, or while quorum depends on it.
         if cause is not None and must_wait(cause, state, self._proposed_targets):
             return [RunStep(run, Postpone(action.id)) for run, action in self._waiting.pop(target)]
+
         node_state = state.node_table.nodes.get(target)
         boot = state.newest_boot(target)
         # The limit includes a margin of 20%.
@@ -140,11 +142,21 @@ class FencingActions:
         origin = cluster_author(state.name)
         wall_s = now.wall_s
         delay_ms = parse_duration_ms(action.meta_value("priority-fencing-delay", "")) or 0
+
         self._proposed_targets.add(target)
         broken = standby_failure(cause, state) if cause is not None else None
         if broken is not None and broken.is_repeated:
             fence_action = "off"  # after a reboot it would only be fenced again
-        intent = FenceIntent(target, boot, fence_action, limit_ms, lost, origin, wall_s, delay_ms)
+        intent = FenceIntent(
+            target,
+            boot,
+            action=fence_action,
+            limit_ms=limit_ms,
+            lost=lost,
+            by=origin,
+            wall_s=wall_s,
+            delay_ms=delay_ms,
+        )
         return [*map(CommitFact, _reasons(cause, broken)), CommitFact(intent)]
 
     def on_case_opened(self, number: int) -> None:
@@ -170,6 +182,7 @@ class FencingActions:
         reason = f": {case.reason}" if case.reason else ""
         text = f"fencing of {state.name_of(case.target)} {verdict}{reason}"
         yield Note("controller", text, code=f"fencing:{case.verdict}")
+
         # A case that unfences a node does not complete an action that fences it, and vice versa.
         waiting = self._waiting.pop(case.target, [])
         is_on = case.action == "on"
@@ -177,6 +190,7 @@ class FencingActions:
         if others := [entry for entry in waiting if (_fence_action(entry[1]) == "on") != is_on]:
             self._waiting[case.target] = others
             yield from self._propose_case(case.target, now)
+
         if case.verdict == "done":
             self.backoff.reset(case.target)
             if is_on and ended:
@@ -187,9 +201,11 @@ class FencingActions:
             self.backoff.record_failure(
                 case.target, case.reason, now, attempts_max=attempts_max, is_member=is_member
             )
+
         if self._has_postponed() or state.ledger.failure_fencings.kept_off:
             # Replan before a resource starts that has now reached its fencing limit.
             yield ReplanNeeded(text)
+
         is_done = case.verdict == "done" and (is_on or case.boot >= state.newest_boot(case.target))
         # Only `done` proves that the target is down, and only for the boots that the case names.
         # Confirming a void case, or one for an older boot, would start resources twice.
@@ -458,13 +474,13 @@ class FencingCases:
     def _order(self, case: Fencing, executor: int) -> FenceOrder:
         target = self._cluster_state.name_of(case.target)
         return FenceOrder(
-            self._cluster_state.term,
-            case.case,
-            executor,
-            target,
-            case.action,
-            case.limit_ms,
-            case.delay_ms,
+            term=self._cluster_state.term,
+            case=case.case,
+            executor=executor,
+            target=target,
+            action=case.action,
+            timeout_ms=case.limit_ms,
+            delay_ms=case.delay_ms,
         )
 
     def _assign_executor(
@@ -578,13 +594,13 @@ class FencingCases:
         executor = self._cases[case.case].executor if case.case in self._cases else 0
         return CommitFact(
             FenceClosed(
-                case.case,
-                verdict,
-                reason,
-                result.device if result is not None else "",
-                executor,
-                result.took_ms if result is not None else 0,
-                now.wall_s,
+                case=case.case,
+                verdict=verdict,
+                reason=reason,
+                device=result.device if result is not None else "",
+                executor=executor,
+                took_ms=result.took_ms if result is not None else 0,
+                wall_s=now.wall_s,
             )
         )
 
@@ -597,6 +613,7 @@ class FencingCases:
         case = self._cluster_state.ledger.fencings.get(result.case)
         if case is None or case.verdict:
             return []
+
         progress = self._cases.setdefault(case.case, self._new_progress(node, case, now))
         if result.reason == CEDED:  # it gave way to another executor, and has not failed
             progress.tried.discard(node)
@@ -606,9 +623,11 @@ class FencingCases:
             and progress.executor in self._cluster_state.members
         ):
             return []  # the case has been reassigned since
+
         progress.boot = self._boot_of(node)
         progress.view = self._view_id
         progress.executor = node
+
         if result.ok:
             progress.timeout_at_ms = now.ms + case.limit_ms
             return [self._close_case(case, "done", result.reason, now, result)]

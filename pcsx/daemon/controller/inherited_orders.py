@@ -45,9 +45,11 @@ class InheritedOrders:
             is_call = not order.interval_ms and order.task not in ("cancel", "delete")
             if is_call and not self._is_in_run(order.id) and _may_answer(open_order.node, state):
                 self._add(open_order, now)
+
         effects: list[MulticastOrder] = []
         if state.view is None or not state.quorum.quorate:
             return effects
+
         for owed in state.owed_notifications.due(state.node_table, now):
             order = replace(owed.order, term=state.order_term)
             if owed.member in state.members and not self._is_in_run(owed.order.id):

@@ -154,19 +154,23 @@ class Interlock:
             evidence.review_resource(action.resource)  # while its history still exists
         if not claims:
             return Clearance.GRANTED
+
         own = claims[0]
         for node in self._cluster_state.node_table.nodes:
             evidence.adopt(own.resource, node)
         evidence.review(own.role)
         self._reserved.get(transition, {}).pop(action.id, None)
+
         if evidence.record.conflicts(claims):
             self.held.add(action, claims)
             evidence.is_changed = True
             return Clearance.HELD
+
         is_overdue = self.wait_until_ms is not None and self.wait_until_ms <= now.ms
         if not is_overdue and not all(map(self._is_committed, claims)):
             self._reserve(transition, action, claims)
             return Clearance.AWAITS_COMMIT
+
         for claim in claims:
             evidence.add(claim)
         order = (self._cluster_state.order_term, transition, action.id)

@@ -108,6 +108,7 @@ def with_target_stops_first(transition: Transition, cluster_state: ClusterState)
         for action in transition.actions
         if action.kind is ActionKind.RSC and action.task == "stop"
     }
+
     target_stops: dict[int, int] = {}
     for (resource, name), source in stops.items():
         node = cluster_state.node_table.nodes.get(cluster_state.id_of(name or ""))
@@ -116,6 +117,7 @@ def with_target_stops_first(transition: Transition, cluster_state: ClusterState)
             target_stops[source] = stops[resource, record.migrate_target]
     if not target_stops:
         return transition
+
     actions = tuple(
         replace(action, inputs=(*action.inputs, target_stops[action.id]))
         if action.id in target_stops

@@ -51,9 +51,11 @@ class LossPlanner(MemberPart):
             self._due_ms = None
             self._was_silent = False
             return []
+
         is_silent = cluster_state.reaches(node) is not Reach.UP
         fell_silent = is_silent and not self._was_silent
         self._was_silent = is_silent
+
         if self._due_ms is None:
             self._due_ms = now.ms + CHECK_INTERVAL_MS
         if now.ms < self._due_ms and not fell_silent:
@@ -61,10 +63,12 @@ class LossPlanner(MemberPart):
         if cluster_state.encode_some_histories():
             self._due_ms = now.ms  # encode the remaining histories without delay
             return []
+
         self._due_ms = now.ms + CHECK_INTERVAL_MS
         situation = cluster_state.situation()
         attributes = {**dict(situation.attributes), "dc_uuid": str(cluster_state.me)}
         situation = replace(situation, attributes=tuple(attributes.items()))
+
         # An input is planned once: when two checks in a row find it, or if the node is silent.
         is_same = self._last_input == (node, situation)
         self._last_input = (node, situation)

@@ -78,14 +78,14 @@ class Decision:
             if len(body) != size + value["transition"]:
                 raise ValueError(f"unexpected size of {len(body)} bytes")
             return cls(
-                value["number"],
-                datetime.fromisoformat(value["wall"]),
-                body[:size],
-                value["actions"],
-                value["outcome"] or INTERRUPTED,
-                body[size:],
-                tuple(value["fenced"]),
-                tuple(value["moved"]),
+                number=value["number"],
+                wall=datetime.fromisoformat(value["wall"]),
+                read=body[:size],
+                actions=value["actions"],
+                outcome=value["outcome"] or INTERRUPTED,
+                transition=body[size:],
+                fenced=tuple(value["fenced"]),
+                moved=tuple(value["moved"]),
             )
         except (KeyError, TypeError) as error:
             raise ValueError(str(error)) from error

@@ -272,6 +272,7 @@ class Runs:
         """Pass *events* to *run*, and start the actions that can follow."""
         if run.over:
             return []
+
         effects: list[ControllerEffect] = []
         orders: dict[int, list[ActionOrder]] = {}
         failures = len(run.failed)
@@ -281,11 +282,13 @@ class Runs:
                     steps = self._perform(run, effect.action, orders, now)
                     events += [step.event for step in steps if isinstance(step, RunStep)]
                     effects += [step for step in steps if not isinstance(step, RunStep)]
+
         state = self._cluster_state
         for node, node_orders in sorted(orders.items()):
             assert state.view is not None, "orders without a view"
             message = Orders(state.order_term, state.view.id, node, tuple(node_orders))
             effects.append(MulticastOrder(message))
+
         self._forget_ended_actions(run)
         if run.over:
             effects += self._finish(run)
@@ -308,6 +311,7 @@ class Runs:
         text = "fence" if action.task == "stonith" else f"{action.task} {action.resource or ''} on"
         progress = RunProgress(f"{text} {action.node}", run.done_count, run.total_count)
         confirmed = RunStep(run, ActionConfirmed(action.id))
+
         if action.task == "stonith":
             return [progress, *self.fencing.begin(run, action, target, now)]
         if member is None:
@@ -317,11 +321,13 @@ class Runs:
             return [progress, RunStep(run, Fail(action.id, why))]
         if run.aborted and action.task == "migrate_from" and member.id not in state.members:
             return [progress, RunStep(run, Fail(action.id, f"{action.node} was lost"))]
+
         if action.is_probe and self._takeover_waits.may_run_unprobed(member.id, action.resource):
             return [progress, RunStep(run, Postpone(action.id))]
         # A held node is offline, and the services that it left running are not touched.
         if state.is_held(member.id) or action.task == "maintenance_nodes":
             return [progress, confirmed]
+
         match action.task:
             case "do_shutdown":
                 return [progress, *self.leaving.begin(run, action.id, member.id, now)]
@@ -332,6 +338,7 @@ class Runs:
                 # The node is offline, so the members delete its shutdown lock themselves.
                 cleanup = CleanupRequested(member.id, action.resource or "", refresh=True)
                 return [progress, MulticastOrder(cleanup), confirmed]
+
         if (refusal := self._check_ownership(run, action, now)) is not None:
             return [RunStep(run, refusal)]
         orders.setdefault(member.id, []).append(order_of(action, state.order_term, run.number))

@@ -132,12 +132,14 @@ class UnfencedTakeover:
             or not self._cluster_state.all_heard
         ):
             return effects
+
         for node in self._cluster_state.config.nodes:
             if (entry := self.wait_and_end(node.id)) is None:
                 continue
             wait, end_ms = entry
             if end_ms is None or now.ms < end_ms or self._is_end_proposed(node.id):
                 continue
+
             boot = self._cluster_state.newest_boot(node.id)
             self._proposed_ends.add((node.id, boot))
             seconds = (wait.wait_ms or 0) / 1000

@@ -62,6 +62,7 @@ def operation_event(node: str, record: OpRecord) -> AlertEvent | None:
     is_probe = record.task == "monitor" and record.interval_ms == 0
     if is_probe and record.rc == record.target_rc:
         return None
+
     descriptions: dict[int, str] = {
         OperationStatus.DONE: "ok",
         OperationStatus.TIMEOUT: "Timed Out",
@@ -70,6 +71,7 @@ def operation_event(node: str, record: OpRecord) -> AlertEvent | None:
     desc = descriptions.get(record.status, "error")
     if record.status == OperationStatus.DONE and record.rc != record.target_rc:
         desc = record.reason or f"rc={record.rc}"
+
     return AlertEvent(
         "resource",
         node,
@@ -132,6 +134,7 @@ class Alerts:
         ]
         if not interested:
             return []
+
         self._sequence += 1
         effects: list[AlertEffect] = []
         for config in interested:
@@ -243,6 +246,7 @@ def alert_invocation(
         "timestamp_usec": f"{wall.microsecond:06d}",
         **dict(event.more),
     }
+
     env = base_environment(host)
     env.update((name, value) for name, value in config.params)
     for name, value in variables.items():
@@ -253,6 +257,7 @@ def alert_invocation(
         for name, value in sorted(env.items())
         if name and "=" not in name and "\0" not in name + value
     )
+
     hidden = hidden_values({**dict(config.params), "": config.recipient}, host)
     return Invocation((config.path,), pairs, b"", config.timeout_ms, hidden=hidden)
 

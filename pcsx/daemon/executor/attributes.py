@@ -55,6 +55,7 @@ class Attributes:
                     self._delays[name] = delay_ms
                 delay_ms = self._delays.get(name, 0)
                 held = self._held.setdefault(name, _DampenedValues(now.ms, {}))
+
                 # A monitor that repeats its value within the delay must not hold it back forever.
                 is_repeated = held.values.get(node) == (value or "")
                 due_ms = now.ms + delay_ms

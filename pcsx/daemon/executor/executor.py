@@ -239,6 +239,7 @@ class Executor:
         self._sees_lease = sees_lease
         self._is_duplicable = is_duplicable
         self._metadata = metadata
+
         self.parallel = parallel
         self.hard_limit = 0
         """The option `node-action-limit`, toward which even slow operations count; 0: not set."""
@@ -246,6 +247,7 @@ class Executor:
         """When an operation will have become slow, so that a waiting one can begin."""
         self.traced: frozenset[tuple[str, str]] = frozenset()
         """The (resource, operation) pairs to trace; `all` matches any operation."""
+
         self.term = 0
         self._calls = 0
         self._resources: dict[str, _Resource] = {}
@@ -258,6 +260,7 @@ class Executor:
         self._timer_count = 0
         self._answers: dict[OrderId, list[ExecutorEffect]] = {}
         """The result of each order of this term; empty while the order is under way."""
+
         self.incoming: set[str] = set()
         """The resources that were ordered to migrate here, and have had no operation here since."""
         self._active: dict[str, ActionOrder] = {}
@@ -274,6 +277,7 @@ class Executor:
         """The resources whose last stop has failed, and is not to be completed by a probe."""
         self._devices: dict[str, ActionOrder] = {}
         """The fence devices that are started here."""
+
         self._stopping: _Stopping | None = None
         """Set from `StopAll` until `Resume`. New orders are refused meanwhile."""
 
@@ -379,6 +383,7 @@ class Executor:
                 effects = []
             case Tick():
                 effects = []
+
         self._fire_timers(now)
         effects += self._start_ready(now)
         while (more := self._stop_next(now)) is not None:
@@ -392,19 +397,23 @@ class Executor:
         if order.term > self.term:
             self.term = order.term
             self._answers.clear()
+
         if order.id in self._answers:
             return list(self._answers[order.id])
         if self._stopping is not None:
             return [OrderRefused(order, self._stopping.event.why)]
+
         while len(self._answers) >= ANSWERS_MAX:
             del self._answers[next(iter(self._answers))]
         self._answers[order.id] = []
         if order.task == "cancel":
             return self._cancel(order)
+
         self._calls += 1
         resource = self._resources.setdefault(order.resource, _Resource())
         if order.interval_ms > 0:
             return self._start_recurring(order, resource, now)
+
         effects: list[ExecutorEffect] = []
         if order.task not in READ_ONLY_TASKS:
             effects = self._end_recurring(resource)
@@ -437,11 +446,13 @@ class Executor:
                         recurring.order, OrderRefused(recurring.order, "replaced")
                     )
                 )
+
             recurring.order = order
             recurring.call = self._calls
             recurring.reported = None
             if recurring.due_ms is None:
                 return effects  # it is queued, or it is running and will be run again afterwards
+
         recurring.due_ms = None
         self._enqueue(order.resource, _Operation(order, recurring.call, now.ms, recurring))
         return effects
@@ -609,17 +620,20 @@ class Executor:
         operation.began_ms = now.ms
         if order.task == "delete":
             return self._delete_resource(resource, order)
+
         # Without the lease, a newer leader may exist and may have started the resource elsewhere.
         lacks_lease = order.task in STARTS and not self._sees_lease(order.term, now)
         if lacks_lease and not self._is_duplicable(order.resource):
             self._mark_idle(order.resource, resource)
             return [self._remember_answer(order, OrderRefused(order, "STALE"))]
+
         operation.step, *operation.steps = self._calls_for(order)
         prepared = self._build_invocation(operation)
         if isinstance(prepared, Outcome):
             return self._finish(
                 resource, operation, self._adjust_for_missing_agent(order, prepared), 0, now
             )
+
         pending: list[ExecutorEffect] = []
         if _is_reported_pending(order):
             outcome = Outcome(UNKNOWN, OperationStatus.PENDING)
@@ -649,6 +663,7 @@ class Executor:
             return [order]
         if _purpose_of(order) in _SEARCH_PURPOSES:
             return [order]  # a search changes nothing, so it must not end with a stop
+
         old = replace(order, agent=started.agent, params=started.params)
         is_same_agent = order.agent == started.agent
         if order.task == "stop" and order.resource in self._rejected:
@@ -656,12 +671,14 @@ class Executor:
         # The DC sends no parameters for a resource that was deleted.
         if order.task == "stop" or (order.task in ("demote", "notify") and not order.params):
             return [old]
+
         if order.task != "monitor" or order.interval_ms:
             return [order if is_same_agent else old]
         if is_successor(order.agent, started.agent):
             # Stop the old definition: a service that the new agent misses, for example because of a
             # wrong UUID, would be started twice.
             return [order, replace(old, task="stop")]
+
         steps = [order]
         if not is_same_agent:
             steps.insert(0, old)
@@ -669,6 +686,7 @@ class Executor:
             steps = [old]  # the resource was deleted, so the DC has no parameters
         elif order.params != started.params:
             steps.append(old)
+
         # An earlier start or stop was interrupted, so finish with a stop. One that has failed
         # would fail again, and hide that the probe has found nothing.
         if started.in_progress and order.resource not in self._failed_stops:
@@ -680,6 +698,7 @@ class Executor:
         order = operation.current_order
         if order.agent[0] == "stonith":
             return self._fence_device_invocation(operation)
+
         name = order.resource
         call = Call(
             order.agent,
@@ -694,6 +713,7 @@ class Executor:
         prepared = invocation_of(call, self.host, self._metadata.get(order.agent))
         if isinstance(prepared, Outcome) or _purpose_of(order) in _SEARCH_PURPOSES:
             return prepared
+
         params = _lasting_params(order.params)
         task = order.task
         if task in _PARAMETER_SETTING_TASKS:
@@ -703,6 +723,7 @@ class Executor:
             self._started[name] = replace(self._started[name], in_progress=True)
         elif task != "monitor" or self._is_start_recorded(name):
             return prepared
+
         # A monitor gets here so that a resource which it finds running gets a start record too.
         started = self._started.get(name) or StartRecord(order.agent, params)
         return replace(prepared, recorded=recorded_operation(name, started, task, self.host))
@@ -753,6 +774,7 @@ class Executor:
             return Outcome(OK, OperationStatus.DONE)
         if order.agent[2] == WATCHDOG_AGENT:
             return Outcome(OK, OperationStatus.DONE)
+
         params = dict(order.params)
         action = params.get("pcmk_monitor_action", "monitor")
         metadata = self._metadata.get(order.agent)
@@ -775,6 +797,7 @@ class Executor:
         resource = self._resources[name]
         operation = resource.running
         assert operation is not None and operation.child == child, f"child {child} of {name}"
+
         if operation.cancelled and operation.recurring is not None:
             self._mark_idle(name, resource)
             orders = resource.cancels
@@ -782,6 +805,7 @@ class Executor:
             return [self._remember_answer(order, Cancelled(order)) for order in orders]
         if (next_call := self._next_call(operation, exit, now)) is not None:
             return [self._spawn(operation, next_call)]
+
         order = operation.current_order
         outcome = outcome_of(order.agent[0], order.task, exit)
         if order.task != operation.order.task:
@@ -791,9 +815,11 @@ class Executor:
             stopped = outcome.rc == _STOPPED_CODES[order.task]
             order = operation.step = operation.order if stopped else replace(order, task=task)
             outcome = replace(outcome, rc=_STOPPED_CODES[task] if stopped else GENERIC)
+
         outcome = self._adjust_for_missing_agent(order, outcome)
         if order.task == "monitor" and not order.interval_ms and outcome.rc == NOT_RUNNING:
             order = operation.step = operation.order  # nothing runs under any of the definitions
+
         if operation.killed and outcome.rc not in _EXPECTED_CODES and self._stopping is not None:
             # A killed operation has not failed, and a stop follows. So it must not raise the fail
             # count, which could ban the resource from this node.
@@ -805,6 +831,7 @@ class Executor:
                     order, OrderRefused(operation.order, self._stopping.event.why)
                 )
             ]
+
         if operation.killed and outcome.rc not in _EXPECTED_CODES and order.task == "monitor":
             # Quorum came back while this probe was being killed. It says nothing about the
             # resource, so the DC repeats it. As a failure it would cause a healthy service to be
@@ -815,6 +842,7 @@ class Executor:
                     order, OrderRefused(operation.order, "the operation was interrupted")
                 )
             ]
+
         effects: list[ExecutorEffect] = [
             AgentCallEnded(order, exit, outcome, self.is_traced(order))
         ]
@@ -851,6 +879,7 @@ class Executor:
         left_ms = operation.began_ms + order.timeout_ms - now.ms
         if operation.cancelled or operation.killed:
             return None
+
         if operation.steps:
             outcome = self._adjust_for_missing_agent(
                 order, outcome_of(order.agent[0], order.task, exit)
@@ -869,6 +898,7 @@ class Executor:
             if operation.tries >= count_of(tries, 2):
                 return None
             operation.tries += 1
+
         prepared = self._build_invocation(operation)
         return (
             replace(prepared, timeout_ms=max(1000, left_ms))
@@ -886,15 +916,18 @@ class Executor:
             # The cluster does not adopt what a search finds, so it must not stop it later either.
             record = self._record(operation, outcome, took_ms, now.wall_s)
             return [self._remember_answer(order, ProbedAgain(purpose, record))]
+
         outcome = self._roles.update(order, outcome)
         started = self._started.get(order.resource)
         is_probed = order.task == "monitor" or order.resource in self._rejected
         self._rejected.update(order, outcome, was_active=order.resource in self._active)
         self._update_known_state(operation.current_order, outcome)
+
         if operation.recurring is not None:
             return self._finish_recurring(operation, operation.recurring, outcome, took_ms, now)
         if order.task == "notify":
             return [self._remember_answer(order, Notified(order, outcome.rc))]
+
         record = self._record(operation, outcome, took_ms, now.wall_s)
         effects = self._end_outdated_monitors(resource, outcome) if purpose else []
         if started is not None and is_probed and order.resource not in self._started:
@@ -924,6 +957,7 @@ class Executor:
                 order.resource, _Operation(recurring.order, recurring.call, now.ms, recurring)
             )
             return []
+
         is_fencing = self._waits_for_fencing(operation, recurring, outcome, now)
         # The agent for virtual machines limits each of its own calls. Its timeout therefore shows
         # that the host stalled, for example by swapping, and a healthy guest would be restarted.
@@ -938,6 +972,7 @@ class Executor:
         if is_ignored:
             cause = " while a node was being fenced" if is_fencing else ""
             return [Note("executor", f"{order.key} timed out{cause}; retrying")]
+
         result = (outcome.rc, int(outcome.status))
         if result == recurring.reported:
             return []
@@ -1117,6 +1152,7 @@ class Executor:
         """Refuse queued orders as STALE. Recurring operations and `StopAll` continue."""
         if self._stopping is not None:
             return []
+
         effects: list[ExecutorEffect] = []
         for name, resource in self._resources.items():
             waiting = [op.order for op in resource.queue if op.recurring is None]
@@ -1126,6 +1162,7 @@ class Executor:
                 effects += [
                     self._remember_answer(order, OrderRefused(order, "STALE")) for order in waiting
                 ]
+
         for _, _, _, timed_item in self._timers:
             if (
                 isinstance(timed_item, _Operation)
@@ -1165,6 +1202,7 @@ class Executor:
         stopping = self._stopping
         if stopping is None or stopping.is_finished:
             return None
+
         to_stop = [name for name in self._active if name not in stopping.event.spared]
         untried = [name for name in to_stop if name not in stopping.tried]
         if untried and stopping.event.before is not None:
@@ -1175,11 +1213,13 @@ class Executor:
             return None
         else:
             ready = untried[-1:]  # one at a time, the last started first
+
         if not untried:
             if not self.idle:
                 return None
             stopping.is_finished = True
             return [AllStopped(tuple(sorted(to_stop)))]
+
         for name in ready:
             self._queue_stop(name, stopping, now)
         return [] if ready else None

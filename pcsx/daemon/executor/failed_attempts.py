@@ -33,12 +33,14 @@ class FailedAttempts:
         is_probe = record.task == "monitor" and not record.interval_ms
         if record.status == PENDING or is_probe or record.task == "stop":
             return ()
+
         value = self._attributes.get(name, "")
         if not failed(record):
             if record.task != "start" or not value:
                 return ()
             self._before_start[id] = (record.changed_s, value)
             return ((name, ""),)
+
         if record.task != "start":
             if value:
                 return ()  # this attempt is counted already, and now its recovery has failed

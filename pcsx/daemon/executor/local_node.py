@@ -124,12 +124,10 @@ class LocalNode:
                 case ProbedAgain(purpose, record) if purpose == PARTING:
                     self.parting_results[record.resource] = record
                 case ProbedAgain(purpose, record):
-                    is_search = purpose == SEARCH
-                    effects += (
-                        self._apply_search_probe(record)
-                        if is_search
-                        else self._apply_reprobe(record)
-                    )
+                    if purpose == SEARCH:
+                        effects += self._apply_search_probe(record)
+                    else:
+                        effects += self._apply_reprobe(record)
                 case Notified(order):
                     done = Acknowledged(order.term, order.transition, order.action)
                     effects.append(MulticastStatus(done))
@@ -197,6 +195,7 @@ class LocalNode:
             *self._never_started.update(record, self.attributes),
         )
         self.set(changed)
+
         effects: list[LocalEffect] = [MulticastStatus(OperationFinished(record, changed))]
         if record.task == "demote" and record.status != PENDING:
             # A demote that is forced by an order constraint comes without a cancel. If the
@@ -205,8 +204,10 @@ class LocalNode:
             ended = self._ended_monitors(record.resource)
             keys = [key for key in ended if not failed(ended[key])]
             effects += self._drop_records(record.resource, keys)
+
         if not record.interval_ms or failed(record):  # the scheduler knows the state from now on
             effects += self._report_extra_copy(record.resource, "")
+
         if record.status != PENDING and not (record.interval_ms and _has_succeeded(record)):
             code = "" if failed(record) else f"{record.task}:{record.resource}"
             effects.append(Note("executor", _journal_line(record), code=code))
@@ -282,6 +283,7 @@ class LocalNode:
         for id in self.history.active:
             if not _is_instance_of(id, resource):
                 continue
+
             newest = max(
                 (record for record in self.history.records() if record.resource == id),
                 key=lambda record: (not record.interval_ms, record.call),
@@ -300,6 +302,7 @@ class LocalNode:
                 exec_ms=0,
                 queue_ms=0,
             )
+
             self.operation_log.record_reported_failure(failure)
             effects += self._record_result(failure)
         return effects
@@ -321,6 +324,7 @@ class LocalNode:
                 changed_s=now.wall_s,
             )
             effects += self._record_result(as_running)
+
         for id, order in self.executor.active.items():
             if id not in self.history.resources:
                 as_running = OpRecord(

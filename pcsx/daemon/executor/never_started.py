@@ -39,10 +39,12 @@ class NeverStarted:
         name = NEVER_STARTED + record.resource
         has_ended = record.status != PENDING
         mark = attributes.get(name, "")
+
         if record.task in STARTS:
             self._started.add(id)
         elif record.interval_ms:
             self._monitored.add(id)
+
         if id in self._started or record.interval_ms:
             mark = ""
         elif record.task == "monitor" and has_ended:
@@ -51,6 +53,7 @@ class NeverStarted:
             mark = "" if is_conclusive or id in self._monitored else PROBE_FAILED
         elif record.task == "stop" and failed(record):
             mark = PROBE_FAILED if mark == PROBE_FAILED else FOUND_RUNNING
+
         if record.task == "stop" and has_ended and not failed(record):
             self._started.discard(id)
             self._monitored.discard(id)

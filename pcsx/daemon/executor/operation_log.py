@@ -57,8 +57,10 @@ class OperationLog:
             times.late += 1
         elif exit.code is not None:
             times.took.append(exit.took_ms)
+
         if not _has_failed(order, outcome) and not traced:
             return
+
         size = TRACE_MAX if traced else OUTPUT_MAX
         entry = OperationOutput(
             resource=order.resource,

@@ -51,6 +51,7 @@ class PartingProbes:
             self._until_ms = now.ms + LIMIT_MS
         if not self._orders:
             return [] if now.ms < self._reported_ms else None
+
         missing = [order for order in self._orders if order.resource not in local.parting_results]
         effects: list[LocalEffect] = []
         if missing and now.ms < self._until_ms:
@@ -61,6 +62,7 @@ class PartingProbes:
                 numbered = replace(order, term=executor.term, action=executor.next_call_id())
                 effects += local.step(ExecuteOrder(numbered), now)
             return effects
+
         for order in self._orders:
             effects += self._report(order, now)
         self._orders = []
@@ -105,6 +107,7 @@ class PartingProbes:
             return []  # the cluster has started or found it meanwhile
         if result is not None and reprobes.is_stopped(local.history, result):
             return []
+
         # A probe that fails is no evidence that the service is stopped.
         rc = OK
         why = "its probe failed"
@@ -112,6 +115,7 @@ class PartingProbes:
             is_promoted = plain(result.rc) == RUNNING_PROMOTED
             rc = RUNNING_PROMOTED if is_promoted else OK
             why = "it was started manually"
+
         note = Note(
             "executor",
             f"assuming that {id} is running on this node, because {why}",

@@ -174,6 +174,7 @@ def timing_of(
     if all(device.is_sbd for device in level):
         # sbd's agent does not write once it finds the other node's message in its own slot.
         return DeviceTiming(fixed_ms, random_ms, 0)
+
     device_ids = ",".join(device.id for device in level)
     durations = [
         case.took_ms - case.delay_ms - fixed_ms
@@ -182,6 +183,7 @@ def timing_of(
         if case.verdict == "done" and case.action != "on" and case.device == device_ids
         if not case.reason
     ]
+
     # An agent logs in, reads the state and switches: up to three calls before the power is cut.
     # A measured time gets a margin of 25%, here and below.
     measured_ms = max([3 * status_ms, *(ms * 5 // 4 for ms in durations[:MEASUREMENTS])])

@@ -280,10 +280,12 @@ class Fencer:
         self._is_metadata_loading = is_metadata_loading
         self._later_boot = later_boot
         self.silence_ms = SILENCE_MS
+
         self._cases: dict[int, _Case] = {}
         self._results: dict[int, FenceDone] = {}
         self._failed_turns: Counter[tuple[int, tuple[str, ...]]] = Counter()
         """How often each level has failed in a turn, by the boot of the target."""
+
         self.power = PowerWatch(
             children,
             self.known.reaching,
@@ -424,6 +426,7 @@ class Fencer:
             case Tick():
                 self.power.tick(now)
                 effects = [*self._preloaded.tick(now)]
+
         return [*effects, *self._advance_all(now), *self.poll.call_due_devices(now)]
 
     def _open_case(self, fence: FenceTarget, now: Now) -> list[FencerEffect]:
@@ -499,6 +502,7 @@ class Fencer:
             case.wake_ms = None
             if self._is_queued(number, case):
                 break
+
             if self._has_unreported_success(case):
                 # A device with a wrong plug reports success while the target keeps running.
                 # Accepting that would start the target's services a second time.
@@ -597,6 +601,7 @@ class Fencer:
             return self._fail_level(
                 case, f"{device.id}: {fence.target} is sending heartbeats again"
             )
+
         guard.is_watching = False
         if self._has_recent_reply(device, fence, guard.turn, now):
             guard.answered.setdefault(device.id, True)
@@ -607,11 +612,13 @@ class Fencer:
             or not self._has_action(device, status_call.action)
         ):
             return self._call_agent(case, device, step, now)
+
         guard.check_until_ms = now.ms + guard.turn.check_ms
         if guard.turn.has_pause and device.id == case.level[0]:
             # A device whose status call hangs must still get its power-off request.
             spare_ms = guard.turn.order_by_ms - order_ms - CHECK_KILL_MS
             guard.check_until_ms = min(guard.check_until_ms, now.ms + spare_ms)
+
         case.child = next(self._children)
         case.current_step = step
         case.tries = 0
@@ -637,6 +644,7 @@ class Fencer:
         guard = self._guard_of(case, case.current_step) if case.current_step else None
         if guard is None or guard.kill_reason:
             return []
+
         fence = case.fence
         has_restarted = self._later_boot(fence.case, fence.target)
         if guard.check_until_ms is None and (
@@ -645,6 +653,7 @@ class Fencer:
             # The target cannot fence any more, so the agent may take its time to verify.
             case.guard = case.wake_ms = None
             return []
+
         case.wake_ms = guard.next_check_ms(now.ms)
         if now.ms < case.wake_ms:
             return []
@@ -762,6 +771,7 @@ class Fencer:
         number = case.fence.case
         if level := self._find_level_without_power(case, now):
             return self._accept_power_loss(case, level)
+
         responsive_levels = [
             level
             for level in case.levels
@@ -774,11 +784,13 @@ class Fencer:
                 responsive_levels + case.levels,
                 key=lambda ids: self._failed_turns[case.fence.boot, ids],
             )
+
         skipped = case.levels[: case.levels.index(case.level)]
         case.levels.remove(case.level)
         case.steps = self._plan_steps(case.level, case.fence.action)
         if not skipped:
             return []
+
         names = " ".join(",".join(level) for level in skipped)
         case.success_reason = f"{names} did not respond"
         device_ids = ",".join(case.level)
@@ -815,13 +827,17 @@ class Fencer:
         # A target that sends heartbeats is running, so an *off* would be about another machine.
         if not ids or fence.action == "on" or not self._is_silent(case, now):
             return [self._fail(fence.case, now)]
+
         has_time = now.ms < case.began_ms + fence.timeout_ms
         # The earlier reports are outdated, because the failed agents may have switched the power.
         if not case.has_refreshed_reports:
             if case.has_called_agent and not any(map(self._is_in_use, ids)):
                 case.has_refreshed_reports = True
                 return [*self.power.refresh_reports(fence.target, fence.boot, now)]
-            return None if case.has_called_agent and has_time else [self._fail(fence.case, now)]
+            if case.has_called_agent and has_time:
+                return None
+            return [self._fail(fence.case, now)]
+
         if level := self.level_without_power(fence.target, fence.boot, now):
             # The failed request may still be queued in the device, and would undo an early *on*.
             case.earliest_power_on_ms = now.ms + POWER_CUT_MS + MARGIN_MS
@@ -887,6 +903,7 @@ class Fencer:
             return self._fail_level(case, f"fence device {step.device} does not exist")
         if unusable := self.known.unusable_for(device, target):
             return self._fail_level(case, f"{device.id}: {unusable.why}")
+
         can_reach = self.known.reaches(device, target, now)
         if can_reach is None:
             queries = self.known.query_reach(
@@ -898,19 +915,19 @@ class Fencer:
             return None if queries is None else [*queries]
         if not can_reach:
             return self._fail_level(case, f"{device.id}: the device cannot fence {target}")
+
         if case.fence.action != "on" and not case.is_reported and step.device not in case.delayed:
             case.delayed.add(step.device)
-            delay_ms = (
-                0
-                if case.fence.delay_ms < 0
-                else drawn_delay_ms(device, target, case=case.fence.case, node=self.host.node)
-            )
+            delay_ms = 0
+            if case.fence.delay_ms >= 0:
+                delay_ms = drawn_delay_ms(device, target, case=case.fence.case, node=self.host.node)
             if delay_ms:
                 case.wake_ms = now.ms + delay_ms
                 return None
         if step.action == "on" and now.ms < case.earliest_power_on_ms:
             case.wake_ms = case.earliest_power_on_ms
             return None
+
         # Two members that switch one target could interleave: a late `on` from one would undo the
         # `off` that the other has reported as a success.
         if self._is_peer_fencing is not None and self._is_peer_fencing(case.fence.case, target):
@@ -921,6 +938,7 @@ class Fencer:
         if self._awaits_target(case, now):
             case.wake_ms = now.ms + RECHECK_MS
             return None
+
         # An order from a deposed leader may be stale: the new leader may have readmitted the
         # target.
         if not case.has_called_agent and not self._has_valid_lease(case.fence, now):
@@ -959,6 +977,7 @@ class Fencer:
             case.current_step = step
             case.tries = 0
             case.until_ms = now.ms + self._time_budget_ms(case, device, step, now)
+
         left_ms = case.until_ms - now.ms
         if left_ms < MIN_CALL_MS and case.tries == 0:
             return self._fail_level(
@@ -967,12 +986,14 @@ class Fencer:
         invocation = self.known.invocation(device, step.action, left_ms, case.fence.target)
         if isinstance(invocation, Outcome):
             return self._fail_level(case, f"{device.id}: {invocation.reason}")
+
         case.tries += 1
         case.has_called_agent = True
         if step.action == "off" and self._can_hide_late_order(case, device, now):
             case.earliest_power_on_ms = now.ms + POWER_CUT_MS + MARGIN_MS
         if self._guard_of(case, step) and case.tries == 1 and device.id == case.level[0]:
             self._failed_turns[case.fence.boot, case.level] += 1  # until a success clears it
+
         case.child = self._preloaded.take(device.id, case.fence.target)
         kills = [*self.power.release_device(device.id, now), *self.poll.release_device(device.id)]
         return [*kills, Spawn(case.child, invocation, "fence")]
@@ -1030,9 +1051,11 @@ class Fencer:
         case = next((case for case in self._cases.values() if case.child == child), None)
         if case is None:
             return []
+
         guard = case.guard
         if guard is not None and guard.check_until_ms is not None:
             return self._finish_status_check(case, guard, exit)
+
         case.child = 0
         case.wake_ms = None
         step = case.current_step
@@ -1042,15 +1065,18 @@ class Fencer:
             why = guard.kill_reason
             guard.kill_reason = ""
             return self._fail_level(case, f"{step.device}: {step.action}: {why}")
+
         expected_code = IS_OFF if step.action == "status" else 0
         if exit.code == expected_code and not exit.timed_out:
             return self._finish_step(case, step)
+
         why = outcome_of("stonith", step.action, exit).reason
         if step.action == "status" and exit.code == IS_ON:
             if self._awaits_power_cut(case, step, now):
                 case.wake_ms = now.ms + STATUS_RETRY_MS
                 return []
             why = "the node is still powered on after the power-off request"
+
         if self._can_retry(case, step, now):
             text = f"request {case.fence.case}: {step.device} {step.action}: {why}; retrying"
             return [Note("fencer", text)]

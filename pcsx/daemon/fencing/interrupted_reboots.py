@@ -68,10 +68,12 @@ class InterruptedReboots:
         self.deadline_ms = None
         if not state.quorum.quorate:
             self._track_open_reboots(now)
+
         for target, reboot in list(self._reboots.items()):
             if self._is_obsolete(reboot, now):
                 del self._reboots[target]
                 continue
+
             self._check_executor_lost(reboot)
             if (
                 not reboot.is_executor_lost
@@ -81,6 +83,7 @@ class InterruptedReboots:
                 continue
             if not state.in_charge:
                 continue
+
             if not state.quorum.quorate:
                 effects += self._power_on_without_quorum(reboot, now)
             elif state.is_clean_down(target):
@@ -159,6 +162,7 @@ class InterruptedReboots:
             return []
         if has_quorum(config, members):
             return []  # only a leader is missing, which will open a case
+
         absent_nodes = {node.id for node in config.nodes} - {*members, target}
         name = str(cluster_state.name_of(target))
         others_may_have_quorum = has_quorum(config, absent_nodes | {WITNESS})
@@ -167,6 +171,7 @@ class InterruptedReboots:
         if now.ms < reboot.earliest_power_on_ms:
             self.deadline_ms = earlier(self.deadline_ms, reboot.earliest_power_on_ms)
             return []
+
         reboot.is_power_on_requested = True
         text = (
             f"powering on {name} without quorum, because its reboot might have been interrupted "

@@ -77,10 +77,12 @@ class MemberFencing(MemberPart):
         self.fencer = fencer
         self.pair = pair
         fencer.known.sbd_readers = SbdReaders(cluster_state)
+
         self._results: dict[int, FenceResult] = {}
         """Results of the cases that this node carried out, until the log has closed the cases."""
         self._waiters: dict[int, list[ReplyCallback]] = {}
-        self.silent = SilentNodes(cluster_state, ring, fencer, proposals, member_port, self)
+
+        self.silent = SilentNodes(cluster_state, ring, fencer, proposals, member_port, fences=self)
         self._interrupted_reboots = InterruptedReboots(cluster_state, fencer, proposals)
         self._unattended = UnattendedNodes(
             cluster_state, fencer, proposals, member_port, self.silent.is_querier_for
@@ -218,6 +220,7 @@ class MemberFencing(MemberPart):
         if (result := self._results.get(order.case)) is not None:
             # The DC that repeats the order was not in charge yet when the result was reported.
             return self._member_port.multicast(result, now)
+
         case = self._cluster_state.ledger.fencings.get(order.case)
         target = self._cluster_state.config.named(order.target)
         # The target was to be fenced only because it was lost, and it has rejoined since.
@@ -229,6 +232,7 @@ class MemberFencing(MemberPart):
             and self._cluster_state.reaches(target.id) is not Reach.DOWN
         ):
             return self._member_port.multicast(FenceResult(order.case, False, "void", "", 0), now)
+
         boot = case.boot if case is not None else 0
         if target is not None:
             is_member = target.id in self._cluster_state.members
@@ -237,15 +241,16 @@ class MemberFencing(MemberPart):
                 self._cluster_state.id_of(order.target)
             )
             is_member = remote is not None and remote.present
+
         fence = FenceTarget(
-            order.case,
-            order.target,
-            order.action,
-            order.timeout_ms,
-            order.delay_ms,
-            order.term,
-            boot,
-            is_member,
+            case=order.case,
+            target=order.target,
+            action=order.action,
+            timeout_ms=order.timeout_ms,
+            delay_ms=order.delay_ms,
+            term=order.term,
+            boot=boot,
+            is_member=is_member,
         )
         return self.step(self._clear_boot_unless_down(fence), now)
 
@@ -295,13 +300,13 @@ class MemberFencing(MemberPart):
         if case is None or not is_open_power_off or self._ring.log.solo.partner != case.target:
             return []
         fact = FenceClosed(
-            case.case,
-            "done",
-            result.reason,
-            result.device,
-            self._cluster_state.me,
-            result.took_ms,
-            now.wall_s,
+            case=case.case,
+            verdict="done",
+            reason=result.reason,
+            device=result.device,
+            executor=self._cluster_state.me,
+            took_ms=result.took_ms,
+            wall_s=now.wall_s,
         )
         return self._proposals.prove(case.target, case.boot, fact, lambda _, __: [], now)
 

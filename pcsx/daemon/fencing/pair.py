@@ -123,23 +123,29 @@ class Pair:
         cib = self._cluster_state.ledger.replica.cib
         partner = target[0] if target is not None else self._ring.log.solo.partner
         name = self._cluster_state.name_of(partner) if partner else ""
+
         self._update_race(target, now)
         if target is None:
             return SoloInputs(None, name)
+
         assert self._race is not None
         action = cluster_options(cib).fencing_action
         lost_at_ms = self._lost_at_ms(partner)
         has_fence_device = cluster_options(cib).fencing_enabled and bool(
             self._fencer.known.candidates(name)
         )
-        return SoloInputs(
-            target,
-            name,
-            is_target_lost=lost_at_ms is not None
+        is_target_lost = (
+            lost_at_ms is not None
             and now.ms >= lost_at_ms
             and now.ms >= self._stall_grace_until_ms
             # The partner may only have left our cluster, and still run services for Pacemaker.
-            and not self._cluster_state.runs_pacemaker,
+            and not self._cluster_state.runs_pacemaker
+        )
+
+        return SoloInputs(
+            target,
+            name,
+            is_target_lost=is_target_lost,
             has_fence_device=has_fence_device,
             delay_ms=self._delay_ms(self._race, now),
             schedule=self._race.turns.schedule,
@@ -171,14 +177,16 @@ class Pair:
             return []
         if has_quorum(log.voters.newest, [self._cluster_state.me]):
             return []  # this node continues alone, and the other may be off for repair
+
         name = self._cluster_state.name_of(node)
         cib = self._cluster_state.ledger.replica.cib
         if log.solo.target is not None or cluster_options(cib).fencing_action == "off":
             return []
-        if not cluster_options(cib).fencing_enabled or not self._fencer.known.uses_power_devices(
-            name
-        ):
+        if not cluster_options(cib).fencing_enabled:
             return []
+        if not self._fencer.known.uses_power_devices(name):
+            return []
+
         return self._switch_on.power_on_if_due(
             name,
             lost_at_ms=self._lost_at_ms(node),
@@ -286,12 +294,14 @@ class Pair:
         target = str(state.name_of(other))
         levels = known.devices.levels_for(target) or (known.devices_on_any_node(target)[:1],)
         level = [device for id in levels[0] if (device := known.devices.get(id))]
+
         # This node has timed only its partner's devices, so it assumes that its own are alike.
         partner = str(state.name_of(other if node == state.me else node))
         response_times = (
             self._fencer.power.response_ms(device, partner) for device in known.reaching(partner)
         )
         history = (case for _, case in sorted(state.ledger.fencings.items(), reverse=True))
+
         leader = self._last_leader if self._last_leader in (node, other) else min(node, other)
         priorities = priorities_of(cib)
         has_lower_priority = self._node_priority(node, priorities) < self._node_priority(
@@ -358,12 +368,14 @@ class Pair:
         partner = self._ring.log.solo.partner
         if not partner or partner in state.members:
             return None
+
         if not self._ring.log.solo.is_admitted:
             return SoloStatus(partner, "started-alone")
         if self._lost_at_ms(partner) is None:
             return SoloStatus(partner, "partner-stopped")
         if not self._fencer.known.candidates(state.name_of(partner)) or not state.fencing:
             return SoloStatus(partner, "no-device")
+
         wait_ms = max(0, (solo.deadline_ms or 0) - now.ms)
         failure = solo.last_failure if solo.failures else None
         return SoloStatus(
@@ -400,15 +412,15 @@ class Pair:
     def log_entry(self, proven: ConfirmedFencing, *, by: str) -> FencedAlone:
         """Return the log entry for a fencing that was done without quorum."""
         return FencedAlone(
-            proven.node,
-            proven.boot,
-            proven.action,
-            proven.device,
-            self._cluster_state.me,
-            proven.took_ms,
-            by,
-            proven.began_s,
-            proven.ended_s,
+            target=proven.node,
+            boot=proven.boot,
+            action=proven.action,
+            device=proven.device,
+            executor=self._cluster_state.me,
+            took_ms=proven.took_ms,
+            by=by,
+            began_s=proven.began_s,
+            ended_s=proven.ended_s,
         )
 
 

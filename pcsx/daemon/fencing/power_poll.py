@@ -100,6 +100,7 @@ class PowerPoll:
             for id in self._known.candidates(target):
                 if (id, target) not in self._polls and self._can_report(id, target):
                     self._polls[id, target] = _Poll(now.ms, now.ms)
+
         effects = []
         for (id, target), poll in list(self._polls.items()):
             if poll.child or now.ms < poll.due_ms:

@@ -175,6 +175,7 @@ class PowerWatch:
         self._build_query = build_query
         self._metadata = metadata
         self._is_in_use = is_in_use
+
         self._lost: dict[str, int] = {}
         self._healthy: frozenset[str] = frozenset()
         """The healthy nodes for which this member runs the queries."""
@@ -186,6 +187,7 @@ class PowerWatch:
         """The reports of lost nodes, by device and node."""
         self._queries: dict[int, _PowerQuery] = {}
         """The running queries, by child id."""
+
         self.max_response_ms = 3_000
         """A slower device is not queried about a lost node, because that would delay fencing."""
         self.every_ms = CHECK_INTERVAL_MS
@@ -307,11 +309,13 @@ class PowerWatch:
         self._set_absent_nodes(
             {name: self._absent_since_ms.get(name, now.ms) for name in lost}, nodes.absent
         )
+
         for target in [name for name, boot in self._lost.items() if lost.get(name) != boot]:
             del self._lost[target]
             for key in [key for key in self._answers if key[1] == target]:
                 del self._answers[key]
             effects += self._kill_queries(target=target)
+
         for target, boot in lost.items():
             if target in self._lost:
                 continue
@@ -422,7 +426,9 @@ class PowerWatch:
         if call is None:
             return []
         child = next(self._children)
-        self._queries[child] = _PowerQuery(device, target, boot, now.ms, is_lost, needs_repeat)
+        self._queries[child] = _PowerQuery(
+            device, target, boot, at_ms=now.ms, is_lost=is_lost, needs_repeat=needs_repeat
+        )
         return [Spawn(child, call, "fence")]
 
     def release_device(self, device: str, now: Now) -> list[WatchEffect]:
@@ -462,6 +468,7 @@ class PowerWatch:
         took_ms = now.ms - query.at_ms
         key = (device.id, target)
         power = parse_power_state(exit)
+
         if query.is_lost:
             # Without an earlier *on* for this boot, the plug may belong to another machine.
             if power is Power.OFF and not self._has_seen_on(device, target, query.boot):
@@ -474,6 +481,7 @@ class PowerWatch:
                 f"is {power.value} (after {took_ms} ms)"
             )
             return [Note("fencer", text)]
+
         self.schedule_power_check(now)  # the device is free for the next query
         baseline = self._baselines.get(key)
         previous = baseline if baseline is not None and baseline.device == device else None
@@ -484,6 +492,7 @@ class PowerWatch:
             kept = previous if previous is not None and power is Power.SILENT else None
             on_boot, on_ms = (kept.on_boot, kept.on_ms) if kept is not None else (0, 0)
             response_ms = previous.took_ms if previous is not None else None
+
         failures = 1 + (previous.failures if previous is not None else 0)
         self._baselines[key] = _Baseline(
             device,
@@ -496,6 +505,7 @@ class PowerWatch:
             took_ms=response_ms,
         )
         self._update_faults()
+
         if previous is not None and previous.power is power:
             return []
         if power is Power.OFF:

@@ -122,10 +122,12 @@ class SilentNodes:
         effects = list[Effect]()
         for name in [name for name in self._early_cases if name not in power.lost]:
             del self._early_cases[name]
+
         config = cluster_state.config
         usual_ms = PROFILES[config.profile].scaled(len(config.nodes)).down_ms
         if config.profile == "vm" or config.timers.down_ms > usual_ms:
             return effects
+
         for name, boot in list(power.lost.items()):
             node = cluster_state.id_of(name)
             reach_state = cluster_state.reach.get(node)
@@ -135,6 +137,7 @@ class SilentNodes:
                 continue
             if not self._fencer.level_without_power(name, boot, now):
                 continue
+
             # First have the heart declare the node down, and open the case once it has.
             if name not in self._early_cases and reach_state.reach is Reach.SUSPECT:
                 self._early_cases[name] = _NO_CASE

@@ -207,6 +207,7 @@ class SoloFencing:
         fenceable_target = (
             inputs.target if inputs.is_target_lost and inputs.has_fence_device else None
         )
+
         # This also runs during an attempt: the other node starts a new schedule whenever the link
         # breaks again, and turns from the old schedule would overlap with it.
         if inputs.target is None:
@@ -215,6 +216,7 @@ class SoloFencing:
         elif fenceable_target is not None and self._lost_ms is None:
             self._lost_ms = now.ms
             self._first_turn_ms = now.ms + inputs.delay_ms
+
         match state:
             case SoloAttempt(case, target) if inputs.target != target:
                 # An agent that may already have sent its request can still succeed.
@@ -228,6 +230,7 @@ class SoloFencing:
                 self.deadline_ms or 0
             ):
                 return []
+
         assert fenceable_target is not None
         # A wait that has ended is checked again: after a stall, the turn may be over.
         if inputs.has_no_power or self._next_turn_ms(now.ms) <= now.ms:
@@ -273,10 +276,12 @@ class SoloFencing:
         if refusal or self._inputs.target != state.target or not self._inputs.is_target_lost:
             self._state = _Idle()
             return []
+
         case = -self._last_ticket
         inputs = self._inputs
         self._state = SoloAttempt(case, state.target, inputs.action, now.wall_s)
         _, boot = state.target
+
         note = (
             f"fencing {inputs.name} ({inputs.action}) without quorum, because contact with its "
             f"daemon (run ID {boot}) was lost"
@@ -299,10 +304,17 @@ class SoloFencing:
             return []
         self._state = _Idle()
         ended_s = now.wall_s
+
         if done.ok:
             node, boot = state.target
             self.proven = ConfirmedFencing(
-                node, boot, state.action, done.device, done.took_ms, state.began_s, ended_s
+                node,
+                boot,
+                action=state.action,
+                device=done.device,
+                took_ms=done.took_ms,
+                began_s=state.began_s,
+                ended_s=ended_s,
             )
             return [Note("solo", f"fencing of {self._inputs.name} is confirmed"), self.proof()]
         if done.reason == "void":
@@ -313,10 +325,12 @@ class SoloFencing:
                     "cancelled",
                 )
             ]
+
         self.failures += 1
         failure = replace(state, reason=done.reason, took_ms=done.took_ms, ended_s=ended_s)
         self.last_failure = failure
         self.failed.append(failure)
+
         retry_ms = now.ms + min(RETRY_MS * self.failures, RETRY_MAX_MS)
         note = Note("solo", f"fencing of {self._inputs.name} failed: {done.reason}")
         if self._lost_ms is None:

@@ -74,6 +74,7 @@ class UnattendedNodes:
         if self.deadline_ms is not None and not self._is_due:
             return []
         self._is_due = False
+
         absent = [
             id
             for id, node in state.node_table.nodes.items()
@@ -81,6 +82,7 @@ class UnattendedNodes:
         ]
         if not absent and self.deadline_ms is None:
             return []
+
         is_first = self.deadline_ms is None
         self.deadline_ms = now.ms + CHECK_MS if absent else None
         self._absences = {
@@ -90,10 +92,12 @@ class UnattendedNodes:
         }
         if is_first:
             return []  # most absent nodes are fenced at once, and this check must not delay that
+
         unattended = [id for id in self._absences if self._is_unattended(id)]
         polled_ids = [id for id in unattended if self.is_querier_for(id)]
         self.polled = tuple(str(state.name_of(id)) for id in polled_ids)
         effects = self._report_power_states(polled_ids, now)
+
         if state.leading and state.quorum.quorate:
             for id in unattended:
                 effects += self._fence_if_off(id, now)

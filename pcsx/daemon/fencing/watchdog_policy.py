@@ -41,18 +41,22 @@ class WatchdogPolicy:
         """Whether the watchdog was armed because of `search`."""
         self.driver = ""
         self.device_fault = WatchdogFault.NONE
+
         self.last_test: WatchdogTest | None = None
         self.test_began_ms: int | None = None
         """When feeding stopped for the test that is running."""
         self.survived_ms = 0
         """For how long the last test went without a reset; 0 unless it ran to its end."""
+
         self._is_announced = False
         """Whether another node may still believe that the watchdog is armed."""
+
         self.stops_by_ms: int | None = None
         """When feeding ends unless all resources have stopped, in ms; None: no such deadline."""
         self._are_stops_overdue = False
         self._has_failed_stop = False
         """Whether a resource that had to be stopped may still be running."""
+
         self._is_relied_on = False
         self._may_peers_rely = False
         """Whether another node may still have an attribute value that ends in `:quorum`."""

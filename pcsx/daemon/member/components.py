@@ -139,6 +139,7 @@ class MemberComponents:
         parts = self.parts
         state = self.cluster_state
         ring = self.ring
+
         own_executor = executor.Executor(
             host,
             children=job_ids(lambda exited, now: self._observers.review_exit(exited, now)),
@@ -149,11 +150,13 @@ class MemberComponents:
         )
         parts.add_machine(own_executor, self.member_port.run)
         self.local = LocalNode(self.me, own_executor, lambda: state.options.start_failure_is_fatal)
+
         alerts = Alerts(
-            host, children=job_ids(lambda e, now: self.alert_events.on_agent_exit(e, now))
+            host, children=job_ids(lambda exited, now: self.alert_events.on_agent_exit(exited, now))
         )
         self._own_report = OwnReport(state, self.local, self.member_port)
         self.alert_events = parts.add(AlertEvents(alerts, state, self._own_report))
+
         fencer = Fencer(
             host,
             children=job_ids(self._fence_agent_exited),
@@ -168,14 +171,24 @@ class MemberComponents:
         )
         # How long a target's heartbeats may continue after fencing before the level has failed.
         fencer.silence_ms = 2 * state.config.timers.down_ms
+
         pair = Pair(state, ring, fencer, recovered.intents)
         self.fences = parts.add(
-            MemberFencing(state, ring, fencer, pair, self.proposals, self.member_port, job_ids)
+            MemberFencing(
+                cluster_state=state,
+                ring=ring,
+                fencer=fencer,
+                pair=pair,
+                proposals=self.proposals,
+                member_port=self.member_port,
+                job_ids=job_ids,
+            )
         )
         parts.add_machine(fencer, self.fences.step)
         self.fence_evidence = parts.add(
             FenceEvidence(state, ring, fencer, self._own_report, self.fences.step)
         )
+
         reader = MetadataReader(host, children=job_ids(self._read_metadata), metadata=metadata)
         self.metadata_reader = parts.add_machine(reader, self._read_metadata)
         parts.subscribe(CibApplied, lambda _, now: self._want_metadata(now))
@@ -201,6 +214,7 @@ class MemberComponents:
         proposals = self.proposals
         takeover = self.takeover
         fences = self.fences
+
         self.attributes = parts.add_machine(attrs.Attributes(), self.set_attributes)
         controller = Controller(
             state, self.decisions, fences.executors, takeover, ring.log.last_contact_ms
@@ -208,15 +222,34 @@ class MemberComponents:
         self.controller = parts.add_machine(controller, member_port.control)
         self.loss_planner = add(LossPlanner(state))
         self.leader_wait = add(LeaderWait(writer, member_port))
+
         self.ticket_keeper = TicketKeeper(state, local, self._own_report, proposals, member_port)
         stops = add(StopDeadlines(state, self.ticket_keeper, local, member_port))
         self.remotes = add(
             MemberRemotes(
-                state, ring, local, takeover, own, job_ids, member_port, boot, stops.for_node
+                cluster_state=state,
+                ring=ring,
+                local=local,
+                takeover=takeover,
+                own=own,
+                numbers=job_ids,
+                member_port=member_port,
+                boot=boot,
+                deadlines=stops.for_node,
             )
         )
         self.forwards = add(Forwards(boot, state, proposals, member_port))
-        self.shutdown = add(Shutdown(writer, ring, local, fences.fencer, takeover, member_port))
+        self.shutdown = add(
+            Shutdown(
+                state_writer=writer,
+                ring=ring,
+                local=local,
+                fencer=fences.fencer,
+                takeover=takeover,
+                member_port=member_port,
+            )
+        )
+
         own_report = self._own_report
         self.attribute_keeper = add(
             AttributeKeeper(state, boot.counter, local, self.attributes, own_report)
@@ -228,13 +261,30 @@ class MemberComponents:
         )
         self.state_repair = add(StateRepair(writer, ring, own_report, member_port))
         self.timed_undo = add(TimedUndo(state, proposals, self.forwards.to_leader))
+
         rotation = Rotation(self.me, psks)
-        self.keys = add(Keys(rekeying, rotation, state, ring, proposals, member_port, own))
-        self.suite_changer = add(
-            SuiteChanger(
-                state, proposals, own, job_ids, self.remotes.find_address, lambda: self.config_index
+        self.keys = add(
+            Keys(
+                rekeying,
+                rotation,
+                cluster_state=state,
+                ring=ring,
+                proposals=proposals,
+                member_port=member_port,
+                own=own,
             )
         )
+        self.suite_changer = add(
+            SuiteChanger(
+                cluster_state=state,
+                proposals=proposals,
+                own=own,
+                numbers=job_ids,
+                remote_address=self.remotes.find_address,
+                config_index=lambda: self.config_index,
+            )
+        )
+
         self.idle_waiters = add(IdleWaiters(state, controller, self.leader_wait))
         self.received_orders = add(ReceivedOrders(writer, local, self.remotes, member_port))
         add(BrokenPaths(writer, ring.views.peers, own_report))
@@ -244,6 +294,7 @@ class MemberComponents:
         add(KeptCopies(state, local, job_ids))
         self.isolation = add(Isolation(state, local, member_port))
         self.pacemaker_guard = add(PacemakerGuard(writer, own_report, member_port))
+
         add(Forecasts(state, own_report, job_ids, lambda: controller.at_rest))
         probes = add(ReachProbes(state, own_report, job_ids))
         self.readiness_checks = add(ReadinessChecks(state, local, own_report, job_ids, probes))
@@ -253,6 +304,7 @@ class MemberComponents:
         self.local_faults = LocalFaults(state, ring, own_report)
         add(Unblocking(proposals, member_port))
         remote_reports = add(RemoteReports(writer, local, takeover, member_port))
+
         readers: dict[str, Callable[[Cib], None]] = {
             "options": lambda _: writer.read_options(),
             "fencing": fences.read_settings,
@@ -260,6 +312,7 @@ class MemberComponents:
             "alerts": self.alert_events.read_settings,
             "stopping": self.shutdown.read_settings,
         }
+
         # Entries up to this index were already on disk, so applying them is a replay.
         logged_index = (
             recovered.entries[-1].index if recovered.entries else recovered.snapshot.index
@@ -268,6 +321,7 @@ class MemberComponents:
         self.decided_facts = add(
             DecidedFacts(writer, proposals, member_port, readers, logged_index)
         )
+
         self.crash_reports = CrashReports(state, local, self.state_repair, member_port)
         self.cib_members = CibMembers(state, proposals, boot.counter, self.next_change_number)
         self.bundle_nodes = BundleNodes(state, proposals, member_port)
@@ -312,18 +366,24 @@ class MemberComponents:
         )
         problems = add(
             ProblemEvents(
-                state,
-                history_writer,
-                alert_events,
-                job_ids,
-                lambda: controller.at_rest,
-                live_status,
+                cluster_state=state,
+                history_writer=history_writer,
+                alert_events=alert_events,
+                job_ids=job_ids,
+                is_idle=lambda: controller.at_rest,
+                live_status=live_status,
             )
         )
         delivery = add(AlertDelivery(state, proposals, self.member_port, alert_events, job_ids))
         add(
             IncidentAlerts(
-                state, proposals, history_writer, alert_events, problems, delivery, is_idle
+                cluster_state=state,
+                proposals=proposals,
+                history_writer=history_writer,
+                alert_events=alert_events,
+                problem_events=problems,
+                delivery=delivery,
+                is_idle=is_idle,
             )
         )
 

@@ -82,18 +82,19 @@ class DecidedFacts(MemberPart):
             fact = ledger.decode(payload)
         except Exception as error:
             return self._member_port.publish(EntryFailed(index, term, error), now)
+
         # The end of a case may be committed twice, as its executor reports repeatedly. Only the
         # first counts, which is the one that finds the case without a verdict.
-        case_before = (
-            self._cluster_state.ledger.fencings.get(fact.case)
-            if isinstance(fact, FenceClosed)
-            else None
-        )
+        case_before = None
+        if isinstance(fact, FenceClosed):
+            case_before = self._cluster_state.ledger.fencings.get(fact.case)
+
         effects = [] if isinstance(fact, CibChange) else self.publish_pending_change(now)
         try:
             self._state_writer.apply(index, fact)
         except Exception as error:  # `Diverged`, or an unforeseen error
             return [*effects, *self._member_port.publish(EntryFailed(index, term, error), now)]
+
         match fact:
             case CibChange():
                 self._has_pending_change = True
@@ -136,6 +137,7 @@ class DecidedFacts(MemberPart):
                 effects += self._member_port.control(
                     dc.ReplanNeeded(f"node {node} was admitted"), now
                 )
+
         effects += self._member_port.publish(fact, now)
         if index <= self._logged_index:
             effects = [effect for effect in effects if not isinstance(effect, port.Note)]

@@ -63,6 +63,7 @@ class LeaderWait(MemberPart):
         had_votes = _lacks_only_leader(before)
         wait_ms = max(LEADER_WAIT_MS, longest_keep_ms(self._cluster_state.config))
         may_wait = self._cluster_state.fencing or not before.quorate
+
         if self._grace_until_ms is None:
             self._first_quorum_ms = now.ms + FIRST_QUORUM_MS
             self._grace_until_ms = now.ms + self._cluster_state.config.timers.down_ms
@@ -71,10 +72,12 @@ class LeaderWait(MemberPart):
             self._grace_until_ms = min(self._grace_until_ms, stop_at_ms or 0)
         if quorum.quorate:
             self._grace_until_ms = self._first_quorum_ms = 0
+
         if not has_votes:
             self.quorum_expected_ms = self._first_quorum_ms
         elif not had_votes:
             self.quorum_expected_ms = now.ms + wait_ms
+
         if has_votes and not had_votes and may_wait:
             self._due_ms = now.ms + wait_ms
         elif not has_votes:

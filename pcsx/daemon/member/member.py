@@ -119,12 +119,12 @@ class Member(MemberComponents):
         self.states = LedgerCodec(cluster_state, state, lambda take: next(numbers(take)))
         parts = Parts()
         member_port = MemberPort(
-            self.step_ring,
-            self.multicast,
-            self.run,
-            self.apply_local_effects,
-            self.control,
-            parts.publish,
+            step_ring=self.step_ring,
+            multicast=self.multicast,
+            run=self.run,
+            apply_local_effects=self.apply_local_effects,
+            control=self.control,
+            publish=parts.publish,
         )
         super().__init__(boot, ring, cluster_state, parts, member_port, Decisions(decisions))
         self._add_agents(host, metadata, numbers, recovered)
@@ -171,20 +171,24 @@ class Member(MemberComponents):
         """Pass *event* to *handler*, then run the checks that follow every event."""
         if self.gone:
             return []
+
         # Ring events may commit many changes in a row; the parts are notified once, at the end.
         is_ring_event = event.__class__ in _RING_EVENTS
         effects = [] if is_ring_event else self.publish_cib_changes(now)
         effects += handler(event, now)
         if not is_ring_event:
             effects += self.publish_cib_changes(now)
+
         locks = self.services.locks
         if locks.table.count() and self.cluster_state.leading:
             can_grant, ended_boots = self.cluster_state.can_grant_locks()
             effects += locks.arbitrate(now, may_grant=can_grant, over=ended_boots)
+
         if self.cluster_state.leading and not self.shutdown.leaving:
             effects += self.keys.lead(now)
             effects += self.cib_members.reconcile(now)
             effects += self.bundle_nodes.follow(now, at_rest=self.controller.at_rest)
+
         if not (self.shutdown.leaving or self.cluster_state.diverged):
             effects += self.fences.after_event(now)
             self.state_writer.set_solo(self.fences.pair.status(now))
@@ -296,6 +300,7 @@ class Member(MemberComponents):
         self.state_writer.set_peers(
             self.ring.log.solo.partner, crashed | held_out if crashed else held_out
         )
+
         while pending:
             effect = pending.popleft()
             match effect:
@@ -313,6 +318,7 @@ class Member(MemberComponents):
                     pass  # a series of commits is published to the parts once
                 case _:  # the handlers of all other effects must see the current configuration
                     effects += self.publish_cib_changes(now)
+
             self.idle_waiters.changes.schedule_check()
             match effect:
                 case port.TakeSnapshot() if self.cluster_state.diverged:
@@ -430,21 +436,25 @@ class Member(MemberComponents):
         cluster_state = self.cluster_state
         old_members = cluster_state.members
         had_all_statuses = cluster_state.all_heard
+
         self.crash_reports.view_changed(regular.view.nodes, regular.left)
         self.state_writer.enter_view(regular, now)
         self.fences.pair.view_changed(now)
         effects = self.parts.publish(regular, now)
+
         # The nodes that may have missed messages of the last view: they left, or have just joined.
         separated = {*old_members, *regular.view.nodes} - {*self._transitional_members, self.me}
         if old_members and separated:
             effects += self.forwards.fail_lost_requests(now, separated)
         effects += self.run(executor.DropPendingOrders(), now)
         effects += self.state_repair.report_log(now)
-        self.state_writer.disconnect_remotes({gone.node for gone in regular.left})
+
+        self.state_writer.disconnect_remotes({departed.node for departed in regular.left})
         is_short = had_all_statuses and self._is_short_status_enough(regular.view)
         self.state_writer.mark_records_shared()
         status = self._my_status(now, is_full=not is_short)
         effects += self.multicast(ShortStatus(regular.view.id, status) if is_short else status, now)
+
         effects += self.remotes.view_changed(now)
         effects += self.keys.view_changed(now)
         together = [*self._transitional_members, self.me]
@@ -505,19 +515,20 @@ class Member(MemberComponents):
         self.state_writer.set_quorum(quorum)
         if before == quorum:
             return []
+
         self.leader_wait.quorum_changed(before, now, stop_at_ms=self.shutdown.quorum_due_ms)
         effects: list[Effect] = [*self.services.quorum_changed(quorum_of(self.cluster_state))]
         effects += self.parts.publish(quorum, now)
+
         if before.quorate != quorum.quorate:
             text = "has quorum" if quorum.quorate else "has no quorum"
             priority = port.Priority.NOTICE if quorum.quorate else port.Priority.ERROR
             effects.append(port.Note("node", f"this partition {text}: {quorum.reason}", priority))
             effects.append(NotifyServiceManager(f"{self.cluster_state.config.name}: {text}"))
-            effects += (
-                self.shutdown.quorum_lost(now)
-                if before.quorate
-                else self.shutdown.quorum_gained(now)
-            )
+            if before.quorate:
+                effects += self.shutdown.quorum_lost(now)
+            else:
+                effects += self.shutdown.quorum_gained(now)
             effects += self.shutdown.update_watchdog(now)
             self.keys.rotation.quorum_changed(quorate=quorum.quorate, now=now)
         return effects + self.control(dc.MembershipChanged("quorum changed"), now)
@@ -526,6 +537,7 @@ class Member(MemberComponents):
         if not config.has(self.me):
             text = f"this node was removed from {config.name}"
             return self.shutdown.on_rejected("REMOVED", text, now)
+
         before = self.cluster_state.config
         self.state_writer.set_config(config)
         self.fences.fencer.silence_ms = 2 * config.timers.down_ms
@@ -533,6 +545,7 @@ class Member(MemberComponents):
         self.takeover.set_timers(config)
         effects = self.keys.configured(now) + self.fence_evidence.schedule_report(config, now)
         effects += [*self.proposals.next_edit(now), *self.shutdown.update_watchdog(now)]
+
         last_ended_boot = config.node(self.me).over
         # Boot numbers only grow, so a higher one means that this disk was cloned or restored.
         if last_ended_boot > self.boot.counter:
@@ -546,6 +559,7 @@ class Member(MemberComponents):
             effects += self.shutdown.on_rejected(
                 "FENCED", "the cluster has recorded this node as fenced", now
             )
+
         if _without_ended_boots(config) == _without_ended_boots(before):
             return effects  # the controller learns of a fencing from its case
         return effects + self.control(
@@ -653,6 +667,7 @@ class Member(MemberComponents):
         if isinstance(event, dc.ReplanNeeded | dc.MembershipChanged):
             self.state_writer.forget_outdated_departures()
             self.state_writer.restore_left_running()
+
         effects: list[Effect] = []
         for effect in self.controller.step(event, now):
             match effect:

@@ -112,13 +112,16 @@ class NodeReports(MemberPart):
         node_state = state.node_table.nodes.get(node)
         if node_state is None:
             return []
+
         pairs = [pair for pair in changed.attributes if not pair[0].startswith(PRIVATE)]
         changed_pairs = [
             (name, value) for name, value in pairs if node_state.attributes.get(name, "") != value
         ]
+
         has_health = any(name.startswith((PREFIX, FIELDS_PREFIX)) for name, _ in changed.attributes)
         replicas = state.replica_attributes() if has_health else None
         self._state_writer.store_attributes(node, changed.attributes)
+
         effects: list[Effect] = []
         if has_health and replicas != state.replica_attributes():
             why = f"the state of a replicated service on {state.name_of(node)} changed"
@@ -126,12 +129,15 @@ class NodeReports(MemberPart):
         if READINESS in dict(changed.attributes) and self._state_writer.update_known_faults():
             why = f"the results of the readiness checks on {state.name_of(node)} changed"
             effects += self._member_port.control(dc.ReplanNeeded(why, paced=True), now)
+
         if not pairs:
             return effects
+
         if self._alert_events.is_cluster_reporter:
             for stored_name, value in changed_pairs:
                 _, name = placed(stored_name)
                 effects += self._alert_events.send_attribute_alert(node, name, value, now)
+
         # The DC's own transition clears these attributes, and must not abort itself for that.
         only_clears = all(not value and name.startswith(_CLEARED_BY_DC) for name, value in pairs)
         aborts = not (sender == state.me and only_clears and self._in_transition())

@@ -118,6 +118,7 @@ class ReceivedOrders(MemberPart):
         state = self._cluster_state
         if state.view is None or message.view != state.view.id:
             return []
+
         own: list[ActionOrder] = []
         remote_orders: dict[str, list[ActionOrder]] = {}
         for order in message.orders:
@@ -126,12 +127,14 @@ class ReceivedOrders(MemberPart):
                 self._local.executor.incoming.add(order.resource)
                 source = state.id_of(dict(order.meta).get("migrate_source", ""))
                 self._migration_sources[order.resource] = source
+
             name = dict(order.meta).get("on_node", "") if state.ledger.remotes else ""
             if name and (remote := state.ledger.remotes.named(name)) is not None:
                 self._state_writer.add_orders(remote.id, (order,), now)
                 remote_orders.setdefault(name, []).append(order)
             else:
                 own.append(order)
+
         is_mine = message.node == state.me
         effects = list[Effect]()
         if is_mine:

@@ -58,6 +58,7 @@ class RemoteReports(MemberPart):
         cluster_state = self._cluster_state
         node = gone.node
         why = gone.why
+
         # `attended` has the member that last relayed each remote node's full status.
         connected_member = cluster_state.attended.get(node, sender)
         is_known = cluster_state.may_be_remote(node)
@@ -71,9 +72,11 @@ class RemoteReports(MemberPart):
         )
         if not is_known or (is_connected_elsewhere and not is_connect_failure):
             return []
+
         # A connection attempt without a reply has no boot, so the last known boot counts as lost.
         boot = gone.boot if gone.boot.counter or node_state is None else node_state.boot
         self._state_writer.remote_gone(node, boot, why, now)
+
         if why is ReachReason.HEARD:  # a planned disconnect
             return [Note("node", f"{self._describe_node(node)} is disconnected")]
         outcome = "has left" if why is ReachReason.LEFT else "is lost"

@@ -79,6 +79,7 @@ class Shutdown(MemberPart):
         self._fencer = fencer
         self._takeover = takeover
         self._member_port = member_port
+
         self.watchdog_policy = WatchdogPolicy()
         self.rules = StopRules(stops=False, takeover="never", limits=(), before=())
         self.leaving = False
@@ -89,6 +90,7 @@ class Shutdown(MemberPart):
         """The explanation of `verdict`."""
         self.failed: tuple[str, ...] = ()
         """The resources that this node failed to stop without the DC."""
+
         self.began_ms = 0
         """When this boot began."""
         self._awaits_quorum = True
@@ -100,6 +102,7 @@ class Shutdown(MemberPart):
         self._reported_ms = 0
         """When the others will have the results of the operations that delayed the shutdown."""
         self._parting_probes = PartingProbes(local)
+
         self._shutdown_since_ms: int | None = None
         self._dc_check_ms = 0
         """When a leaving node next checks whether a DC is active."""
@@ -109,6 +112,7 @@ class Shutdown(MemberPart):
         """When to try to leave again, once the others have received this node's last reports."""
         self._fencing_wait_until_ms: int | None = None
         """When this node leaves even if it has not powered a fenced node on again."""
+
         self._stopping = False
         """Whether this node stops its resources itself, in order to leave."""
         self._must_exit = False
@@ -247,12 +251,14 @@ class Shutdown(MemberPart):
         if lacks_probes or self._is_receiving_guest or now.ms < self._reported_ms:
             self._probe_check_ms = now.ms + CHECK_MS
             return []
+
         # The executor accepts no orders, and so no probes, while it is stopping all resources.
         if not (self._stopping or state.stops_resources):
             probing = self._parting_probes.advance(state.ledger.replica.cib, now)
             if probing is not None:
                 self._probe_check_ms = now.ms + CHECK_MS
                 return self._member_port.apply_local_effects(probing, now)
+
         self._shutdown_since_ms = now.ms
         self._shutdown_at = now.wall
         self._dc_check_ms = now.ms + min(DC_WAIT_MS, self._escalation_ms)
@@ -260,6 +266,7 @@ class Shutdown(MemberPart):
             return self.leave(now)
         if self._cluster_state.view is None:
             return self._stop_without_dc(now)
+
         # A leaving node is not probed: resources without a record would be started elsewhere.
         reports = self._member_port.apply_local_effects(self._local.report_unrecorded(now), now)
         self._has_announced_shutdown = True
@@ -331,17 +338,20 @@ class Shutdown(MemberPart):
         """
         if self.leaving:
             return []
+
         # A DC that was in charge only briefly may release a node that it never probed.
         if not self._stopping and self._missing_probes:
             return self._stop_all(
                 "this daemon is stopping, and the DC has not probed this node", now
             )
+
         reports = self._member_port.apply_local_effects(self._local.report_unrecorded(now), now)
         if reports:
             # The DC stops these resources and releases this node again. In maintenance mode it does
             # not, so this node leaves once the others have the report.
             self._leave_at_ms = now.ms + REPORT_MS if self.is_maintenance else None
             return reports
+
         if self._fencer.has_begun_switching:
             until_ms = self._fencing_wait_until_ms = (
                 self._fencing_wait_until_ms or now.ms + FENCING_WAIT_MS
@@ -349,11 +359,13 @@ class Shutdown(MemberPart):
             if now.ms < until_ms:
                 self._leave_at_ms = now.ms + CHECK_MS
                 return []
+
         # The others expect a node with `shutdown` to run nothing, so withdraw it before leaving.
         if self._has_announced_shutdown and self._has_unrecorded_resources:
             self._has_announced_shutdown = False
             self._leave_at_ms = now.ms + REPORT_MS
             return self._report_shutdown("", now)
+
         self.leaving = True
         return self._member_port.step_ring(port.Leave(), now)
 
@@ -503,11 +515,13 @@ class Shutdown(MemberPart):
         note: Effect = port.Note(
             "node", "all resources stopped" + (f", except {' '.join(failed)}" if failed else "")
         )
+
         self.failed = failed
         self.watchdog_policy.on_stops_finished(has_failed=bool(failed))
         effects: list[Effect] = [note, *self.update_watchdog(now)]
         if not failed:
             effects += self.dismiss_watchdog()
+
         if self.verdict == "FENCED" and failed:
             # The others may already be running these resources, so reset the machine at once.
             effects.append(
@@ -515,6 +529,7 @@ class Shutdown(MemberPart):
             )
         if self.verdict:
             return [*effects, SendToHeart(Unconfigure()), LeftRing(self.verdict)]
+
         if self._stopping and failed:
             # No leave notice: it would report that nothing runs here, and others would start the
             # resources.
@@ -527,6 +542,7 @@ class Shutdown(MemberPart):
             return [*effects, *self.leave(now)]
         if self._must_exit:
             return [*effects, SendToHeart(Unconfigure()), LeftRing("quorum was lost")]
+
         # The local DC takes care of the duplicable resources. No others start without the lease.
         if self._kept_running and not failed:
             effects += self._resume(now)

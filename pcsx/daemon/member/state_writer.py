@@ -50,8 +50,8 @@ class StateWriter:
                 node_state.stayed = False
         state.view = regular.view
         state.left_out = ""
-        for gone in regular.left:
-            state.node_table.gone(gone.node, gone.boot, gone.why, now.wall_s)
+        for departed in regular.left:
+            state.node_table.gone(departed.node, departed.boot, departed.why, now.wall_s)
         for id in members:
             state.lost_ms.pop(id, None)
             # Every member sends its status again; until then it does not count as present.

@@ -115,20 +115,22 @@ class TicketKeeper(MemberPart):
         effects = list[Effect]()
         states = cluster_state.tickets
         changes = cluster_state.uncommitted_tickets
+
         leases = {lease for state in states.values() if (lease := lease_of(state))}
         self._lease_ends_ms = {
             lease: end_ms for lease, end_ms in self._lease_ends_ms.items() if lease in leases
         }
         self._check_ms = now.ms + CHECK_MS if leases or changes else None
+
         # Without quorum every member keeps a copy, so that a change outlives its first node.
         own = [] if cluster_state.quorum.quorate else changes
         for name, state in states.items():
             if self.lease_left_ms(state, now) == 0 and cluster_state.in_charge:
                 own.append(expiry(name, state))
                 effects.append(Note("cib", f"ticket {name} has expired", Priority.WARNING))
-        if (
-            cluster_state.view is None
-        ):  # the log has not been replayed, so any change looks outdated
+
+        # Before the log has been replayed, any change looks outdated.
+        if cluster_state.view is None:
             return effects
         return [*effects, *self.publish(own, now), *self._commit_next(now)]
 

@@ -383,9 +383,12 @@ class ClusterState:
             for inner in self.ledger.remotes.inside
             for id in containers_of(inner.name)
         }
+        if not names:
+            return {}
+
         return {
             names[id]: host
-            for host in (self.ledger.remotes.entries if names else ())
+            for host in self.ledger.remotes.entries
             if host.name in self.implied and (host_state := self.node_table.nodes.get(host.id))
             for id in host_state.history.active
             if id in names
@@ -486,12 +489,14 @@ class ClusterState:
         if remotes:
             configuration = self._without_absent(configuration)
             remotes = [entry for entry in remotes if not self._is_idle_guest(entry)]
+
         connected = {remote.name for remote in remotes}
         cut_off = self._disconnected_bundle_nodes()
         if has_all_remotes and not self.quorum.quorate:
             cut_off = set()
         replicas = self.replica_attributes()
         copies = self._copy_attributes()
+
         for node in self.config.nodes:
             state = self.node_table.state(
                 node.id,
@@ -513,6 +518,7 @@ class ClusterState:
                 state = with_known_faults(state, self.known_faults)
                 state = with_attributes(state, replicas.get(state.id, {}) | copies.get(node.id, {}))
                 states.append(left_alone(state) if is_held else state)
+
         states += [self._remote_state(remote, cut_off) for remote in remotes]
         if remotes:
             states = with_containers(states, self.ledger.remotes, self.implied)
@@ -627,6 +633,7 @@ class ClusterState:
                 remote=True,
                 fenced=fenced,
             )
+
         history = node.history.xml(name, self.config.cluster)
         if name in cut_off or self._is_host_restarted(remote.id):
             history = ()

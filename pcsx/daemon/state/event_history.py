@@ -245,10 +245,12 @@ class EventHistory:
                 elif name in self.down and self.down[name].node == event.node:
                     del self.down[name]  # it never stopped running
             return event if event.task == EventTask.LOST else replace(event, services=())
+
         if not event.resource or self._is_outdated(event):
             return event
         if event.kind == EventKind.FAILURE and not event.interrupts:
             return event
+
         if event.kind == EventKind.FAILURE or event.task in (EventTask.STOP, EventTask.DEMOTE):
             is_outage = event.kind == EventKind.FAILURE
             stop = "" if is_outage else event.key
@@ -257,6 +259,7 @@ class EventHistory:
                 ResourceDowntime(event.began_ms, event.node, is_outage, stop, event.id),
             )
             return event
+
         down = self.down.pop(event.service, None)
         if down is None or event.task == EventTask.FOUND:
             return event

@@ -380,6 +380,7 @@ class Ledger:
         self.trial_ends: dict[str, Version] = {}
         """The CIB's version when each recent trial ended, to tell which checkpoints contain it."""
         self.removals = RemovalLog()
+
         self.trust = KeyAndTokenState()
         self.index = 0
         self.boots = Boots()
@@ -387,6 +388,7 @@ class Ledger:
         self.tickets: dict[str, dict[str, str]] = {}
         """The state of each ticket known at this site."""
         self.remotes = RemoteRegistry()
+
         self.fencings: dict[int, Fencing] = {}
         """Cases by number: the open ones, and the newest `HISTORY_MAX` closed ones."""
         self.failure_fencings = FailureFencings()
@@ -394,6 +396,7 @@ class Ledger:
         """The last failure for which each node was fenced as a broken standby."""
         self.unproven_checks: set[str] = set()
         """The keys of the health checks that have not passed since they were added or changed."""
+
         self.event_history = EventHistory()
         """The event history, which `pcsx history` shows. `history` holds the CIB's changes."""
         self.incidents = Incidents()
@@ -402,6 +405,7 @@ class Ledger:
         """Apply the *fact* at *index*. Each fact is applied once, in order."""
         assert index > self.index, f"entry {index} after {self.index}"
         self.index = index
+
         match fact:
             case CibChange(change, until_s, ends):
                 self._apply_change(Change.from_bytes(change), until_s, ends)
@@ -413,14 +417,14 @@ class Ledger:
                 self.trust.apply(fact)
             case FenceIntent():
                 self.fencings[index] = Fencing(
-                    index,
-                    fact.target,
-                    fact.boot,
-                    fact.action,
-                    fact.limit_ms,
-                    fact.lost,
-                    fact.by,
-                    fact.wall_s,
+                    case=index,
+                    target=fact.target,
+                    boot=fact.boot,
+                    action=fact.action,
+                    limit_ms=fact.limit_ms,
+                    lost=fact.lost,
+                    by=fact.by,
+                    began_s=fact.wall_s,
                     delay_ms=fact.delay_ms,
                 )
             case FenceClosed():
@@ -498,15 +502,30 @@ class Ledger:
             began_s=fact.began_s,
         )
         self._close_case(
-            FenceClosed(index, "done", "", fact.device, fact.executor, fact.took_ms, fact.ended_s)
+            FenceClosed(
+                case=index,
+                verdict="done",
+                reason="",
+                device=fact.device,
+                executor=fact.executor,
+                took_ms=fact.took_ms,
+                wall_s=fact.ended_s,
+            )
         )
+
         for case in self.open_cases():
             if case.target == fact.target and case.boot <= fact.boot and case.action != "on":
                 # This text is replicated state, so nodes of all releases must produce the same.
                 reason = f"done by case {index}"
                 self._close_case(
                     FenceClosed(
-                        case.case, "done", reason, fact.device, fact.executor, 0, fact.ended_s
+                        case=case.case,
+                        verdict="done",
+                        reason=reason,
+                        device=fact.device,
+                        executor=fact.executor,
+                        took_ms=0,
+                        wall_s=fact.ended_s,
                     )
                 )
 
@@ -523,11 +542,13 @@ class Ledger:
             took_ms=fact.took_ms,
             ended_s=fact.wall_s,
         )
+
         # Only a confirmed power-off or reboot ends a boot. After a failed or void case the node may
         # still be running its resources.
         if fact.verdict == "done" and case.action != "on":
             self.boots.end(case.target, case.boot)
             self.failure_fencings.fenced(case.target, case.boot, fact.wall_s)
+
         closed = [number for number, fencing in self.fencings.items() if fencing.verdict]
         for number in closed[:-HISTORY_MAX]:
             del self.fencings[number]
@@ -562,6 +583,7 @@ class Ledger:
             "trust": self.trust.to_json(),
             "tickets": [(name, dict(state)) for name, state in sorted(self.tickets.items())],
         }
+
         if self.trial_ends:
             plain["trial_ends"] = [(name, astuple(end)) for name, end in self.trial_ends.items()]
         if self.removals.entries:
@@ -584,6 +606,7 @@ class Ledger:
         if self.event_history.count:
             plain["story"] = self.event_history.to_json()  # the key that release 0.3 chose
             plain["incidents"] = self.incidents.to_json()
+
         cases = tuple(case for _, case in sorted(self.fencings.items()))
         changes = tuple(record.change for record in reversed(self.history.newest()))
         return LedgerSnapshot(plain, cases, changes, self.replica.still())
@@ -605,10 +628,12 @@ class Ledger:
         replica.restore(
             b"".join(base64.b64decode(text[offset : offset + _SLICE]) for offset in offsets)
         )
+
         ledger = cls(replica)
         ledger.index = plain["index"]
         for text in plain["history"]:
             ledger.history.add(Change.from_bytes(text.encode()))
+
         ledger.trials = dict(plain["trials"])
         ledger.trial_ends = {name: Version(*end) for name, end in plain.get("trial_ends", ())}
         ledger.removals = RemovalLog(*plain.get("removals", ()))
@@ -620,6 +645,7 @@ class Ledger:
             id: DeletedResource(tuple(agent), tuple(map(tuple, params)))
             for id, (agent, params) in plain.get("deleted_remote_resources", ())
         }
+
         ledger.failure_fencings = FailureFencings(plain.get("failure_fencings", ()))
         ledger.standby_failures = restore_failures(plain.get("standby_failures", ()))
         ledger.unproven_checks = set(plain.get("unproven_checks", ()))
@@ -627,6 +653,7 @@ class Ledger:
         if "story" in plain:
             ledger.event_history = EventHistory.from_json(plain["story"])
             ledger.incidents = Incidents(plain["incidents"])
+
         ledger.boots = Boots(plain["admitted"], plain["over"])
         ledger.fencings = {case["case"]: Fencing(**case) for case in plain["fencings"]}
         return ledger

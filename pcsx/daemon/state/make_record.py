@@ -43,16 +43,19 @@ def record_of(
         else:
             task = "monitor"
         key = f"{order.resource}_{task}_0"
+
     meta = dict(order.meta)
     # A monitor has a migration source and target if it is a probe after a failed migration.
     has_migration_ends = order.task in MOVES or order.task == "monitor"
     compared = compared_parameters(
         dict(order.params), interval_ms=order.interval_ms, timeout_ms=order.timeout_ms
     )
+
     restart_params = restart_digest = secure_params = secure_digest = ""
     if metadata is not None:
         restart_params, restart_digest = _restart_digest(order, compared, metadata)
         secure_params, secure_digest = _secure_digest(compared, metadata)
+
     return OpRecord(
         resource=order.resource,
         agent=order.agent,

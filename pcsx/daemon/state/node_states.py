@@ -146,6 +146,7 @@ class NodeHistory:
         slot = _slot(record)
         before = f"{record.resource}_before_0"
         failure = f"{record.resource}_last_failure_0"
+
         if not record.interval_ms:
             self.moves.pop(record.resource, None)
             earlier = self.stops.pop(record.resource, None)
@@ -154,9 +155,11 @@ class NodeHistory:
             # A stop that the node began itself has the transition -1.
             if is_stopping and (record.transition < 0 or not _may_run(others)):
                 self.stops[record.resource] = record
+
             has_left = record.task == "migrate_to" and not failed(record)
             if has_left or (record.status == PENDING and record.task in MOVES):
                 self.moves[record.resource] = record
+
             previous = slots.get(slot)
             keeps_previous = record.task in _ROLE_ENDING_TASKS or (
                 record.task == "promote" and failure in slots
@@ -165,6 +168,7 @@ class NodeHistory:
                 slots.pop(before, None)
             elif keeps_previous and previous is not None and previous.status != PENDING:
                 slots[before] = previous
+
         slots[slot] = record
         # The probes after a failed migration must not replace its failure record, which the
         # scheduler needs to interpret them.
@@ -562,6 +566,7 @@ def _xml_attributes(record: OpRecord, name: str, cluster: str) -> Pairs:
         ("queue-time", str(record.queue_ms)),
         ("op-digest", record.digest),
     ]
+
     if record.restart_digest:
         pairs.append(("op-force-restart", record.restart_params))
         pairs.append(("op-restart-digest", record.restart_digest))
@@ -706,6 +711,7 @@ class NodeStatusTable:
                     continue  # the record may show the promoted role
                 key = f"{order.resource}_start_0"
                 order = replace(order, task="start", key=key)
+
             self.history.take(
                 record_of(
                     order,
@@ -717,6 +723,7 @@ class NodeStatusTable:
                     queue_ms=0,
                 )
             )
+
         for record in list(self.history.moves.values()):
             if record.task == "migrate_from":
                 self.history.take(_as_start(record))
@@ -779,11 +786,13 @@ class NodeTable:
         if wall_s is not None:
             same_boot = before is not None and before.boot == status.boot
             status = _to_local_clock(status, before if same_boot else None, wall_s)
+
         history = NodeHistory(status.records)
         if before is not None and before.boot < status.boot:
             history.inherit_locks(before.history.records())
         elif before is not None:
             history.reuse(before.history)
+
         earlier = before.earlier if before is not None else ()
         if before is not None and before.boot < status.boot:
             before.remember_migrations()
@@ -791,6 +800,7 @@ class NodeTable:
             # them.
             before.history.pop_unprobed()
             earlier = (*earlier, *before.history.records())
+
         self.nodes[node] = NodeStatusTable(
             status.boot,
             history,
@@ -801,6 +811,7 @@ class NodeTable:
             earlier=earlier,
             sent_away=before.sent_away if before is not None else (),
         )
+
         for lost in status.lost:
             known = self.nodes.get(lost.node)
             # The sender's report is of the lost boot that we know, of the predecessor of a present
@@ -842,6 +853,7 @@ class NodeTable:
             node_state.since_s = wall_s
             node_state.fencing = ()
             node_state.stayed = False
+
             node_state.remember_migrations()
             unprobed = node_state.history.pop_unprobed()
             count = node_state.history.count()
@@ -849,6 +861,7 @@ class NodeTable:
             self.has_unshared_records |= node_state.history.count() > count or bool(
                 node_state.history.locked()
             )
+
             for record in unprobed:
                 # Unless the node left cleanly, what it had not probed may be running there.
                 if why is not ReachReason.LEFT and not node_state.history.may_run(record.resource):
@@ -921,12 +934,12 @@ class NodeTable:
         """Return the nodes outside the view, in the form in which members report them."""
         return tuple(
             LostNode(
-                id,
-                node.boot,
-                node.why,
-                node.since_s,
-                tuple(sorted(node.attributes.items())),
-                node.history.records(),
+                node=id,
+                boot=node.boot,
+                why=node.why,
+                since_s=node.since_s,
+                attributes=tuple(sorted(node.attributes.items())),
+                records=node.history.records(),
             )
             for id, node in sorted(self.nodes.items())
             if not node.present
@@ -946,6 +959,7 @@ class NodeTable:
             return NodeStateRecord(
                 str(id), name, in_ccm=False, online=False, join="down", expected="down"
             )
+
         attributes = node.status_attributes
         history = node.history.xml(name, cluster)
         if node.is_shown:
@@ -960,6 +974,7 @@ class NodeTable:
                 attributes=attributes,
                 resources=history,
             )
+
         expected = "down" if clean_down or node.why is ReachReason.LEFT else "member"
         return NodeStateRecord(
             str(id),

@@ -106,6 +106,7 @@ class Takeover:
         assert worst is not None, "no configuration"
         watchdog_ms, resets_without_quorum = watchdog_of(node_state)
         kind = worst.takeover
+
         if kind == "never":
             return Wait("never", None, "", "unfenced-takeover=never")
         if node_state is not None and node_state.left_running:
@@ -114,10 +115,12 @@ class Takeover:
                 "running"
             )
             return Wait("never", None, "", why)
+
         if watchdog_ms and resets_without_quorum:
             wait_ms = keep_ms + 2 * watchdog_ms
             row = "an armed watchdog that resets the node on loss of quorum"
             return Wait(kind, _add_drift_margin(wait_ms), row, "its watchdog will reset it")
+
         if not worst.stops_on(node):
             why = "it is configured to keep running services without quorum"
             return Wait("never", None, "", why)
@@ -125,6 +128,7 @@ class Takeover:
         # Without a daemon or a watchdog, nothing on that node stops its resources.
         if died and not watchdog_ms:
             return Wait("never", None, "", "its daemon has exited, leaving its services running")
+
         stop_ms = self._stop_ms(worst, node_state)
         why = (
             "three times the longest observed stop durations"

@@ -149,6 +149,7 @@ def _start_timer(ledger: Ledger, name: str, now: Now) -> Timer:
             timer.due_ms = now.ms + LEASE_MS
         elif len(timer.record.change.patch) > _TRACKED_BYTES_MAX:
             return timer
+
         # Reconstruct the CIB just after and just before the change, to see what it has written.
         after = ledger.replica.cib
         version = timer.record.change.version
@@ -157,6 +158,7 @@ def _start_timer(ledger: Ledger, name: str, now: Now) -> Timer:
         before = rebase(after, timer.record.patch.inverse())
     except PcsxError:  # the change can be undone as a whole at best
         return timer
+
     if timer.is_temporary:
         timer.settings = temporary_settings(before, after)
         timer.reverts_settings = True

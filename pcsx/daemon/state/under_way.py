@@ -36,6 +36,7 @@ def decoded(text: str) -> list[Running] | None:
         return None
     if not isinstance(rows, list):
         return None
+
     running: list[Running] = []
     for row in rows:
         match row:

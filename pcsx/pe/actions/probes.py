@@ -53,7 +53,8 @@ def _probe_nodes(work: WorkingSet) -> None:
                 fencing.request(work, node, "the connection is unrecoverable")
         elif not node.unclean and not is_exempt(work, node):
             needed = needed_by_node.get(node, ())
-            for rsc in remote_capable if node.is_pcmk_remote else work.resources:
+            to_probe = remote_capable if node.is_pcmk_remote else work.resources
+            for rsc in to_probe:
                 if rsc not in needed:
                     _probe(work, rsc, node)
 

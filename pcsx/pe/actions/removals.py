@@ -150,9 +150,12 @@ def _possible_replacements(
     A script that deletes a resource and then creates it under another name makes two changes.
     """
     agents = {rsc.agent: id for id in stopping for rsc in state.running(id)}
+    if not agents:
+        return {}
+
     return {
         rsc.base_id: agents[rsc.agent]
-        for top in (work.resources if agents else ())
+        for top in work.resources
         for rsc in top.primitives()
         if rsc.agent in agents
         and not (rsc.removed or rsc.is_connection)

@@ -116,7 +116,8 @@ def _remember_for_promotion(location: Location, rsc: Resource) -> None:
 def _apply_locks(work: WorkingSet) -> None:
     """Ban resources from all nodes except the one that was shut down while they ran there."""
     for top in work.resources:
-        for rsc in (top, *top.children) if isinstance(top, ResourceGroup) else (top,):
+        lockable = (top, *top.children) if isinstance(top, ResourceGroup) else (top,)
+        for rsc in lockable:
             if isinstance(rsc, Primitive) and not rsc.is_fence_device and not rsc.is_connection:
                 _apply_lock(work, rsc)
 

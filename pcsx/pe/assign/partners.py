@@ -52,7 +52,8 @@ def _partners(need: Need, counts: Callable[[Need], object]) -> Iterator[tuple[Ne
                 yield (member, False), True
     if isinstance(rsc, ResourceGroup):
         yield (rsc.children[0], False), True
-    for owner in (rsc, group) if group is not None else (rsc,):
+    owners = (rsc, group) if group is not None else (rsc,)
+    for owner in owners:
         for colocation in owner.this_with:
             if colocation.score >= INFINITY and colocation.attribute == "#uname":
                 yield (

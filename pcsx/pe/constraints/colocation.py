@@ -188,7 +188,9 @@ def _colocate_within_set(
                 )
         return
 
-    resources = [rsc for _, rsc in (entries if resource_set.ordering == "group" else entries[::-1])]
+    resources = [rsc for _, rsc in entries]
+    if resource_set.ordering != "group":
+        resources.reverse()
     for previous, rsc in pairwise(resources):
         _add_explicit(
             work,

@@ -423,7 +423,8 @@ def shown_role(rsc: Primitive) -> Role:
 def instance_counts(work: WorkingSet, tops: list[Resource] | None = None) -> tuple[int, int, int]:
     """Return the number of all, disabled and blocked primitives; with *tops*, of those in them."""
     total = disabled = blocked = 0
-    for top in work.resources if tops is None else tops:
+    counted = work.resources if tops is None else tops
+    for top in counted:
         for rsc in top.primitives():
             if rsc.removed and rsc.role == Role.STOPPED:
                 continue

@@ -77,9 +77,12 @@ def _actions_on_broken_standbys(work: WorkingSet, transition: Transition) -> lis
         for name, mark in node.attrs.items()
         if mark == AWAITS_PROBE and name.startswith(NEVER_STARTED)
     }
+    if not stops and not probes:
+        return []
+
     return [
         step
-        for step in (transition.actions if stops or probes else ())
+        for step in transition.actions
         if (step.is_probe and (_primitive_of(step), step.node) in probes)
         or (step.task == "stop" and (_primitive_of(step), step.node) in stops)
     ]

@@ -133,7 +133,8 @@ def hold_in_place(work: WorkingSet) -> None:
         if must_give_up and rsc.requires != Requires.NOTHING:
             continue  # the other partition may take over, and this one cannot start anything
         why = f"it cannot be probed or stopped on {node.name}, so it might be running there"
-        for instance in _instances(work, rsc) if rsc.top.promotable else (rsc,):
+        affected = _instances(work, rsc) if rsc.top.promotable else (rsc,)
+        for instance in affected:
             instance.managed = False
             instance.held_in_place = bool(instance.active)
             for home in instance.active:

@@ -58,9 +58,10 @@ def fill_meta(work: WorkingSet, rsc: Resource) -> None:
 
 def has_own_meta(rsc: Resource, name: str) -> bool:
     """Return whether *rsc* or a resource around it may set *name*, directly or by a reference."""
+    blocks = rsc.config.meta if rsc.config else ()
     is_set = any(
         block.id_ref or any(pair.id_ref or pair.name == name for pair in block.pairs)
-        for block in (rsc.config.meta if rsc.config else ())
+        for block in blocks
     )
     return is_set or (rsc.parent is not None and has_own_meta(rsc.parent, name))
 

@@ -163,8 +163,10 @@ def interface(node: MachineFacts, ip: str, nic: str = "") -> Iterator[Unmet]:
             is_unknown=True,
         )
         return
+
     with suppress(ValueError):  # the agent itself reports an invalid address or a missing route
         nic = nic or next((own.interface for own in _addresses_in_subnet(node, ip_address(ip))), "")
+
     if nic and nic not in links:
         text = f"the interface {nic} does not exist; the available ones are {', '.join(links)}"
         yield Unmet(text, lacks=(INTERFACE, nic))

@@ -99,9 +99,11 @@ class UnitNeeds:
         if state != "loaded":
             yield Unmet(f"the unit {name} is {_describe_load_state(state)}")
             return
+
         if self._get("UnitFileState") == "enabled" and not is_clone:
             text = f"systemd also starts {name} at boot, so it could run on two nodes at once"
             yield Unmet(text, f"systemctl disable {name}", is_risk=True)
+
         settings = {key: self._get(key) for key in self._properties}
         if not is_clone:
             yield from unit_stops.check_kill_mode(name, settings)
@@ -110,6 +112,7 @@ class UnitNeeds:
         if [basename(program) for program, _, _ in self._commands("ExecStart")] == ["true"]:
             text = f"{name} has no process of its own, so a failure would go unnoticed"
             yield Unmet(f"{text}. Use the unit that runs the service", is_risk=True)
+
         for required in f"{self._get('Requires')} {self._get('BindsTo')}".split():
             if required.endswith((".service", ".socket")):
                 state = node.unit_properties("unit", required).get("LoadState", "loaded")
@@ -117,9 +120,11 @@ class UnitNeeds:
                     yield Unmet(
                         f"{name} requires {required}, which is {_describe_load_state(state)}"
                     )
+
         for path, is_optional in self._environment_files():
             if not is_optional and "*" not in path and not self._get("ExecStartPre"):
                 yield from needs.path(node, path, "file")
+
         if self._has_own_root:
             yield Unmet(f"{name} has its own root directory", is_unknown=True)
         else:

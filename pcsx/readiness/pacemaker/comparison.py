@@ -50,6 +50,7 @@ def find_regressions(theirs: PacemakerForecast, probed: Cib) -> Iterator[Failove
     settled, work, _ = settle(probed, theirs.plans.work.wall)
     ours = plan_losses(LossForecaster(settled, work, ()))
     duplicable = duplicable_resources(probed)
+
     for id, node in members_of(probed):
         if node in theirs.stranded:
             continue
@@ -57,6 +58,7 @@ def find_regressions(theirs: PacemakerForecast, probed: Cib) -> Iterator[Failove
         for entry in ours["down"].get(node, ()):
             if (service := entry["service"]) not in lost_anyway:
                 yield FailoverRegression(node, [service], RegressionCause.PLACEMENT, entry["why"])
+
         # A standby counts too, because it has the service after the next switchover.
         exposed = [
             service
@@ -89,6 +91,7 @@ def _find_obstacle(cib: Cib, id: int, node: str) -> tuple[RegressionCause, str] 
         }
         fencing = grader_for(node, others, config.levels_for(node), devices).assess()
         return (RegressionCause.FENCING, fencing.why) if fencing.grade is Grade.FAILS else None
+
     if len(others) == 1:
         if options.unsafe_two_node and options.no_quorum_policy is QuorumPolicy.IGNORE:
             return None

@@ -101,10 +101,10 @@ def predict_failovers(
         readiness,
         facts,
         plans,
-        analysis.stranded,
-        pending,
-        analysis.stale_nodes,
-        doubt,
+        stranded=analysis.stranded,
+        pending_actions=pending,
+        stale_nodes=analysis.stale_nodes,
+        doubt=doubt,
         has_fatal_tie=loses_quorum_in_even_split(work, analysis.votes, len(analysis.online)),
     )
 
@@ -266,6 +266,7 @@ class _Analysis:
         options = self._work.options
         votes = self.votes
         needs_quorum = options.no_quorum_policy is not QuorumPolicy.IGNORE
+
         if not others:
             return Obstacle("no other node is online")
         if needs_quorum and not self._work.quorate:
@@ -274,12 +275,14 @@ class _Analysis:
             return Obstacle("services are not recovered while the cluster is in maintenance mode")
         if node.is_pcmk_remote:
             return None
+
         if self._stack.votes and votes.is_two_node and self.fencing.is_diskless_sbd:
             self._strand_all(node)
             why = "sbd resets the other node too, because two_node needs an SBD disk"
             return Obstacle(why, "pcsx stonith sbd status")
         if not needs_quorum or votes.has_quorum_without([node.name], self.online):
             return None
+
         if options.no_quorum_policy is not QuorumPolicy.FREEZE:
             self._strand_all(node)
         why = (

@@ -123,13 +123,13 @@ class Log(RaftState):
         if isinstance(self.role, Candidate):
             leading = not self.role.pre
         return LogState(
-            self.term,
-            self.entries.last_term,
-            self.last_index,
-            self.commit_index,
-            leading,
-            not self.can_vote,
-            self.blocked or self.diverged,
+            term=self.term,
+            last_term=self.entries.last_term,
+            last_index=self.last_index,
+            commit=self.commit_index,
+            leading=leading,
+            amnesiac=not self.can_vote,
+            blocked=self.blocked or self.diverged,
         )
 
     def sees_lease(self, term: int, now: Now) -> bool:
@@ -192,13 +192,13 @@ class Log(RaftState):
 
         return LogStatus(
             role,
-            self.term,
-            self.leader,
-            self.last_index,
-            self.commit_index,
-            self.snapshot.index,
-            followers,
-            max(0, until_ms - now.ms),
+            term=self.term,
+            leader=self.leader,
+            last_index=self.last_index,
+            commit=self.commit_index,
+            snapshot_index=self.snapshot.index,
+            followers=followers,
+            lease_ms=max(0, until_ms - now.ms),
         )
 
     @property

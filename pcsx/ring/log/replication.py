@@ -263,7 +263,16 @@ class Replication:
 
         progress.next = max(progress.next, last + 1)
         lease_ms = leading.rounds.lease_ms
-        request = App(state.term, last, term, state.commit_index, round_, lease_ms, (), ())
+        request = App(
+            term=state.term,
+            prev_index=last,
+            prev_term=term,
+            commit=state.commit_index,
+            round=round_,
+            lease_ms=lease_ms,
+            stamps=(),
+            entries=(),
+        )
         self._out.send((WITNESS,), request)
 
     def send_snapshot_chunk(self, node: int, progress: FollowerProgress) -> None:
@@ -281,13 +290,13 @@ class Replication:
 
         config = state.committed_config
         chunk = InstallSnap(
-            state.term,
-            snapshot.index,
-            snapshot.term,
-            snapshot.config.to_bytes(),
-            offset,
-            len(snapshot.state),
-            snapshot.state[offset : offset + SNAPSHOT_CHUNK_BYTES],
+            term=state.term,
+            index=snapshot.index,
+            last_term=snapshot.term,
+            config=snapshot.config.to_bytes(),
+            offset=offset,
+            total=len(snapshot.state),
+            chunk=snapshot.state[offset : offset + SNAPSHOT_CHUNK_BYTES],
             # A voter that replaced its lost log could help to elect a leader that lacks entries
             # which it had acknowledged. A committed configuration must first make it a learner.
             fresh=all(voter.id != node or voter.votes == 0 for voter in config.nodes),

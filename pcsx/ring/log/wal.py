@@ -352,7 +352,14 @@ def replay(segments: Sequence[bytes], *, slot: Slot | None, snapshot: tuple[int,
     if damage is Damage.AMNESIAC or entries is None:
         return Replay((), Damage.AMNESIAC, batch, end, intents)
     commit_points = (record.decided for record in records if isinstance(record, Truncate))
-    return Replay(tuple(entries), damage, batch, end, intents, max(commit_points, default=(0, 0)))
+    return Replay(
+        entries=tuple(entries),
+        damage=damage,
+        batch=batch,
+        end=end,
+        intents=intents,
+        decided=max(commit_points, default=(0, 0)),
+    )
 
 
 def _rebuild_entries(records: Iterable[Record], index: int, term: int) -> list[LogEntry] | None:

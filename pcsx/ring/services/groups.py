@@ -125,10 +125,10 @@ class Groups:
         }
         known = {membership for node in reports for membership in self.of_node(node)}
         for group in sorted({group for group, _ in reported ^ known}):
-            gone = sorted(process for name, process in known - reported if name == group)
+            departed = sorted(process for name, process in known - reported if name == group)
             joined = sorted(process for name, process in reported - known if name == group)
-            if gone:
-                effects.append(self._change(group, (), gone, GroupChangeReason.PROCDOWN))
+            if departed:
+                effects.append(self._change(group, (), departed, GroupChangeReason.PROCDOWN))
             if joined:
                 effects.append(self._change(group, joined, (), GroupChangeReason.NODEUP))
         return effects

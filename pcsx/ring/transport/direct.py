@@ -107,6 +107,7 @@ class DirectPath:
             if route is None or len(payload) > DIRECT_MAX or route.sent >= REKEY_PACKETS:
                 via_heart.append(node)
                 continue
+
             session = route.session
             size = len(payload) + OVERHEAD
             if size <= session.size:
@@ -115,10 +116,12 @@ class DirectPath:
                 fragments = split_message(payload, self._sent, session.size)
                 packets = [route.channel.seal(DIRECT, part, FRAGMENT) for part in fragments]
                 size = sum(map(len, packets))
+
             self._sent += len(packets)
             route.sent += len(packets)
             self._sent_bytes[node, session.link] += size
             direct_packets.append((session.link, route.address, packets))
+
         frames: list[ToHeart] = (
             [Transmit(tuple(via_heart), for_heart(payload))] if via_heart else []
         )

@@ -50,13 +50,13 @@ class PeerHealth:
         "boot",
         "brain_age_ms",
         "expired_at_ms",
-        "fresh",
-        "fresh_ms",
         "heard_ms",
         "no_power_ms",
         "node",
         "number",
         "reach",
+        "recently_heard",
+        "recently_heard_ms",
         "row",
         "since_ms",
         "vouched_ms",
@@ -70,10 +70,13 @@ class PeerHealth:
         self.reach = Reach.UNKNOWN
         self.why = ReachReason.HEARD
         self.since_ms = 0
-        self.fresh = 0
-        """Bit mask (bit id - 1) of the nodes that the peer had recently heard at *fresh_ms*."""
-        self.fresh_ms = -1
+
+        self.recently_heard = 0
+        """Bit mask (bit id - 1) of the nodes that the peer has recently heard."""
+        self.recently_heard_ms = -1
+        """When that mask arrived."""
         self.brain_age_ms = 0
+
         self.vouched_ms: int | None = None
         """When another node last probed the peer successfully on behalf of this node."""
         self.expired_at_ms: int | None = None
@@ -82,6 +85,7 @@ class PeerHealth:
         """When the fence device reported that the silent peer is powered off."""
         self.asked_ms = 0
         """When other nodes were last asked to probe the peer."""
+
         self.row: Reachability | None = None
         self.beat: bytes | None = None
         self.number = 0
@@ -109,7 +113,7 @@ class Detector:
         self.set_timers(timers)
         self.score = 0
         self.silent_until_ms = 0
-        self.fresh = 0
+        self.recently_heard = 0
         self.stall_ms = 0
         """How late the latest heartbeat was."""
         self.row = Reachability(me, boot, reports + 1, 0, False)
@@ -126,7 +130,7 @@ class Detector:
         """Apply *timers*. Without real-time priority, use at least the *standard* timeouts."""
         standard = PROFILES["standard"]
         self.calm_ms = timers.calm_ms
-        self.fresh_within_ms = 3 * self.calm_ms
+        self.recent_within_ms = 3 * self.calm_ms
         if not self.realtime:
             timers = replace(
                 timers,
@@ -168,12 +172,12 @@ class Detector:
             health.boot = boot
             health.beat = None
             health.number = 0
-            health.fresh = 0
-            health.fresh_ms = -1
+            health.recently_heard = 0
+            health.recently_heard_ms = -1
             health.brain_age_ms = 0
         health.heard_ms = now_ms
         health.expired_at_ms = health.vouched_ms = health.no_power_ms = None
-        self.fresh |= 1 << (health.node - 1)
+        self.recently_heard |= 1 << (health.node - 1)
         if health.reach is not Reach.UP:
             reports.append(self._set_state(health, Reach.UP, ReachReason.HEARD, now_ms))
         return reports
@@ -181,7 +185,7 @@ class Detector:
     def record_exit(self, health: PeerHealth, why: ReachReason, now_ms: int) -> list[ToBrain]:
         """Record that the peer's daemon has exited, or that the peer has left the cluster."""
         health.heard_ms = -1
-        health.fresh = 0
+        health.recently_heard = 0
         if health.reach is Reach.DOWN and health.why is why:
             return []
         return [*self._update_own_row(now_ms), self._set_state(health, Reach.DOWN, why, now_ms)]
@@ -257,7 +261,7 @@ class Detector:
         for health in self.health_of.values():
             if health.reach is Reach.SUSPECT and health.why is ReachReason.SILENCE:
                 at_ms = self._down_at_ms(health) + 1
-            elif health.reach is Reach.UP and not self.fresh >> (health.node - 1) & 1:
+            elif health.reach is Reach.UP and not self.recently_heard >> (health.node - 1) & 1:
                 at_ms = health.heard_ms + self.timers.suspect_ms * (1 + self.score) + 1
             else:
                 continue
@@ -295,16 +299,16 @@ class Detector:
             or late_ms > self.timers.beat_ms
         ):
             return False
-        since_ms = now_ms - self.fresh_within_ms
+        since_ms = now_ms - self.recent_within_ms
         own_bit = 1 << (self.me - 1)
         hears = 0
         for node, health in self.health_of.items():
             if health.heard_ms < since_ms or health.reach is not Reach.UP:
                 return False
-            if not health.fresh & own_bit:
+            if not health.recently_heard & own_bit:
                 return False
             hears |= 1 << node
-        self.fresh = hears >> 1
+        self.recently_heard = hears >> 1
         return hears == self.row.hears and not self.row.doubtful
 
     def _update_self_doubt(self, now_ms: int, late_ms: int) -> None:
@@ -331,23 +335,23 @@ class Detector:
         own_bit = 1 << (self.me - 1)
         reachable_count = 0
         deaf_count = 0
-        since_ms = now_ms - self.fresh_within_ms
+        since_ms = now_ms - self.recent_within_ms
         for health in self.health_of.values():
-            if health.fresh_ms >= since_ms and health.reach is Reach.UP:
+            if health.recently_heard_ms >= since_ms and health.reach is Reach.UP:
                 reachable_count += 1
-                deaf_count += not health.fresh & own_bit
+                deaf_count += not health.recently_heard & own_bit
         return deaf_count > 1 and 2 * deaf_count > reachable_count
 
     def _find_suspects(self, now_ms: int) -> None:
-        """Mark the peers that have been silent for too long as suspect, and update `fresh`."""
-        fresh_ms = now_ms - self.fresh_within_ms
-        fresh = 0
+        """Mark peers that have been silent for too long as suspect; update `recently_heard`."""
+        recent_since_ms = now_ms - self.recent_within_ms
+        recently_heard = 0
         self._suspected: list[ToBrain] = []
         suspect_ms = now_ms - self.timers.suspect_ms * (1 + self.score)
         for health in self.health_of.values():
             heard_ms = health.heard_ms
-            if heard_ms >= max(0, fresh_ms):
-                fresh |= 1 << (health.node - 1)
+            if heard_ms >= max(0, recent_since_ms):
+                recently_heard |= 1 << (health.node - 1)
             elif heard_ms < suspect_ms and not self.silent_until_ms:
                 if self._is_heart_alive(health):
                     self._suspected.append(
@@ -358,7 +362,7 @@ class Detector:
                 elif health.reach is Reach.SUSPECT and health.asked_ms < suspect_ms:
                     health.asked_ms = now_ms
                     self.probe_targets.append(health.node)
-        self.fresh = fresh
+        self.recently_heard = recently_heard
 
     def _is_heart_alive(self, health: PeerHealth) -> bool:
         """Return whether the peer's heart was last known to be alive."""
@@ -376,6 +380,7 @@ class Detector:
         self._suspected = []
         if self.silent_until_ms:
             return reports
+
         expired = []
         has_other_suspects = False
         first_ms = now_ms
@@ -386,10 +391,12 @@ class Detector:
                 health.expired_at_ms = None
                 has_other_suspects = True
                 continue
+
             if health.expired_at_ms is None:
                 health.expired_at_ms = now_ms
             first_ms = min(first_ms, health.expired_at_ms)
             expired.append(health)
+
         if has_other_suspects and now_ms - first_ms < 2 * self.timers.beat_ms:
             return reports
         reports += [
@@ -415,7 +422,7 @@ class Detector:
             return True
         bit = 1 << (silent_peer.node - 1)
         return any(
-            health.fresh & bit and not (health.row is not None and health.row.doubtful)
+            health.recently_heard & bit and not (health.row is not None and health.row.doubtful)
             for health in self.health_of.values()
             if health.reach is Reach.UP
         )

@@ -157,10 +157,12 @@ class Token:
             decoded = base64.b32decode(encoded + "=" * (-len(encoded) % 8))
         except binascii.Error:
             raise ValueError("it contains invalid characters") from None
+
         data = decoded[:-4]
         checksum = decoded[-4:]
         if len(data) < 49:
             raise ValueError("it is incomplete")
+
         suite = next((suite for suite in CipherSuite if _TOKEN_VERSIONS[suite] == data[0]), None)
         if suite is None:
             raise ValueError(
@@ -170,6 +172,7 @@ class Token:
             raise UnusableToken(suite)
         if checksum != _checksum(data, suite):
             raise ValueError("it is incomplete")
+
         hints = tuple(data[49:].decode("utf-8", "replace").split("\n"))
         return cls(data[1:17].hex(), data[17:33], data[33:49], hints, suite)
 

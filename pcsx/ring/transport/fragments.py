@@ -115,6 +115,7 @@ class Reassembly:
         message_id, index, count = _FRAGMENT_HEADER.unpack_from(plain)
         if index >= count:
             return None
+
         message = self._messages.get(message_id)
         if message is None or message.count != count:
             if message is not None:
@@ -122,6 +123,7 @@ class Reassembly:
             message = self._messages[message_id] = _PartialMessage(count, now_ms)
         if index in message.parts:
             return None
+
         part = plain[_FRAGMENT_HEADER.size :]
         message.parts[index] = part
         message.size += len(part)
@@ -129,10 +131,12 @@ class Reassembly:
         if message.size > MESSAGE_MAX:
             self._discard(message_id)
             return None
+
         if len(message.parts) == count:
             del self._messages[message_id]
             self._size -= message.size
             return b"".join(message.parts[index] for index in range(count))
+
         while self._size > MAX_REASSEMBLY_BYTES:
             self._discard(next(iter(self._messages)))
         return None

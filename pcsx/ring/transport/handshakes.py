@@ -65,10 +65,12 @@ class Handshakes:
         if kind == packets.COOKIE:
             association.take_cookie(event.data, now_ms)
             return
+
         self._update_rivals(association, now_ms)
         outcome = association.finish(attempt, event.data, now_ms)
         node = association.peer.id
         self._report_offer(self._state.peers.get(node), now_ms, out)
+
         if outcome.peer_refusal is not None:
             self.on_refusal(node, outcome.peer_refusal, now_ms, out)
         elif outcome.refuse is not None and outcome.channel is not None:
@@ -95,6 +97,7 @@ class Handshakes:
             self._report_unknown_caller(caller, event, now_ms, out)
         if association is None or callee != state.local.me:
             raise Dropped("stranger")
+
         if header.type == packets.CALL:
             silent = peer is None or peer.health.reach is not Reach.UP
             should_call = association.on_request(event.data, now_ms, silent=silent)
@@ -102,6 +105,7 @@ class Handshakes:
             if should_call:
                 self.call(association, now_ms, out)
             return
+
         association.psk_of(event.data)
         addresses = association.peer.addresses
         if event.link >= len(addresses):
@@ -111,13 +115,16 @@ class Handshakes:
             cookie = self._gate.cookie_for(event.data, header, event.source, association)
             out.append(SendDatagram(event.link, address, cookie))
             raise Dropped("busy")
+
         self._update_rivals(association, now_ms)
         reply = association.answer(event.data, header, now_ms)
         self._report_offer(peer, now_ms, out)
         _record_source(peer, event)
+
         out.append(SendDatagram(event.link, address, reply.packet))
         if event.source != address:
             out.append(SendDatagram(event.link, event.source, reply.packet))
+
         state.notices_changed = state.notices_changed or association.current is None
         if reply.peer_refusal is not None:
             self.on_refusal(caller, reply.peer_refusal, now_ms, out)

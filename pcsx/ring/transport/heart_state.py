@@ -115,6 +115,7 @@ class HeartState:
             link = self.best_link(peer, now_ms)
             if channel is None or channel.direct_keys is None:
                 continue
+
             # While a peer's address is changing, only the heart sends to both addresses.
             is_read = channel.reads_direct and link.alternate is None
             session = DirectSession(

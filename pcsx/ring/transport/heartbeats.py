@@ -86,7 +86,7 @@ class Heartbeats:
 
     def _is_quiet(self, peer: Peer) -> bool:
         """Return whether the heartbeat to *peer* can be quiet: no news, and the peer hears us."""
-        hears_us = peer.health.fresh >> (self._state.local.me - 1) & 1
+        hears_us = peer.health.recently_heard >> (self._state.local.me - 1) & 1
         return not self._news_beats_left and bool(hears_us) and peer.health.reach is Reach.UP
 
     # --- content ----------------------------------------------------------------------------------
@@ -97,7 +97,7 @@ class Heartbeats:
         self.number += 1
         row = detector.row
         content = (
-            detector.fresh,
+            detector.recently_heard,
             row.seq,
             row.doubtful,
             self.payload,
@@ -122,7 +122,7 @@ class Heartbeats:
             packets.pack_beat_tail(
                 min(brain_age_ms, 0xFFFFFFFF),
                 min(detector.stall_ms, 0xFFFFFFFF),
-                detector.fresh,
+                detector.recently_heard,
                 row.hears >> 1,
                 row.seq,
                 len(self.payload),
@@ -134,13 +134,16 @@ class Heartbeats:
         """Send a heartbeat to *peer* on every link."""
         state = self._state
         detector = self._state.detector
+
         flags = packets.REALTIME if self._realtime else 0
         if detector.row.doubtful:
             flags |= packets.DOUBTFUL
         if state.reads_direct:
             flags |= packets.READS_DIRECT
+
         links_heard = peer.paths.heard_mask(max(0, now_ms - detector.timers.suspect_ms))
         quiet = packets.QUIET if self._is_quiet(peer) else 0
+
         for link in peer.links:
             is_size_recent = now_ms - link.size_heard_ms <= SIZE_HELD_MS
             plain = (

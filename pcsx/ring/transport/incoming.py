@@ -161,8 +161,8 @@ class Incoming:
         health.number = number
 
         # The nodes that the peer has heard within its last three heartbeats, as a bit mask.
-        health.fresh = recently_heard
-        health.fresh_ms = now_ms
+        health.recently_heard = recently_heard
+        health.recently_heard_ms = now_ms
 
         # The nodes that it can reach form its row of the reachability matrix. A heartbeat keeps
         # node 1 in bit 0, but a row uses the node id as the bit number.

@@ -100,9 +100,9 @@ class Heartbeat(NamedTuple):
 
     *links_heard* are the links on which the sender hears the receiver, and *size_heard* is the
     largest packet that has arrived on this link. *echo_ms* echoes the receiver's latest timestamp
-    on this link, and *held_ms* is how long ago that arrived. *fresh* are the nodes that the sender
-    has heard within three heartbeats. *hears* are those within the *down* timeout; this is the
-    sender's *row* of the reachability matrix, and *row_seq* is its version.
+    on this link, and *held_ms* is how long ago that arrived. *recently_heard* are the nodes that
+    the sender has heard within three heartbeats. *hears* are those within the *down* timeout; this
+    is the sender's *row* of the reachability matrix, and *row_seq* is its version.
     """
 
     flags: int
@@ -114,7 +114,7 @@ class Heartbeat(NamedTuple):
     held_ms: int
     brain_age_ms: int
     stall_ms: int
-    fresh: int
+    recently_heard: int
     hears: int
     row_seq: int
     length: int

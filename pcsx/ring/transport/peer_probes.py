@@ -50,7 +50,7 @@ class PeerProbes:
         bit = 1 << (target - 1)
         helpers = sorted(
             (peer for peer in self._state.peers.values() if peer.health.reach is Reach.UP),
-            key=lambda peer: (not peer.health.fresh & bit, peer.id),
+            key=lambda peer: (not peer.health.recently_heard & bit, peer.id),
         )
         for helper in helpers[:HELPERS]:
             self._state.send_control(helper, packets.Ask(target), now_ms, out)

@@ -121,8 +121,10 @@ class RingHeart(HeartState):
         else:
             report(detector.rows_due(now_ms), out)
 
-        # A row uses the node id as the bit number, whereas `fresh` keeps node 1 in bit 0.
-        is_steady = self._verdict_due_ms is None and detector.fresh == detector.row.hears >> 1
+        # A row uses the node id as the bit number, whereas `recently_heard` keeps node 1 in bit 0.
+        is_steady = (
+            self._verdict_due_ms is None and detector.recently_heard == detector.row.hears >> 1
+        )
         self._verdict_due_ms = None if is_steady else detector.verdict_due_ms(now_ms)
 
     def _send_heartbeats(self, now_ms: int, out: list[HeartEffect]) -> None:

@@ -37,8 +37,8 @@ def hear(made: Detector, now_ms: int, *peers: int, deaf_to: tuple[int, ...] = ()
         health = made.health_of[peer]
         if health.reach is not Reach.UP:
             made.record_packet(health, now_ms)
-        health.heard_ms = health.fresh_ms = now_ms
-        health.fresh = sum(1 << (n - 1) for n in everyone - {peer, *deaf_to})
+        health.heard_ms = health.recently_heard_ms = now_ms
+        health.recently_heard = sum(1 << (n - 1) for n in everyone - {peer, *deaf_to})
 
 
 def states(reported: list[ToBrain]) -> list[tuple[int, Reach]]:
