@@ -53,10 +53,12 @@ def _switches(device: Device, node: str) -> list[tuple[str, str]]:
     names = (argument,) if argument else default_names
     fixed = next(filter(None, [params.pop(name, "") for name in names]), "dynamic")
     plugs = (host_map(device).get(node, node) if fixed == "dynamic" else fixed).split(",")
+
     if not (host := (params.get("ip") or params.get("ipaddr", "")).lower().strip("[].")):
         # Any other parameter could select the endpoint, such as the region of a cloud.
         own = [pair for pair in params.items() if not pair[0].startswith(("pcmk_", "delay"))]
         return [(repr((device.agent, own)), plug) for plug in plugs]
+
     with suppress(ValueError):
         host = str(ip_address(host))
     port = "" if params.get("ipport") in _DEFAULT_PORTS else params.get("ipport", "")

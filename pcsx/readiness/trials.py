@@ -32,6 +32,7 @@ def update_trial(
     run = activity.runs.get(check.resource)
     if run is None:
         return None
+
     inputs = (check.agent, check.params, check.health_checks, check.addresses, check.mounts)
     definition = checksum_of([repr(inputs).encode()])
     if previous is None or previous.call != run.call:
@@ -45,6 +46,7 @@ def update_trial(
             is_current=is_current,
             traits=traits,
         )
+
     is_current = previous.definition == definition and previous.stamp == stamp(previous.files)
     # Otherwise an old test would hide a document root that has been made unreadable since.
     is_current &= all(previous.traits.get(path, now) == now for path, now in traits.items())
