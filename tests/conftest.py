@@ -1,4 +1,4 @@
-"""What holds for all tests: none fails because the machine is busy or how they were started."""
+"""Shared fixtures, which keep tests independent of machine load and of how they were started."""
 
 from __future__ import annotations
 

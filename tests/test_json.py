@@ -1,4 +1,4 @@
-"""`--json` on every command of the tree: one object whatever came of it, with its status."""
+"""With `--json`, every command prints one JSON object with its status, also when it fails."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whoever asks is not trusted: a request is what its type says, or is refused in words."""
+"""Requests are untrusted: one that does not match its type is refused with a message."""
 
 from __future__ import annotations
 

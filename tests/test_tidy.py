@@ -1,4 +1,4 @@
-"""The rules of the house: who may import whom, and which packages are pure."""
+"""Structural rules: which packages may import which, and which must be free of I/O."""
 
 from __future__ import annotations
 

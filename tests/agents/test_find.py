@@ -1,4 +1,4 @@
-"""Laws of finding agents: what is a program is one, and nothing else is."""
+"""Finding installed agents: only executable programs count as agents."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of invocations: what an agent is told, by old names and by new ones."""
+"""The arguments, environment and input that an agent is called with, under old and new names."""
 
 from __future__ import annotations
 

@@ -22,8 +22,8 @@ def test_the_agent_of_the_page_works(tmp_path: Path):
     agent = ("ocf", "mine", "flag")
 
     def call(task: str, path: str = "active"):
-        made = invocation_of(Call(agent, task, "r", (("file", str(tmp_path / path)),)), host)
-        return outcome_of("ocf", task, run(made))
+        invocation = invocation_of(Call(agent, task, "r", (("file", str(tmp_path / path)),)), host)
+        return outcome_of("ocf", task, run(invocation))
 
     described = parse_metadata(run(metadata_invocation(AgentName(*agent), host)).stdout)
     assert [each.name for each in described.parameters] == ["file"]

@@ -1,4 +1,4 @@
-"""Laws of metadata: what agents say is taken as it comes, and parameters are judged by it."""
+"""Parsing an agent's metadata, and validating parameters against it."""
 
 from __future__ import annotations
 
@@ -157,7 +157,7 @@ def test_an_installed_agent_describes_itself():
 
     name = parse_agent("ocf:heartbeat:Dummy")
     assert name is not None
-    made = metadata_invocation(name, Host())
-    assert isinstance(made, Invocation)
-    metadata = parse_metadata(run(made).stdout)
+    invocation = metadata_invocation(name, Host())
+    assert isinstance(invocation, Invocation)
+    metadata = parse_metadata(run(invocation).stdout)
     assert metadata.name == "Dummy" and metadata.has_action("monitor")

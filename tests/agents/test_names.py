@@ -1,4 +1,4 @@
-"""Laws of agents' names."""
+"""Parsing and validating agent names."""
 
 from __future__ import annotations
 

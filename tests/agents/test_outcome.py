@@ -1,4 +1,4 @@
-"""Laws of outcomes: what each end of a child means."""
+"""How an agent's exit code, signal or timeout maps to the outcome of an operation."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from pcsx.shell.commands.compat import NAMES
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 HOME = "ansible_collections/community/general/"
 RESOURCE, STONITH, CLUSTER, INFO = (
@@ -225,10 +225,10 @@ def link_names(place: Path) -> Path:
 class Runner:
     """The modules of a wheel, and a cluster with pcs's names on the path."""
 
-    def __init__(self, town: Town, place: Path, wheel: str) -> None:
-        self.town = town
+    def __init__(self, daemons: Daemons, place: Path, wheel: str) -> None:
+        self.daemons = daemons
         self.place = place
-        self.switches = str(town.nodes.switches)
+        self.switches = str(daemons.nodes.switches)
         with zipfile.ZipFile(wheel) as archive:
             names = [
                 name for name in archive.namelist() if name.startswith(f"{HOME}plugins/module")
@@ -256,7 +256,7 @@ class Runner:
                 **os.environ,
                 "PYTHONDONTWRITEBYTECODE": "",
                 "PATH": f"{self.place}/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-                "PCSX_SOCKET": self.town[call.at].socket,
+                "PCSX_SOCKET": self.daemons[call.at].socket,
                 "PYTHONPATH": f"{self.place}:{Path(__file__).parents[2]}",
             },
         )
@@ -275,7 +275,7 @@ class Runner:
         for check in (True, False, False, True):
             ran.append(self.run(call, check=check))
             if not check and ran[-1][0] == "changed":  # not all modules wait for what they began
-                self.town.run("n1", "status", "wait", "60")
+                self.daemons.run("n1", "status", "wait", "60")
         found = " ".join(state for state, _ in ran)
         wanted = (self.version >= 13 and call.since_13) or call.wanted
         texts = {" / ".join(text.split("\n"))[:300] for _, text in ran if text}
@@ -303,16 +303,16 @@ class Runner:
 
 def run_wheel(wheel: str, *about: str) -> list[str]:
     """Run the modules of *wheel* on a new cluster; return the lines of wrong results."""
-    town = Town(3)
+    daemons = Daemons(3)
     try:
-        town.start()
-        assert town.run("n1", "cluster", "setup", "lab", *town.words()).returncode == 0
-        town.until_online("n2", 3)
-        town.run("n1", "property", "set", "stonith-enabled=false")
+        daemons.start()
+        assert daemons.run("n1", "cluster", "setup", "lab", *daemons.words()).returncode == 0
+        daemons.until_online("n2", 3)
+        daemons.run("n1", "property", "set", "stonith-enabled=false")
         with tempfile.TemporaryDirectory() as place:
-            return Runner(town, Path(place), wheel).report_all(*about)
+            return Runner(daemons, Path(place), wheel).report_all(*about)
     finally:
-        town.nodes.clear()
+        daemons.nodes.clear()
 
 
 def main(*words: str) -> int:

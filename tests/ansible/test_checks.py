@@ -17,8 +17,8 @@ def test_a_second_run_keeps_the_checks(tmp_path: Path):
     assert cluster.run("config", content=text, prune=True)["changed"]
     assert not cluster.run("config", content=text, prune=True)["changed"]
     meta = {"pcsx-check-2": "http://me:geheim@127.0.0.1/ misses=5"}
-    made = cluster.run("resource", id="a", agent="ocf:pcsx:dummy", meta=meta)
-    assert made["changed"] and "geheim" not in str(made["diff"]) + str(made["commands"])
+    result = cluster.run("resource", id="a", agent="ocf:pcsx:dummy", meta=meta)
+    assert result["changed"] and "geheim" not in str(result["diff"]) + str(result["commands"])
     assert not cluster.run("resource", id="a", agent="ocf:pcsx:dummy", meta=meta)["changed"]
     assert "#check-link-eth1" in cluster.file.read_text()
     cluster.run("resource", id="a", state="absent")

@@ -15,9 +15,9 @@ import pytest
 
 from tests.ansible.collection import ROOT, Collection
 from tests.ansible.newest import newest_ansible
-from tests.loopback.conftest import Town, town
+from tests.loopback.conftest import Daemons, daemons
 
-__all__ = ["town"]
+__all__ = ["daemons"]
 
 PYTHON = "/usr/bin/python3" if Path("/usr/bin/python3").exists() else sys.executable
 PLAYBOOK = shutil.which("ansible-playbook")
@@ -85,7 +85,7 @@ ON_ALL_HOSTS = """\
 class Site:
     """The playbook and its inventory."""
 
-    def __init__(self, town: Town, place: Path, programs: Path) -> None:
+    def __init__(self, daemons: Daemons, place: Path, programs: Path) -> None:
         self.place = place
         self.programs = programs
         home = place / "collections/ansible_collections/pcsx"
@@ -93,7 +93,7 @@ class Site:
         (home / "cluster").symlink_to(ROOT)
         program = Collection(place).program
         hosts = {}
-        for node in town.nodes.nodes:  # a task for another host finds that host's daemon by this
+        for node in daemons.nodes.nodes:  # a task for another host finds that host's daemon by this
             python = place / f"python-{node.name}"
             python.write_text(f'#!/bin/sh\nPCSX_SOCKET={node.socket} exec {PYTHON} "$@"\n')
             python.chmod(0o755)
@@ -154,9 +154,9 @@ def programs(request, tmp_path_factory) -> Path:
 
 
 @pytest.mark.slow
-def test_tasks_on_all_hosts_at_once(town: Town, tmp_path: Path, programs: Path):
-    town.start()
-    site = Site(town, tmp_path, programs)
+def test_tasks_on_all_hosts_at_once(daemons: Daemons, tmp_path: Path, programs: Path):
+    daemons.start()
+    site = Site(daemons, tmp_path, programs)
     site.play()
     (tmp_path / "site.yml").write_text(ON_ALL_HOSTS)
     changed, _ = site.play("--check")
@@ -169,19 +169,19 @@ def test_tasks_on_all_hosts_at_once(town: Town, tmp_path: Path, programs: Path):
         "seen /nowhere/shown",
     ):
         assert shown in out
-    members = town.json("n1", "resource", "group", "list")["g"]
+    members = daemons.json("n1", "resource", "group", "list")["g"]
     assert sorted(members) == ["cache", "of-n1", "of-n2", "of-n3"]
     changed, out = site.play()
     assert not any(changed.values()), out
 
 
 @pytest.mark.slow
-def test_a_cluster_from_nothing(town: Town, tmp_path: Path, programs: Path):
-    town.start()
-    site = Site(town, tmp_path, programs)
+def test_a_cluster_from_nothing(daemons: Daemons, tmp_path: Path, programs: Path):
+    daemons.start()
+    site = Site(daemons, tmp_path, programs)
     changed, _ = site.play("--check")
     assert sum(changed.values()) > 0
-    assert town.json("n1", "cluster", "info")["cluster"] == ""
+    assert daemons.json("n1", "cluster", "info")["cluster"] == ""
     changed, _ = site.play()
     assert all(changed.values())
     changed, out = site.play()
@@ -189,23 +189,23 @@ def test_a_cluster_from_nothing(town: Town, tmp_path: Path, programs: Path):
     changed, out = site.play("--check", "--diff")
     assert not any(changed.values()), out
 
-    lost = town["n3"]  # its disk, too
+    lost = daemons["n3"]  # its disk, too
     lost.kill()
     shutil.rmtree(lost.place)
-    town.until_online("n1", 2)
-    town.start("n3")
+    daemons.until_online("n1", 2)
+    daemons.start("n3")
     _, out = site.play(fails=True)  # without fencing, the machine may still be on
     assert "n3 might still be running services" in out and "pcsx stonith confirm n3" in out
-    assert "n3" in town.json("n1", "cluster", "info")["nodes"]
-    assert town.run("n1", "stonith", "confirm", "n3", "--force").returncode == 0
+    assert "n3" in daemons.json("n1", "cluster", "info")["nodes"]
+    assert daemons.run("n1", "stonith", "confirm", "n3", "--force").returncode == 0
     changed, out = site.play()
     assert changed["n3"], out
-    assert sorted(town.json("n3", "cluster", "info")["nodes"]) == ["n1", "n2", "n3"]
+    assert sorted(daemons.json("n3", "cluster", "info")["nodes"]) == ["n1", "n2", "n3"]
     changed, out = site.play()
     assert not any(changed.values()), out
 
-    found = site.inventory(town["n2"].socket)
-    everyone = {node.name: node.address for node in town.nodes.nodes}
+    found = site.inventory(daemons["n2"].socket)
+    everyone = {node.name: node.address for node in daemons.nodes.nodes}
     hosts = found["_meta"]["hostvars"]
     assert {name: facts["ansible_host"] for name, facts in hosts.items()} == everyone
     for group in ("pcsx_online", "pcsx_member"):
@@ -214,8 +214,8 @@ def test_a_cluster_from_nothing(town: Town, tmp_path: Path, programs: Path):
 
 
 @pytest.mark.slow
-def test_the_role_install_has_a_check_mode(town: Town, tmp_path: Path, programs: Path):
-    site = Site(town, tmp_path, programs)
+def test_the_role_install_has_a_check_mode(daemons: Daemons, tmp_path: Path, programs: Path):
+    site = Site(daemons, tmp_path, programs)
     (tmp_path / "pcsx.deb").touch()
     role = {"role": "pcsx.cluster.install", "pcsx_package": "pcsx.deb"}
     play = {"hosts": "n1", "gather_facts": False, "roles": [role]}

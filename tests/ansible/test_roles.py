@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.ansible.public_modules import link_names
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 PCS = "pcs -f new.xml --"
 SECTIONS = " or ".join(
@@ -211,15 +211,15 @@ pcs cluster status => Cluster Status:
 class Lab:
     """A cluster whose commands are called by the names of pcs, crmsh and Pacemaker's tools."""
 
-    def __init__(self, town: Town, place: Path) -> None:
+    def __init__(self, daemons: Daemons, place: Path) -> None:
         self.place = place
         names = link_names(place)
         self.env = {
             **os.environ,
             "PATH": f"{names}:/usr/sbin:/usr/bin:/sbin:/bin",
             "LC_ALL": "C.UTF-8",
-            "PCSX_SOCKET": town["n1"].socket,
-            "SWITCHES": str(town.nodes.switches),
+            "PCSX_SOCKET": daemons["n1"].socket,
+            "SWITCHES": str(daemons.nodes.switches),
             "PYTHONPATH": str(Path(__file__).parents[2]),
             "HOME": str(place),
         }
@@ -248,14 +248,14 @@ class Lab:
 @pytest.fixture
 def lab(tmp_path: Path) -> Iterator[Lab]:
     """Three daemons in a cluster."""
-    town = Town(3)
+    daemons = Daemons(3)
     try:
-        town.start()
-        assert town.run("n1", "cluster", "setup", "lab", *town.words()).returncode == 0
-        town.until_online("n1", 3)
-        yield Lab(town, tmp_path)
+        daemons.start()
+        assert daemons.run("n1", "cluster", "setup", "lab", *daemons.words()).returncode == 0
+        daemons.until_online("n1", 3)
+        yield Lab(daemons, tmp_path)
     finally:
-        town.nodes.clear()
+        daemons.nodes.clear()
 
 
 @pytest.mark.slow

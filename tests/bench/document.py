@@ -36,14 +36,14 @@ LINES = (
 
 def document(count: int) -> bytes:
     """Return *count* addresses, each after the other and with a wish of its own."""
-    made = "".join(
+    primitives = "".join(
         f'<primitive id="r{n}" class="ocf" provider="heartbeat" type="IPaddr2">'
         f'<instance_attributes id="r{n}-i"><nvpair id="r{n}-i-ip" name="ip" '
         f'value="10.{n >> 16}.{n >> 8 & 255}.{n & 255}"/></instance_attributes><operations>'
         f'<op id="r{n}-m" name="monitor" interval="10s" timeout="20s"/></operations></primitive>'
         for n in range(count)
     )
-    wishes = "".join(
+    locations = "".join(
         f'<rsc_location id="l{n}" rsc="r{n}" node="n1" score="10"/>'
         f'<rsc_order id="o{n}" first="r{n}" then="r{n + 1}"/>'
         for n in range(count - 1)
@@ -51,7 +51,7 @@ def document(count: int) -> bytes:
     return (
         '<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">'
         '<configuration><crm_config/><nodes><node id="1" uname="n1"/></nodes>'
-        f"<resources>{made}</resources><constraints>{wishes}</constraints></configuration>"
+        f"<resources>{primitives}</resources><constraints>{locations}</constraints></configuration>"
         "<status/></cib>"
     ).encode()
 

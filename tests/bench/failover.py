@@ -87,7 +87,7 @@ def _ours(count: int, profile: str, runs: int) -> dict[str, list[float]]:
         for _ in range(runs):
             take(AGAIN, cluster.form_again())
             cluster.settle()
-            for what, at_dc, strike in BLOWS:
+            for what, at_dc, strike in FAULTS:
                 _place(cluster, at_dc=at_dc)
                 victim = cluster.holder()
                 take(what, lose(cluster, strike).away_s)
@@ -97,7 +97,7 @@ def _ours(count: int, profile: str, runs: int) -> dict[str, list[float]]:
     return took
 
 
-BLOWS: Final[tuple[tuple[str, bool, Callable[[Machine], float]], ...]] = (
+FAULTS: Final[tuple[tuple[str, bool, Callable[[Machine], float]], ...]] = (
     (POWER, False, Machine.power_off),
     (POWER_DC, True, Machine.power_off),
     (CABLE, False, Machine.cut_link),

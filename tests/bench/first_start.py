@@ -137,38 +137,38 @@ class Timed(Cluster):
         super()._perform_one(machine, effect)
 
 
-def measure(made: Timed, *, has_power: bool) -> tuple[int, int]:
+def measure(cluster: Timed, *, has_power: bool) -> tuple[int, int]:
     """Return the ms until the first start: from the loss of a node, and from its fencing."""
-    made.until(made.at_rest, 120_000, 200)
-    made.run(20_000)
-    first, second, *_ = members = made.members()
+    cluster.until(cluster.at_rest, 120_000, 200)
+    cluster.run(20_000)
+    first, second, *_ = members = cluster.members()
     (dc,) = (each for each in members if each.node.member.cluster_state.leading)
     victim = second if first is dc else first
-    made.rest(dc, plans=members.index(victim) + 1)
-    made.is_timed = True
-    made.seen_ms = {}
-    lost_ms = made.now_ms
+    cluster.rest(dc, plans=members.index(victim) + 1)
+    cluster.is_timed = True
+    cluster.seen_ms = {}
+    lost_ms = cluster.now_ms
     if has_power:
-        made.pause(victim.id, 600_000)
+        cluster.pause(victim.id, 600_000)
     else:
-        made.power_off(victim.id)
-    made.until(lambda: "start" in made.seen_ms, 60_000, 10)
-    made.is_timed = False
-    return made.seen_ms["start"] - lost_ms, made.seen_ms["start"] - made.seen_ms["fenced"]
+        cluster.power_off(victim.id)
+    cluster.until(lambda: "start" in cluster.seen_ms, 60_000, 10)
+    cluster.is_timed = False
+    return cluster.seen_ms["start"] - lost_ms, cluster.seen_ms["start"] - cluster.seen_ms["fenced"]
 
 
 def main(size: str = "32x1000") -> None:
     """Measure and print."""
     gc.disable()  # a collection would visit the objects of all nodes
-    made = Timed(*map(int, size.split("x")))
+    cluster = Timed(*map(int, size.split("x")))
     try:
-        made.boot()
+        cluster.boot()
         rows = [
-            (what, *measure(made, has_power=has_power), GOAL_MS)
+            (what, *measure(cluster, has_power=has_power), GOAL_MS)
             for what, has_power in (("kernel hangs", True), ("power lost", False))
         ]
     finally:
-        made.close()
+        cluster.close()
     print(f"{size} (nodes x resources), ms until the first start; the fence agent takes 100:")
     print(tabulate(rows, ("", "from the loss", "from the fencing", "goal")))
 

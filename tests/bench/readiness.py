@@ -18,7 +18,7 @@ from pcsx.client import Client
 from pcsx.protocol import GetStatus
 from pcsx.readiness.decoding import decode_facts
 from pcsx.readiness.verdict import assess_readiness
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.waiting import until
 
 POLL_S = 0.1
@@ -42,13 +42,13 @@ def processor_s() -> float:
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
-def must(town: Town, *words: str) -> None:
-    ran = town.run("n1", *words)
+def must(daemons: Daemons, *words: str) -> None:
+    ran = daemons.run("n1", *words)
     assert ran.returncode == 0, ran.stderr
 
 
-def change(town: Town, number: int) -> None:
-    must(town, "resource", "update", f"r{number}", "delay=0")
+def change(daemons: Daemons, number: int) -> None:
+    must(daemons, "resource", "update", f"r{number}", "delay=0")
 
 
 def is_known(client: Client) -> bool:
@@ -58,11 +58,11 @@ def is_known(client: Client) -> bool:
     )
 
 
-def unknown_s(town: Town, client: Client, number: int) -> float:
+def unknown_s(daemons: Daemons, client: Client, number: int) -> float:
     """Return the time from the last poll before readiness is unknown until it is known for good."""
     polls = [(time.monotonic(), True)]
     with ThreadPoolExecutor(1) as pool:
-        command = pool.submit(change, town, number)
+        command = pool.submit(change, daemons, number)
         while not (command.done() and polls[-1][1] and polls[-1][0] - polls[0][0] > QUIET_S):
             assert polls[-1][0] - polls[0][0] < 120, "readiness stays unknown"
             time.sleep(POLL_S)
@@ -73,19 +73,19 @@ def unknown_s(town: Town, client: Client, number: int) -> float:
     return polls[gaps[-1] + 1][0] - polls[gaps[0] - 1][0] if gaps else 0
 
 
-def measure(town: Town, count: int) -> str:
-    town.start()
-    must(town, "cluster", "setup", "prod", *town.words(), "--profile", "vm")
-    must(town, "property", "set", "stonith-enabled=false")
-    file = town["n1"].log.with_name("many.crm")
+def measure(daemons: Daemons, count: int) -> str:
+    daemons.start()
+    must(daemons, "cluster", "setup", "prod", *daemons.words(), "--profile", "vm")
+    must(daemons, "property", "set", "stonith-enabled=false")
+    file = daemons["n1"].log.with_name("many.crm")
     file.write_text("".join(f"primitive r{number} ocf:pcsx:dummy\n" for number in range(count)))
-    must(town, "configure", "load", "update", str(file))
+    must(daemons, "configure", "load", "update", str(file))
     # Polling the DC would delay the work that is measured.
-    dc = town.json("n1", "status")["cluster"]["dc"]
-    with Client(town["n2" if dc == "n1" else "n1"].socket) as client:
+    dc = daemons.json("n1", "status")["cluster"]["dc"]
+    with Client(daemons["n2" if dc == "n1" else "n1"].socket) as client:
         until(lambda: is_known(client), 900, "readiness is known", 1)
         time.sleep(QUIET_S)
-        waits = [unknown_s(town, client, number) for number in range(CHANGES)]
+        waits = [unknown_s(daemons, client, number) for number in range(CHANGES)]
     # Further changes give the processor time, so that it does not include that of the polling.
     time.sleep(QUIET_S)
     began = processor_s()
@@ -95,7 +95,7 @@ def measure(town: Town, count: int) -> str:
     for number in range(CHANGES, 2 * CHANGES):
         began = processor_s()
         began_s = time.monotonic()
-        change(town, number)
+        change(daemons, number)
         time.sleep(QUIET_S)
         costs.append(processor_s() - began - idle * (time.monotonic() - began_s))
     return (
@@ -109,11 +109,11 @@ def summary(seconds: list[float]) -> str:
 
 
 def main(words: list[str]) -> None:
-    town = Town(3)
+    daemons = Daemons(3)
     try:
-        print(measure(town, int(words[0]) if words else 500))
+        print(measure(daemons, int(words[0]) if words else 500))
     finally:
-        town.nodes.clear()
+        daemons.nodes.clear()
 
 
 if __name__ == "__main__":

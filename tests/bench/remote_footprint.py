@@ -29,7 +29,7 @@ from pcsx.protocol import GetCib
 from pcsx.shell.demo.nodes import DemoNode
 from pcsx.shell.output.running import read_now
 from tests.live.lab import until
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 AT_ONCE = 5
 """So many daemons start at the same time: more would only wait for each other."""
@@ -105,28 +105,30 @@ def main(words: Sequence[str] | None = None) -> None:
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=30, help="how long each is watched")
     given = parser.parse_args(words)
-    town = Town(given.nodes + given.remotes)
-    members = town.nodes.nodes[: given.nodes]
-    remotes = town.nodes.nodes[given.nodes :]
+    daemons = Daemons(given.nodes + given.remotes)
+    members = daemons.nodes.nodes[: given.nodes]
+    remotes = daemons.nodes.nodes[given.nodes :]
     try:
-        town.start(*(node.name for node in members))
+        daemons.start(*(node.name for node in members))
         names = [node.name for node in members]
-        ran = town.run("n1", "cluster", "setup", "web", *town.words(*names))
+        ran = daemons.run("n1", "cluster", "setup", "web", *daemons.words(*names))
         assert ran.returncode == 0, ran.stderr
-        town.until_online("n1", given.nodes)
-        switches = f"state_dir={town.nodes.switches}"
-        ran = town.run("n1", "stonith", "create", "power", "fence_pcsx_demo", switches)
+        daemons.until_online("n1", given.nodes)
+        switches = f"state_dir={daemons.nodes.switches}"
+        ran = daemons.run("n1", "stonith", "create", "power", "fence_pcsx_demo", switches)
         assert ran.returncode == 0, ran.stderr
         time.sleep(5)
         rows = [row("cluster node, alone", members, remotes, given.seconds)]
         for first in range(0, given.remotes, AT_ONCE):
-            town.start(*(node.name for node in remotes[first : first + AT_ONCE]))
+            daemons.start(*(node.name for node in remotes[first : first + AT_ONCE]))
         began = time.monotonic()
         for node in remotes:
-            ran = town.run("n1", "cluster", "node", "add-remote", node.name, node.address)
+            ran = daemons.run("n1", "cluster", "node", "add-remote", node.name, node.address)
             assert ran.returncode == 0, ran.stderr
         every = given.nodes + given.remotes
-        until(lambda: len(online(cib_at(town["n1"].socket))) == every, 120, "all are online", 0.2)
+        until(
+            lambda: len(online(cib_at(daemons["n1"].socket))) == every, 120, "all are online", 0.2
+        )
         added_s = time.monotonic() - began
         time.sleep(10)
         rows.append(
@@ -134,7 +136,7 @@ def main(words: Sequence[str] | None = None) -> None:
         )
         rows.append(row("remote node", remotes, remotes, given.seconds))
     finally:
-        town.nodes.clear()
+        daemons.nodes.clear()
     head = ("each", "processor", "memory, MB", "messages/s", "bytes/s")
     print(tabulate(rows, head, disable_numparse=True))
     print(f"\n{given.remotes} remote nodes were added, one by one, in {added_s:.0f} s.")

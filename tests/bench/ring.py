@@ -247,11 +247,11 @@ def _changes(socket: str, _number: int, seconds: float, window: int) -> list[flo
         ring = [diff(states[n], states[(n + 1) % 11]).to_bytes().decode() for n in range(11)]
         rings = [[text.replace(names[0], name) for text in ring] for name in names]
 
-        def wish(slot: int, turn: int) -> Commit:
+        def next_request(slot: int, turn: int) -> Commit:
             text = rings[slot][turn % len(rings[slot])]
             return Commit((0, 0, 0), "", text, "bench", f"{client_id}.{slot}", turn + 1)
 
-        return _again(client, wish, seconds, window)
+        return _again(client, next_request, seconds, window)
 
 
 def _build_change(at: Cib, names: Sequence[str], value: int) -> Cib:
@@ -276,31 +276,31 @@ def _attributes(socket: str, number: int, seconds: float, window: int) -> list[f
     """Set transient attributes again and again."""
     with Client(socket) as client:
 
-        def wish(slot: int, turn: int) -> Tool:
+        def next_request(slot: int, turn: int) -> Tool:
             return Tool("attrd_updater", ("-n", f"z{number}.{slot}", "-U", str(turn)))
 
-        return _again(client, wish, seconds, window)
+        return _again(client, next_request, seconds, window)
 
 
 def _again(
-    client: Client, wish: Callable[[int, int], Request], seconds: float, window: int
+    client: Client, next_request: Callable[[int, int], Request], seconds: float, window: int
 ) -> list[float]:
-    """Ask the *wish* of each slot again as soon as it was answered; return how long each took."""
+    """Send each slot's *next_request* once its last one is answered; return the latencies."""
     began = time.monotonic()
     found = []
     free = deque(range(window))
     turns = [0] * window
     asked: dict[int, tuple[int, float]] = {}
 
-    def wishes() -> Iterator[Request]:
+    def all_requests() -> Iterator[Request]:
         while time.monotonic() - began < seconds:
             slot = free.popleft()
-            request = wish(slot, turns[slot])
+            request = next_request(slot, turns[slot])
             turns[slot] += 1
             asked[id(request)] = (slot, time.perf_counter())
             yield request
 
-    for request, answer in client.calls(wishes(), window=window):
+    for request, answer in client.calls(all_requests(), window=window):
         if isinstance(answer, Exception):
             raise answer
         slot, at = asked.pop(id(request))

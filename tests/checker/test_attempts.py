@@ -101,11 +101,11 @@ def server_context(place: Path) -> ssl.SSLContext:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name.from_rfc4514_string("CN=test")
     times = datetime(2020, 1, 1, tzinfo=UTC), datetime(2021, 1, 1, tzinfo=UTC)
-    made = x509.CertificateBuilder(name, name, key.public_key(), 1, *times)
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, *times)
     pem = serialization.Encoding.PEM
     plain = serialization.NoEncryption()
     private = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, plain)
-    (place / "both.pem").write_bytes(private + made.sign(key, hashes.SHA256()).public_bytes(pem))
+    (place / "both.pem").write_bytes(private + builder.sign(key, hashes.SHA256()).public_bytes(pem))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(place / "both.pem")
     return context

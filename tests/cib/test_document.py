@@ -1,4 +1,4 @@
-"""The document: what it takes in, what it refuses, and what its digest sees."""
+"""The `Cib` class: what it parses, what it refuses, and what its digest covers."""
 
 import pytest
 from lxml import etree

@@ -1,4 +1,4 @@
-"""Laws of `pcsx.cib.evaluate`: what texts, dates, rules and blocks come to."""
+"""Evaluating values, dates, rules and attribute sets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The first document, and what the field's own tool says to it."""
+"""The initial CIB of a new cluster, also as validated by Pacemaker's own tool."""
 
 import shutil
 import subprocess

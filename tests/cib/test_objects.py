@@ -1,4 +1,4 @@
-"""Laws of `pcsx.cib.objects`: reading and writing an object loses nothing."""
+"""Reading a CIB object and writing it back loses nothing."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the messages of process groups as they stand on the local socket."""
+"""The wire format of process group messages on the local socket."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The programs that the lock manager is started by, and that tell it of fencing."""
+"""The programs that start the lock manager (DLM) and notify it of fencing."""
 
 from __future__ import annotations
 

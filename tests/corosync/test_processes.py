@@ -1,4 +1,4 @@
-"""Process groups of several bridges: one order of messages and members, whatever comes and goes."""
+"""Process groups across bridges see messages and membership changes in one order."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each event finds the part that began what it is about, once."""
+"""Each event is routed once, to the component that started the operation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What access lists ask of whole requests."""
+"""The permissions that ACLs require for each kind of request."""
 
 from __future__ import annotations
 

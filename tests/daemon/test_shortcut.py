@@ -1,4 +1,4 @@
-"""The shortcut of groups' messages changes nothing that a client can see."""
+"""The fast path for group messages changes nothing that a client can see."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What happens to a cluster, as random edits of its document: failures, nodes, attributes, wishes.
+"""Random edits of a CIB: failures, node states, attributes and location preferences.
 
 `happen` changes a tree in place and says which nodes' states it touched, None where it touched the
 configuration or the cluster as a whole.
@@ -57,11 +57,11 @@ def _replaced(history: etree._Element, *entries: tuple[str, int, int, int]) -> N
 
     The element is a new one, as it would be if the node had told of it anew.
     """
-    made = etree.Element("lrm_resource", dict(history.attrib))
+    element = etree.Element("lrm_resource", dict(history.attrib))
     for call, (task, interval, expected, code) in enumerate(entries, 50):
         name = f"{history.get('id')}_" + ("last_0" if interval == 0 else f"{task}_{interval}")
         etree.SubElement(
-            made,
+            element,
             "lrm_rsc_op",
             {
                 "id": name,
@@ -78,7 +78,7 @@ def _replaced(history: etree._Element, *entries: tuple[str, int, int, int]) -> N
         )
     parent = history.getparent()
     assert parent is not None
-    parent.replace(history, made)
+    parent.replace(history, element)
 
 
 def _fail(rng: random.Random, tree: etree._Element) -> frozenset[str]:
@@ -135,9 +135,9 @@ def _find_orphan(rng: random.Random, tree: etree._Element) -> frozenset[str]:
         return frozenset()
     parent = history.getparent()
     assert parent is not None
-    made = etree.SubElement(parent, "lrm_resource", dict(history.attrib))
-    made.set("id", rng.choice(("nobodys", f"{history.get('id')}:1")))
-    _replaced(made, ("start", 0, 0, 0))
+    element = etree.SubElement(parent, "lrm_resource", dict(history.attrib))
+    element.set("id", rng.choice(("nobodys", f"{history.get('id')}:1")))
+    _replaced(element, ("start", 0, 0, 0))
     return _name(state)
 
 

@@ -1,4 +1,4 @@
-"""No input makes a traceback: random words in both dialects, XML that is hostile or huge."""
+"""No input causes a traceback: random pcs and crm commands, and malformed or huge XML."""
 
 from __future__ import annotations
 

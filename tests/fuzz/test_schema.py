@@ -1,4 +1,4 @@
-"""Our schema beside the field's, where both are here: a small run of `tests.fuzz.schema`."""
+"""A short run of `tests.fuzz.schema`, which compares our schema with Pacemaker's."""
 
 from __future__ import annotations
 

@@ -84,9 +84,11 @@ def pages(root: click.Group) -> Iterator[tuple[str, str]]:
 
 def text_of(text: str) -> str:
     """Return *text* so that roff prints it as it is."""
-    made = text.replace("\\", "\\e").replace("-", "\\-").replace("`", "\\(ga").replace("'", "\\(aq")
-    made = made.replace("^", "\\(ha").replace("~", "\\(ti").replace("…", "...")
-    return "\\&" + made if made.startswith(".") else made
+    escaped = (
+        text.replace("\\", "\\e").replace("-", "\\-").replace("`", "\\(ga").replace("'", "\\(aq")
+    )
+    escaped = escaped.replace("^", "\\(ha").replace("~", "\\(ti").replace("…", "...")
+    return "\\&" + escaped if escaped.startswith(".") else escaped
 
 
 def _page(name: str, section: int, body: Iterable[str]) -> str:

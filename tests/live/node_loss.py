@@ -1,4 +1,4 @@
-"""What befalls a cluster's machines, with what must hold meanwhile: for tests and for figures."""
+"""Fail a node and bring it back, asserting safety meanwhile. Used by tests and benchmarks."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from tests.live.lab import Machine, until
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """How the loss of the machine with the service went, in seconds from the blow."""
+    """The timing of a failover, in seconds from the fault."""
 
     away_s: float
-    """For how long the address was not answered."""
+    """The downtime of the virtual IP."""
     asked_s: float
-    """When fencing was asked."""
+    """When fencing was requested."""
 
 
 def lose(cluster: Cluster, strike: Callable[[Machine], float]) -> Loss:
-    """Strike the machine with the service, and wait until another has it.
+    """Apply the fault *strike* to the node with the service, and wait for the failover.
 
-    What must hold is asserted: fenced first and once, and never answered by two.
+    Asserts that the node is fenced first and only once, and that two nodes never answer at once.
     """
     victim = cluster.holder()
     probe = cluster.lab.probe(SERVICE)

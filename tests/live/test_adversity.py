@@ -1,6 +1,6 @@
-"""Much goes wrong at once, and again: what must never happen does not, and all of it heals.
+"""Repeated and overlapping faults never run a service twice, and the cluster recovers.
 
-Machines boot again after they were fenced, as real ones do.
+Fenced machines boot again, as real ones do.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from tests.live.adversity_support import never_twice, strike_daemons
+from tests.live.adversity_support import assert_single_holder, signal_daemons
 from tests.live.cluster import PCSX, SERVICE, Cluster
 from tests.live.lab import Lab, Machine, until
 
@@ -22,7 +22,8 @@ Figure = Callable[[str, str, float | str], None]
 
 
 @pytest.fixture(scope="module")
-def five() -> Iterator[Cluster]:
+def cluster() -> Iterator[Cluster]:
+    """Five nodes with fencing and a web service behind the virtual IP `SERVICE`."""
     with Lab(5) as lab:
         cluster = Cluster(lab)
         cluster.form("fast")
@@ -32,103 +33,115 @@ def five() -> Iterator[Cluster]:
         yield cluster
 
 
-def whole(cluster: Cluster) -> None:
-    """Wait until all are there again and the service runs, on one machine."""
+def wait_until_healthy(cluster: Cluster) -> None:
+    """Wait until all nodes are online and exactly one of them has the virtual IP."""
 
-    def is_whole() -> bool:
-        having = [machine for machine in cluster.lab.machines if machine.holds(SERVICE)]
-        return len(cluster.online()) == len(cluster.lab.machines) and len(having) == 1
+    def is_healthy() -> bool:
+        holders = [machine for machine in cluster.lab.machines if machine.holds(SERVICE)]
+        return len(cluster.online()) == len(cluster.lab.machines) and len(holders) == 1
 
-    until(is_whole, 90, "all online, and the service on one machine")
+    until(is_healthy, 90, "all online, and the service on one machine")
     cluster.settle()
 
 
-def test_a_minority_that_still_answers_the_outside_is_fenced_first(five: Cluster, figure: Figure):
-    whole(five)
-    victim = five.holder()
-    other = next(each for each in five.lab.machines if each is not victim)
-    majority = [each for each in five.lab.machines if each not in (victim, other)]
-    five.lab.power_log.clear()
-    probe = five.lab.probe(SERVICE)
+def test_minority_that_still_serves_clients_is_fenced_before_the_failover(
+    cluster: Cluster, figure: Figure
+):
+    wait_until_healthy(cluster)
+    victim = cluster.holder()
+    other = next(peer for peer in cluster.lab.machines if peer is not victim)
+    majority = [peer for peer in cluster.lab.machines if peer not in (victim, other)]
+    cluster.lab.power_log.clear()
+
+    probe = cluster.lab.probe(SERVICE)
     time.sleep(0.5)
-    cut = five.lab.partition([victim, other], majority)
-    until(lambda: any(each.holds(SERVICE) for each in majority), 60, "the takeover", 0.005)
+    cut_at = cluster.lab.partition([victim, other], majority)
+    until(lambda: any(peer.holds(SERVICE) for peer in majority), 60, "the takeover", 0.005)
     time.sleep(1)
     seen = probe.stop()
-    five.lab.partition()
-    never_twice(seen)
-    fenced = {name for _, _, name in five.lab.power_log}
+    cluster.lab.partition()
+
+    assert_single_holder(seen)
+    fenced = {name for _, _, name in cluster.lab.power_log}
     assert victim.name in fenced and fenced <= {victim.name, other.name}
-    figure("5 nodes, fast", "two cut off by a partition: address away", seen.outage_s(cut))
-    whole(five)
+    figure("5 nodes, fast", "two nodes partitioned: downtime", seen.outage_s(cut_at))
+    wait_until_healthy(cluster)
 
 
-def test_without_quorum_the_service_stops_and_nobody_is_fenced(five: Cluster):
-    whole(five)
-    survivor = five.holder()
-    lost = [each for each in five.lab.machines if each is not survivor][:3]
-    left = [each for each in five.lab.machines if each not in lost]
-    five.lab.power_log.clear()
+def test_without_quorum_the_service_stops_and_no_node_is_fenced(cluster: Cluster):
+    wait_until_healthy(cluster)
+    survivor = cluster.holder()
+    lost = [peer for peer in cluster.lab.machines if peer is not survivor][:3]
+    remaining = [peer for peer in cluster.lab.machines if peer not in lost]
+    cluster.lab.power_log.clear()
+
     for machine in lost:
         machine.power_off()
-    until(lambda: not any(each.holds(SERVICE) for each in left), 60, "the service stops")
+    until(lambda: not any(peer.holds(SERVICE) for peer in remaining), 60, "the service stops")
     time.sleep(2)
-    assert not any(each.holds(SERVICE) for each in left)
-    assert five.lab.power_log == [], "two of five fence nobody"
+    assert not any(peer.holds(SERVICE) for peer in remaining)
+    assert cluster.lab.power_log == [], "a minority must not fence"
+
     for machine in lost:
         machine.power_on()
-        five.start(machine)
-    whole(five)
+        cluster.start(machine)
+    wait_until_healthy(cluster)
 
 
-def test_a_lossy_network_costs_nobody_its_place(five: Cluster):
-    whole(five)
-    five.lab.power_log.clear()
-    where = five.holder()
-    five.lab.loss(15)
+def test_packet_loss_causes_no_fencing_and_no_failover(cluster: Cluster):
+    wait_until_healthy(cluster)
+    cluster.lab.power_log.clear()
+    holder = cluster.holder()
+    cluster.lab.loss(15)
     time.sleep(10)
-    five.lab.loss(0)
-    assert five.lab.power_log == []
-    whole(five)
-    assert five.holder() is where
+    cluster.lab.loss(0)
+    assert cluster.lab.power_log == []
+    wait_until_healthy(cluster)
+    assert cluster.holder() is holder
 
 
-def test_blow_after_blow_never_makes_two_and_heals(five: Cluster, figure: Figure):
-    chance = random.Random(7)
-    blows: list[tuple[str, Callable[[Machine], object]]] = [
+def test_repeated_faults_never_run_the_service_twice_and_the_cluster_recovers(
+    cluster: Cluster, figure: Figure
+):
+    rng = random.Random(7)
+    faults: list[tuple[str, Callable[[Machine], object]]] = [
         ("power cut", Machine.power_off),
         ("cable cut", Machine.cut_link),
-        ("daemons killed", lambda machine: strike_daemons(machine, signal.SIGKILL)),
-        ("daemons stopped", lambda machine: strike_daemons(machine, signal.SIGSTOP)),
+        ("daemons killed", lambda machine: signal_daemons(machine, signal.SIGKILL)),
+        ("daemons stopped", lambda machine: signal_daemons(machine, signal.SIGSTOP)),
     ]
-    whole(five)
-    probe = five.lab.probe(SERVICE)
-    struck = []
-    here: set[str] = set()
+    wait_until_healthy(cluster)
+    probe = cluster.lab.probe(SERVICE)
+    injected = []
+    online: set[str] = set()
 
-    def are_four() -> bool:
-        nonlocal here
-        here = five.online()
-        return len(here) >= 4
+    def has_four_online() -> bool:
+        nonlocal online
+        online = cluster.online()
+        return len(online) >= 4
 
     for round_ in range(8):
-        until(are_four, 60, "four online")
-        # Who has been fenced and is not back yet is down for certain: were it struck now, nobody
-        # would have a reason to switch it on again.
-        on = [machine for machine in five.lab.machines if machine.is_on and machine.name in here]
-        name, strike = blows[round_ % len(blows)]
-        holders = [machine for machine in on if machine.holds(SERVICE)]
-        victim = holders[0] if holders and chance.random() < 0.7 else chance.choice(on)
-        struck.append(f"{name} of {victim.name}")
-        strike(victim)
-        time.sleep(0.5 + chance.random() * 3)
-    whole(five)
+        until(has_four_online, 60, "four online")
+        # Skip fenced nodes that have not rejoined. The cluster knows that they are down, so it
+        # would not fence them again, and nothing would power them back on.
+        running = [
+            machine for machine in cluster.lab.machines if machine.is_on and machine.name in online
+        ]
+
+        name, inject = faults[round_ % len(faults)]
+        holders = [machine for machine in running if machine.holds(SERVICE)]
+        victim = holders[0] if holders and rng.random() < 0.7 else rng.choice(running)
+        injected.append(f"{name} of {victim.name}")
+        inject(victim)
+        time.sleep(0.5 + rng.random() * 3)
+
+    wait_until_healthy(cluster)
     seen = probe.stop()
-    assert seen.doubled == [] and seen.two_at_once() == [], struck
-    figure("5 nodes, fast", "eight blows in a row: longest away", seen.outage_s(0))
+    assert seen.doubled == [] and seen.two_at_once() == [], injected
+    figure("5 nodes, fast", "eight faults in a row: longest downtime", seen.outage_s(0))
 
 
-# --- setting up -----------------------------------------------------------------------------------
+# --- setup ----------------------------------------------------------------------------------------
 
 
 @pytest.fixture
@@ -144,31 +157,32 @@ def waiting_nodes() -> Iterator[Cluster]:
         yield cluster
 
 
-def founded(machine: Machine) -> bool:
-    """Return whether a cluster is kept on the machine's disk."""
+def has_stored_cluster(machine: Machine) -> bool:
+    """Return whether the machine's disk holds a cluster's state."""
     state = machine.place / "root/var/lib/pcsx"
     return any(state.glob("*/member.json"))
 
 
-@pytest.mark.parametrize("whose", ["n1", "n3"])
-def test_a_daemon_killed_while_a_cluster_is_set_up_leaves_all_or_nothing(
-    waiting_nodes: Cluster, whose: str
+@pytest.mark.parametrize("victim", ["n1", "n3"])
+def test_daemon_killed_during_setup_leaves_the_cluster_on_all_nodes_or_none(
+    waiting_nodes: Cluster, victim: str
 ):
-    chance = random.Random(whose)
+    rng = random.Random(victim)
     machines = waiting_nodes.lab.machines
     nodes = " ".join(f"{machine.name}={machine.address}" for machine in machines)
+
     machines[0].spawn(f"{PCSX} cluster setup lab {nodes}", "setup.log")
-    time.sleep(0.3 + chance.random())
-    strike_daemons(waiting_nodes.lab[whose], signal.SIGKILL)
+    time.sleep(0.3 + rng.random())
+    signal_daemons(waiting_nodes.lab[victim], signal.SIGKILL)
     time.sleep(0.2)
-    waiting_nodes.start(waiting_nodes.lab[whose])
+    waiting_nodes.start(waiting_nodes.lab[victim])
 
     def is_settled() -> bool:
-        return len({founded(machine) for machine in machines}) == 1
+        return len({has_stored_cluster(machine) for machine in machines}) == 1
 
     until(lambda: "cluster setup" not in machines[0].run("ps axww").out, 90, "the command ends")
     until(is_settled, 90, "a cluster on all of them, or on none")
-    if not founded(machines[0]):
+    if not has_stored_cluster(machines[0]):
 
         def is_set_up() -> bool:
             return (

@@ -1,4 +1,4 @@
-"""Agents as installed: every one describes itself, and those that misbehave harm nobody."""
+"""Every installed agent returns its metadata, and a misbehaving agent does no harm."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ def ask(*invocations: Invocation, at_once: int = 4) -> list[Exit]:
         room = asyncio.Semaphore(at_once)
         children = Children(loop, lambda number, exit: ends[number].set_result(exit))
 
-        async def one(number: int, made: Invocation) -> Exit:
+        async def one(number: int, calls: Invocation) -> Exit:
             async with room:
                 ends[number] = loop.create_future()
-                children.spawn(number, made)
+                children.spawn(number, calls)
                 return await ends[number]
 
         try:
-            return await asyncio.gather(*(one(n, made) for n, made in enumerate(invocations)))
+            return await asyncio.gather(*(one(n, calls) for n, calls in enumerate(invocations)))
         finally:
             children.close()
 
@@ -50,9 +50,9 @@ def describable(standard: str) -> list[AgentName]:
 @pytest.mark.gate
 def test_every_installed_agents_metadata_is_read(standard: str, figure: Callable[..., None]):
     names = describable(standard)
-    made = [metadata_invocation(name, HOST) for name in names]
-    assert all(isinstance(each, Invocation) for each in made)
-    exits = ask(*[each for each in made if isinstance(each, Invocation)])
+    invocations = [metadata_invocation(name, HOST) for name in names]
+    assert all(isinstance(each, Invocation) for each in invocations)
+    exits = ask(*[each for each in invocations if isinstance(each, Invocation)])
     with ThreadPoolExecutor() as readers:
         outputs = [exit.stdout for exit in exits]
         read = list(readers.map(parse_metadata, outputs))

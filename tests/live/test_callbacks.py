@@ -1,4 +1,4 @@
-"""What agents call says what the field's own programs say: the same calls beside a real peer."""
+"""The tools that agents call give the same output as Pacemaker's, compared with a real cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Daemons that are told to end, that die, and that are all killed in the middle of writes."""
+"""Daemons that are stopped, that crash, and that are all killed in the middle of writes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A disk that is full on one node: the cluster goes on, the node says why, and it comes back."""
+"""With a full disk on one node, the cluster keeps running, and the node reports it and recovers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node dies, or its cable is cut: its service goes on elsewhere, fenced first, never twice.
+"""After a power cut or a pulled cable, the node is fenced and its service fails over.
 
 The address is asked every 10 ms from outside, by ICMP and by ARP, and looked for in every machine.
 """

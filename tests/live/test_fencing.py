@@ -1,4 +1,4 @@
-"""Fencing by BMCs that work, lie, hang and refuse: a node is off for certain, or not believed."""
+"""Fencing through BMCs that work, lie, hang or refuse: a node counts as off only with proof."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The document is the field's: its own tools accept it, and see in it what `pcsx status` tells."""
+"""Pacemaker's own tools accept our CIB, and see the same state in it as `pcsx status`."""
 
 from __future__ import annotations
 

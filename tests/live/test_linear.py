@@ -1,4 +1,4 @@
-"""What clients of real daemons change and read, through kills and cuts, is one order of changes.
+"""Reads and writes on real daemons are linearizable, despite kills and partitions.
 
 Each change is a compare-and-set of a property, from what its client has just read; reads are fresh
 ones. The checker is the simulator's: `tests/sim/linear.py`.
@@ -22,7 +22,7 @@ from pcsx.cib.properties.attributes import property_of
 from pcsx.client import Client
 from pcsx.errors import PcsxError
 from pcsx.protocol import Commit, GetCib
-from tests.live.adversity_support import strike_daemons
+from tests.live.adversity_support import signal_daemons
 from tests.live.cluster import Cluster
 from tests.live.lab import Lab, Machine, until
 from tests.sim.cluster import set_property
@@ -136,7 +136,7 @@ def kill_dc(cluster: Cluster) -> None:
     """End the DC's daemon in the middle of it all."""
     dc = cluster.raw_status().get("cluster", {}).get("dc")
     victim = cluster.lab[dc] if dc else cluster.lab.machines[0]
-    strike_daemons(victim, signal.SIGKILL)
+    signal_daemons(victim, signal.SIGKILL)
     time.sleep(1)
     # A machine that is fenced already boots again by itself.
     if victim.is_on and not any("pcsx daemon" in line for line in victim.processes().values()):
@@ -155,7 +155,7 @@ def cut_dc(cluster: Cluster) -> None:
 def kill_all(cluster: Cluster) -> None:
     """End all daemons at once, and start them again."""
     for machine in cluster.lab.machines:
-        strike_daemons(machine, signal.SIGKILL)
+        signal_daemons(machine, signal.SIGKILL)
     for machine in cluster.lab.machines:
         start_again(cluster, machine)
 

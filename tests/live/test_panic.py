@@ -1,4 +1,4 @@
-"""A kernel panics: the crash kernel's word takes the node out and has it fenced at once.
+"""After a kernel panic, the crash kernel's notice gets the node fenced at once.
 
 The panic itself is acted: the whole daemon is killed at once, so that nobody sends a will, and the
 script of `contrib/kdump` is run where a crash kernel would run it.
@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.ring.config import PROFILES
-from tests.live.adversity_support import strike_daemons
+from tests.live.adversity_support import signal_daemons
 from tests.live.cluster import PCSX, Cluster
 from tests.live.lab import Lab, Machine, until
 
@@ -82,7 +82,7 @@ def test_a_panic_is_out_of_the_view_at_once_and_fenced_without_waiting(
         hook.write_bytes(SCRIPT.read_bytes())
         lab.power_log.clear()
         killed = time.time()
-        strike_daemons(victim, signal.SIGKILL)
+        signal_daemons(victim, signal.SIGKILL)
         assert len(cluster.online(others[0])) == 3, "silence tells nothing yet"
         began = time.time()
         # It may be cut off in the midst of it by those whom it tells.

@@ -1,4 +1,4 @@
-"""Each word of pcs's `resource` and `stonith` on the same document by pcs itself, and by us.
+"""Each `resource` and `stonith` command of pcs has the same effect in pcs and in pcsx.
 
 Where pcs does it we do the same to the document and say the same; where it refuses we refuse, but
 for what is named here: what we can do on a file too, and what we take where pcs knows no better.

@@ -1,4 +1,4 @@
-"""After a split of a pair without fencing, the copy with the link stays and gets the clients."""
+"""After a two-node split without fencing, the copy that still has its link keeps the clients."""
 
 from __future__ import annotations
 

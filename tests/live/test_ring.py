@@ -18,7 +18,7 @@ from typing import Any
 import pytest
 
 from pcsx.daemon.state.ledger import Ledger
-from tests.live.adversity_support import never_twice, strike_daemons
+from tests.live.adversity_support import assert_single_holder, signal_daemons
 from tests.live.cluster import PCSX, SERVICE, Cluster
 from tests.live.daemon_support import Writers, daemons, signal_to
 from tests.live.lab import HERE, Lab, Machine, sh, until
@@ -140,7 +140,7 @@ def test_a_nodes_own_key_changes_under_load_without_a_change_of_view(three: Clus
     writers.end()
     assert identity.read_bytes() != old
     assert views(three) == before and three.lab.power_log == []
-    strike_daemons(chosen, signal.SIGKILL)
+    signal_daemons(chosen, signal.SIGKILL)
     rejoin(three, chosen)  # with the new key
 
 
@@ -148,7 +148,7 @@ def test_a_node_whose_state_is_another_than_was_decided_takes_the_leaders(three:
     at_rest(three)
     victim = next(machine for machine in three.lab.machines if machine is not three.dc())
     where = three.holder()
-    strike_daemons(victim, signal.SIGKILL)
+    signal_daemons(victim, signal.SIGKILL)
     spoil(victim)
     size = len(log_of(victim))
     rejoin(three, victim)
@@ -183,7 +183,7 @@ def test_a_replayed_capture_of_an_earlier_boot_changes_nothing(three: Cluster, f
     )
     rejoin(three, victim)  # so that the capture has a handshake in it
     recorder.communicate(timeout=30)
-    strike_daemons(victim, signal.SIGKILL)
+    signal_daemons(victim, signal.SIGKILL)
     time.sleep(0.5)
     rejoin(three, victim)
     before = at_rest(three)
@@ -240,12 +240,12 @@ def test_a_dc_that_slept_for_a_minute_does_nothing_when_it_wakes(three: Cluster)
     dc = three.dc()
     three.pcsx("property set stonith-enabled=false")
     others = [machine for machine in three.lab.machines if machine is not dc]
-    strike_daemons(dc, signal.SIGSTOP)
+    signal_daemons(dc, signal.SIGSTOP)
     slept = time.time()
     until(lambda: dc.name not in three.online(others[0]) and three.online(others[0]), 60, "without")
     time.sleep(max(0.0, slept + 60 - time.time()))
     size = len(log_of(dc))
-    strike_daemons(dc, signal.SIGCONT)
+    signal_daemons(dc, signal.SIGCONT)
     three.wait_online(3, 60, others[0])
     woken = log_of(dc)[size:].partition("ring view")[0]
     begun = [
@@ -285,7 +285,7 @@ def test_without_fencing_a_partition_never_has_the_service_on_both_sides(figure:
             )
             seen = probe.stop()
             lab.partition()
-            never_twice(seen)
+            assert_single_holder(seen)
             assert gone < back
             figure("3 nodes, no fencing", "cut off: service stopped there after", gone - cut)
             figure(
@@ -317,5 +317,5 @@ def test_two_nodes_whose_fencing_acts_late_both_come_back(figure: Figure):
             return len(cluster.online()) == 2 and len(having) == 1
 
         until(is_whole, 120, "both are online, and the service runs on one")
-        never_twice(probe.stop())
+        assert_single_holder(probe.stop())
         figure("2 nodes", "power cuts that came after the heal", str(len(lab.power_log)))

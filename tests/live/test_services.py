@@ -1,4 +1,4 @@
-"""Real services by the field's agents: replicated databases are promoted, fail over and rejoin."""
+"""Replicated databases with stock resource agents are promoted, fail over and rejoin."""
 
 from __future__ import annotations
 

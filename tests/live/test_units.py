@@ -90,8 +90,8 @@ class Node:
 @pytest.fixture(scope="module")
 def node() -> Iterator[Node]:
     with tempfile.TemporaryDirectory(prefix="pcsx-unit-") as place:
-        made = Node(Path(place))
-        units = made.place / "seed/etc/systemd/system"
+        machine = Node(Path(place))
+        units = machine.place / "seed/etc/systemd/system"
         units.mkdir(parents=True)
         for name, text in UNITS.items():
             (units / f"{name}.service").write_text(text)
@@ -102,27 +102,27 @@ def node() -> Iterator[Node]:
                 (units / f"{name}.d").mkdir()
                 bound = f"[Service]\nBindReadOnlyPaths={CONTRIB.parent}\n"
                 (units / f"{name}.d/checkout.conf").write_text(bound)
-        program = made.place / "seed/usr/bin/pcsx"
+        program = machine.place / "seed/usr/bin/pcsx"
         program.parent.mkdir(parents=True)
         program.write_text(PROGRAM)
         program.chmod(0o755)
-        scripts = made.place / "seed/etc/init.d"
+        scripts = machine.place / "seed/etc/init.d"
         scripts.mkdir()
         (scripts / "old").write_text(SCRIPT)
         (scripts / "old").chmod(0o755)
-        booted = made.rig("start", "n1")
+        booted = machine.rig("start", "n1")
         assert booted.returncode == 0, booted.stderr
         try:
-            made.run(
+            machine.run(
                 "ip link set lo up; mkdir -p /etc/pcsx; head -c 32 /dev/urandom "
                 ">/etc/pcsx/bootstrap.key; chmod 600 /etc/pcsx/bootstrap.key; "
                 "groupadd --system --force pcsx; systemctl start pcsx"
             )
-            made.pcsx("cluster setup one n1=127.0.0.1")
-            made.pcsx("property set stonith-enabled=false")
-            yield made
+            machine.pcsx("cluster setup one n1=127.0.0.1")
+            machine.pcsx("property set stonith-enabled=false")
+            yield machine
         finally:
-            made.rig("kill")
+            machine.rig("kill")
 
 
 @pytest.mark.gate

@@ -1,4 +1,4 @@
-"""Machines that nothing but their watchdogs can end: pipes, with a reader who counts, are those.
+"""Machines that only their watchdogs can fence. A pipe with a timing reader is the watchdog.
 
 `test_watchdog_drivers.py` has the kernel's own watchdogs.
 """

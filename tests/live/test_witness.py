@@ -1,4 +1,4 @@
-"""Two machines and a witness on a third: a partition of the pair, with every way to the witness."""
+"""A two-node cluster with a witness is partitioned, with each way of reaching the witness."""
 
 from __future__ import annotations
 

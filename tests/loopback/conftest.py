@@ -19,8 +19,8 @@ PATIENCE_S = 30
 """Several times what the slowest election takes, that of the timing profile `vm`."""
 
 
-class Town:
-    """Daemons n1, n2, … and what a person types at one of them."""
+class Daemons:
+    """Daemons n1, n2, … on loopback, and a way to run commands on each of them."""
 
     def __init__(self, count: int) -> None:
         self.nodes = Nodes.new(count)
@@ -90,7 +90,7 @@ class Town:
         self.until(at, "status", "--json", holds=is_whole)
 
     def logs(self) -> str:
-        """Return the end of every daemon's story."""
+        """Return the end of every daemon's log."""
         return "\n".join(
             f"--- {node.name}\n" + "\n".join(node.log.read_text().splitlines()[-30:])
             for node in self.nodes.nodes
@@ -102,21 +102,21 @@ class Town:
 
 
 @pytest.fixture
-def town() -> Iterator[Town]:
+def daemons() -> Iterator[Daemons]:
     """Return three nodes whose daemons are not started yet."""
-    town = Town(3)
+    daemons = Daemons(3)
     try:
-        yield town
+        yield daemons
     finally:
-        town.nodes.clear()
+        daemons.nodes.clear()
 
 
 @pytest.fixture
-def cluster(town: Town) -> Town:
+def cluster(daemons: Daemons) -> Daemons:
     """Return a cluster of three daemons."""
-    town.start()
-    ran = town.run("n1", "cluster", "setup", "web", *town.words())
-    assert ran.returncode == 0, ran.stderr + town.logs()
+    daemons.start()
+    ran = daemons.run("n1", "cluster", "setup", "web", *daemons.words())
+    assert ran.returncode == 0, ran.stderr + daemons.logs()
     for name in ("n2", "n3"):  # which may see the view a moment before they see that it has quorum
-        town.until_online(name, 3)
-    return town
+        daemons.until_online(name, 3)
+    return daemons

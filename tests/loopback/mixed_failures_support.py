@@ -14,7 +14,7 @@ import pytest
 
 from pcsx.client import Client
 from pcsx.protocol import WaitIdle
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.loopback.upgrade_support import HERE, unpacked
 from tests.rigs import RIGS
 from tests.waiting import failure_of, until
@@ -39,7 +39,7 @@ commit
 """`db` has no monitor, whose record would show a DC the promoted role without the exit reason."""
 
 
-class MixedCluster(Town):
+class MixedCluster(Daemons):
     """Nodes that each run the daemon and the commands of the release installed on them."""
 
     def __init__(self, place: Path, monkeypatch: pytest.MonkeyPatch) -> None:

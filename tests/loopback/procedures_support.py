@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import shlex
 
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 NODES = ("n1", "n2", "n3")
 
 
-def done(town: Town, line: str, at: str = "n1") -> str:
-    ran = town.run(at, *shlex.split(line))
+def done(daemons: Daemons, line: str, at: str = "n1") -> str:
+    ran = daemons.run(at, *shlex.split(line))
     assert ran.returncode == 0, ran.stdout + ran.stderr
     return ran.stdout
 
 
-def refused(town: Town, line: str, at: str = "n1") -> str:
-    ran = town.run(at, *shlex.split(line))
+def refused(daemons: Daemons, line: str, at: str = "n1") -> str:
+    ran = daemons.run(at, *shlex.split(line))
     assert ran.returncode, ran.stdout + ran.stderr
     return ran.stderr

@@ -1,4 +1,4 @@
-"""Changes in a cluster of real daemons: on trial across leaders, and by whom they may be made."""
+"""Changes on real daemons: unconfirmed changes across a leader change, and permissions."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from collections.abc import Iterator
 import pytest
 
 from pcsx import cli
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 pytestmark = pytest.mark.gate
 
 
 @pytest.mark.slow
-def test_a_trial_outlives_its_leader_and_is_taken_back_by_the_next(cluster: Town):
+def test_a_trial_outlives_its_leader_and_is_taken_back_by_the_next(cluster: Daemons):
     leader = cluster.json("n1", "status")["cluster"]["dc"]
     other = next(node.name for node in cluster.nodes.nodes if node.name != leader)
     for words in ("--confirmed 4m property set batch-limit=7", "--confirmed 15s property set x=1"):
@@ -60,7 +60,7 @@ def _as_user(name: str) -> Iterator[None]:
 
 @pytest.mark.live
 def test_access_lists_hold_for_whoever_asks_at_the_socket(
-    cluster: Town, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    cluster: Daemons, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ):
     for words in (
         "acl role create looks read xpath /cib",

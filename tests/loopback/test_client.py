@@ -1,4 +1,4 @@
-"""Laws of the client's connection to a daemon: many requests at a time, and answers read ahead."""
+"""The client's connection to a daemon: concurrent requests, and replies that are read ahead."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A whole cluster of real daemons: founded, used from any node, killed, and whole again."""
+"""A cluster of real daemons is set up, used from any node, killed, and recovers."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ import threading
 
 from pcsx.client import Client
 from pcsx.errors import PcsxError
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 
-def test_any_node_answers_and_takes_changes(cluster: Town):
+def test_any_node_answers_and_takes_changes(cluster: Daemons):
     assert "3 of 3 nodes online" in cluster.run("n3", "status").stdout
     ran = cluster.run("n3", "property", "set", "stonith-enabled=false")
     assert ran.returncode == 0, ran.stderr
@@ -27,7 +27,7 @@ def test_any_node_answers_and_takes_changes(cluster: Town):
     assert re.search(r"Resource 'e' has failed on: n[123]", ran.stderr)
 
 
-def test_without_a_fence_device_nothing_starts_and_create_says_both_ways_out(cluster: Town):
+def test_without_a_fence_device_nothing_starts_and_create_says_both_ways_out(cluster: Daemons):
     ran = cluster.run("n1", "resource", "create", "d", "ocf:pcsx:dummy", "--wait=30")
     assert ran.returncode == 1
     assert "fencing is required, but no fence device exists" in ran.stderr
@@ -36,7 +36,7 @@ def test_without_a_fence_device_nothing_starts_and_create_says_both_ways_out(clu
     assert resource["nodes"] == []
 
 
-def test_a_daemon_told_to_end_leaves_in_good_order(cluster: Town):
+def test_a_daemon_told_to_end_leaves_in_good_order(cluster: Daemons):
     daemon = cluster["n3"].daemon
     assert daemon is not None
     daemon.send_signal(signal.SIGTERM)
@@ -47,7 +47,7 @@ def test_a_daemon_told_to_end_leaves_in_good_order(cluster: Town):
     cluster.until_online("n1", 3)
 
 
-def test_every_acknowledged_write_outlives_kill_9_of_all_daemons(cluster: Town):
+def test_every_acknowledged_write_outlives_kill_9_of_all_daemons(cluster: Daemons):
     acknowledged: list[list[str]] = [[], [], []]
     begun = threading.Barrier(4)
 
@@ -84,13 +84,13 @@ def test_every_acknowledged_write_outlives_kill_9_of_all_daemons(cluster: Town):
     assert [name for name in names if f'"{name}"' not in text] == []
 
 
-def test_a_socket_where_nobody_listens_is_told_plainly(town: Town):
-    ran = town.run("n1", "status")
+def test_a_socket_where_nobody_listens_is_told_plainly(daemons: Daemons):
+    ran = daemons.run("n1", "status")
     assert ran.returncode == 5
-    assert "Traceback" not in ran.stderr and town["n1"].socket in ran.stderr
+    assert "Traceback" not in ran.stderr and daemons["n1"].socket in ran.stderr
 
 
-def test_garbage_on_the_local_socket_harms_nobody(cluster: Town):
+def test_garbage_on_the_local_socket_harms_nobody(cluster: Daemons):
     import socket
 
     for data in (b"\0" * 64, b"\xff" * 4096, b"{}\n", b'{"do":"nothing"}\n', b"GET / HTTP/1.1\n\n"):
@@ -100,7 +100,7 @@ def test_garbage_on_the_local_socket_harms_nobody(cluster: Town):
     assert cluster.run("n1", "status").returncode == 0
 
 
-def test_the_client_of_python_reads_and_waits(cluster: Town):
+def test_the_client_of_python_reads_and_waits(cluster: Daemons):
     from pcsx.protocol import GetStatus
 
     answer = Client(cluster["n2"].socket).call(GetStatus())
@@ -116,7 +116,7 @@ def test_the_client_of_python_reads_and_waits(cluster: Town):
 ACTS = ("stonith fence n2", "cluster stop", "cluster destroy --yes", "resource cleanup")
 
 
-def test_a_dry_run_of_an_order_only_prints_it(cluster: Town):
+def test_a_dry_run_of_an_order_only_prints_it(cluster: Daemons):
     before = cluster.run("n1", "cluster", "cib").stdout.split("<status", 1)[0]
     for words in ACTS:
         ran = cluster.run("n1", *words.split(), "--dry-run")

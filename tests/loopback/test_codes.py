@@ -13,7 +13,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 pytestmark = pytest.mark.gate
 
@@ -21,12 +21,12 @@ pytestmark = pytest.mark.gate
 class Terminal:
     """A terminal in which a person runs one pcsx command."""
 
-    def __init__(self, town: Town, at: str, *words: str) -> None:
+    def __init__(self, daemons: Daemons, at: str, *words: str) -> None:
         self.screen = ""
         self._fd, theirs = pty.openpty()
         self.process = subprocess.Popen(
             [sys.executable, "-m", "pcsx", *words],
-            env={**os.environ, "PCSX_SOCKET": town[at].socket},
+            env={**os.environ, "PCSX_SOCKET": daemons[at].socket},
             stdin=theirs,
             stdout=theirs,
             stderr=theirs,
@@ -60,14 +60,14 @@ class Terminal:
 
 
 @pytest.fixture
-def keyless(town: Town) -> Iterator[Town]:
+def keyless(daemons: Daemons) -> Iterator[Daemons]:
     """Return three daemons without a bootstrap key."""
-    town.nodes._key = town.nodes._key.with_name("missing.key")
-    town.start()
-    yield town
+    daemons.nodes._key = daemons.nodes._key.with_name("missing.key")
+    daemons.start()
+    yield daemons
 
 
-def test_setup_waits_for_the_people_and_asks_one_question_after_the_other(keyless: Town):
+def test_setup_waits_for_the_people_and_asks_one_question_after_the_other(keyless: Daemons):
     setup = Terminal(keyless, "n1", "cluster", "setup", "web", *keyless.words())
     setup.until("waiting for someone to run pcsx cluster accept on n2")
     setup.until("waiting for someone to run pcsx cluster accept on n3")
@@ -92,7 +92,7 @@ def test_setup_waits_for_the_people_and_asks_one_question_after_the_other(keyles
     assert [each.end() for each in (setup, *others)] == [0, 0, 0]
 
 
-def test_person_who_says_no_ends_the_setup(keyless: Town):
+def test_person_who_says_no_ends_the_setup(keyless: Daemons):
     setup = Terminal(keyless, "n1", "cluster", "setup", "web", *keyless.words("n1", "n2"))
     other = Terminal(keyless, "n2", "cluster", "accept")
     other.until("[y/N]")

@@ -1,4 +1,4 @@
-"""A daemon that crashes starts again by itself and says why; a loop of crashes keeps it down."""
+"""A crashed daemon restarts automatically and reports the cause. A crash loop keeps it down."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import pytest
 
 from pcsx.daemon.io import faults
 from pcsx.daemon.state.crash_records import CRASHES_MAX
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.loopback.crashes_support import until
 
 pytestmark = pytest.mark.gate
@@ -36,33 +36,33 @@ if "daemon" in sys.orig_argv:
 
 
 @pytest.fixture
-def town(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, town: Town) -> Town:
+def daemons(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, daemons: Daemons) -> Daemons:
     """Return three nodes whose daemons raise an exception where a request says "crash-me"."""
     (tmp_path / "sitecustomize.py").write_text(FAULTY)
     monkeypatch.setattr(sys, "path", [str(tmp_path), os.getcwd(), *sys.path])
-    return town
+    return daemons
 
 
-def crash(cluster: Town, at: str) -> None:
+def crash(cluster: Daemons, at: str) -> None:
     ran = cluster.run(at, "property", "set", "crash-me=1", "--force")
     assert ran.returncode != 0
     assert "daemon" in ran.stderr
 
 
-def node_problems(cluster: Town, at: str, name: str) -> list[str]:
+def node_problems(cluster: Daemons, at: str, name: str) -> list[str]:
     """Return what *at* says of the node *name*."""
     found: Any = cluster.json(at, "status")["problems"]
     return [each["text"] for each in found if each["text"].startswith(f"Node {name} ")]
 
 
-def held_out(cluster: Town, at: str, name: str) -> str:
+def held_out(cluster: Daemons, at: str, name: str) -> str:
     """Return what *at* says of the node *name* while it is away."""
     nodes = cluster.json(at, "status")["nodes"]
     return next(str(node["held_out"]) for node in nodes if node["name"] == name)
 
 
 @pytest.mark.slow
-def test_a_daemon_starts_again_after_an_exception_and_stays_down_after_a_loop(cluster: Town):
+def test_a_daemon_starts_again_after_an_exception_and_stays_down_after_a_loop(cluster: Daemons):
     assert cluster.run("n2", "property", "set", "stonith-enabled=false").returncode == 0
     ran = cluster.run("n2", "resource", "create", "d", "ocf:pcsx:dummy", "--wait=30")
     assert ran.returncode == 0, ran.stderr

@@ -1,4 +1,4 @@
-"""One daemon by itself: where its settings come from, what it tells systemd, how it ends."""
+"""A single daemon: where its settings come from, how it notifies systemd, and how it exits."""
 
 from __future__ import annotations
 

@@ -8,23 +8,23 @@ import pytest
 
 from pcsx.client import Client, Group
 from pcsx.protocol import RingStats
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.waiting import in_time, until
 
 pytestmark = pytest.mark.gate
 
 
-def do(cluster: Town, at: str, *words: str) -> None:
+def do(cluster: Daemons, at: str, *words: str) -> None:
     ran = cluster.run(at, *words)
     assert ran.returncode == 0, ran.stderr
 
 
-def received(cluster: Town) -> int:
+def received(cluster: Daemons) -> int:
     with Client(cluster["n2"].socket) as client:
         return client.call(RingStats())["stats"].get("direct", {}).get("received", 0)
 
 
-def wait_until_direct(cluster: Town) -> None:
+def wait_until_direct(cluster: Daemons) -> None:
     """Send messages at n2 until some come back without its heart."""
     before = received(cluster)
     began = time.monotonic()
@@ -35,7 +35,7 @@ def wait_until_direct(cluster: Town) -> None:
             assert next(line for line in group if "message" in line)["message"] == b"hello" * 1000
 
 
-def test_the_direct_path_follows_links_and_a_stop_of_the_node(cluster: Town):
+def test_the_direct_path_follows_links_and_a_stop_of_the_node(cluster: Daemons):
     wait_until_direct(cluster)
     second = [f"{name}={cluster[name].address}:6481" for name in ("n1", "n2", "n3")]
     do(cluster, "n1", "cluster", "link", "add", *second)

@@ -14,23 +14,23 @@ from urllib.parse import urlsplit
 import pytest
 
 from pcsx.agents.bundled.fence_pcsx_demo import processes
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.rigs.receivers import Hook, Smtp, receiving
 from tests.waiting import until
 
 pytestmark = [pytest.mark.gate, pytest.mark.slow]
 
 
-def must(town: Town, at: str, line: str) -> str:
-    ran = town.run(at, *line.split())
+def must(daemons: Daemons, at: str, line: str) -> str:
+    ran = daemons.run(at, *line.split())
     assert ran.returncode == 0, ran.stdout + ran.stderr
     return ran.stdout
 
 
 @contextmanager
-def exporter(town: Town, at: str) -> Iterator[str]:
+def exporter(daemons: Daemons, at: str) -> Iterator[str]:
     words = [sys.executable, "-m", "pcsx", "metrics", "--listen=127.0.0.1:0"]
-    env = {**os.environ, "PCSX_SOCKET": town[at].socket}
+    env = {**os.environ, "PCSX_SOCKET": daemons[at].socket}
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, env=env) as program:
         try:
             assert program.stdout is not None
@@ -54,17 +54,17 @@ def signal_all(pids: list[int], number: int) -> None:
             os.kill(pid, number)
 
 
-def with_web_on_the_dc(town: Town) -> tuple[str, str, str]:
-    dc = town.json("n1", "status")["cluster"]["dc"]
+def with_web_on_the_dc(daemons: Daemons) -> tuple[str, str, str]:
+    dc = daemons.json("n1", "status")["cluster"]["dc"]
     one, two = sorted({"n1", "n2", "n3"} - {dc})
-    must(town, one, "property set stonith-enabled=false")
-    must(town, one, "resource create web ocf:pcsx:dummy --disabled")
-    must(town, one, f"constraint location web prefers {dc}=10")
-    must(town, one, "resource enable web --wait=120")
+    must(daemons, one, "property set stonith-enabled=false")
+    must(daemons, one, "resource create web ocf:pcsx:dummy --disabled")
+    must(daemons, one, f"constraint location web prefers {dc}=10")
+    must(daemons, one, "resource enable web --wait=120")
     return dc, one, two
 
 
-def test_the_loss_of_the_dc_is_in_each_history_and_gives_one_message(cluster: Town):
+def test_the_loss_of_the_dc_is_in_each_history_and_gives_one_message(cluster: Daemons):
     dc, one, two = with_web_on_the_dc(cluster)
     with receiving(Smtp) as mail, receiving(Hook) as hook:
         url = f"http://{hook.place}/hush"
@@ -94,7 +94,7 @@ def test_the_loss_of_the_dc_is_in_each_history_and_gives_one_message(cluster: To
     assert "is lost" not in piped.stdout and "--all" in piped.stderr
 
 
-def test_runs_is_200_only_where_it_runs_and_never_from_old_knowledge(cluster: Town):
+def test_runs_is_200_only_where_it_runs_and_never_from_old_knowledge(cluster: Daemons):
     dc, one, two = with_web_on_the_dc(cluster)
     must(cluster, one, "resource create db ocf:pcsx:stateful promotable --wait=120")
     with exporter(cluster, dc) as here, exporter(cluster, one) as there:

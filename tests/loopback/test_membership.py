@@ -10,19 +10,19 @@ from pathlib import Path
 
 import pytest
 
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 pytestmark = pytest.mark.gate
 
 
-def done(town: Town, at: str, *words: str) -> str:
+def done(daemons: Daemons, at: str, *words: str) -> str:
     """Run `pcsx WORDS` at *at*, which must succeed; return what it printed."""
-    ran = town.run(at, *words)
-    assert ran.returncode == 0, f"{words}: {ran.stdout}{ran.stderr}{town.logs()}"
+    ran = daemons.run(at, *words)
+    assert ran.returncode == 0, f"{words}: {ran.stdout}{ran.stderr}{daemons.logs()}"
     return ran.stdout + ran.stderr
 
 
-def test_a_node_is_stopped_and_started_from_another_one_twice(cluster: Town):
+def test_a_node_is_stopped_and_started_from_another_one_twice(cluster: Daemons):
     for _ in range(2):
         done(cluster, "n1", "cluster", "stop", "n2")
         assert "cluster: web" in done(cluster, "n2", "cluster", "info"), "its daemon stays"
@@ -33,7 +33,7 @@ def test_a_node_is_stopped_and_started_from_another_one_twice(cluster: Town):
 
 
 @pytest.mark.slow
-def test_all_nodes_are_stopped_and_started_from_one(cluster: Town):
+def test_all_nodes_are_stopped_and_started_from_one(cluster: Daemons):
     for _ in range(2):
         done(cluster, "n2", "cluster", "stop", "--all")
     for name in ("n1", "n2", "n3"):
@@ -44,7 +44,7 @@ def test_all_nodes_are_stopped_and_started_from_one(cluster: Town):
 
 
 @pytest.mark.slow
-def test_a_node_whose_daemon_does_not_run_is_told_as_such(cluster: Town):
+def test_a_node_whose_daemon_does_not_run_is_told_as_such(cluster: Daemons):
     cluster.nodes.strike(cluster["n3"])
     cluster.until_online("n1", 2)
     ran = cluster.run("n1", "cluster", "start", "n3")
@@ -54,13 +54,13 @@ def test_a_node_whose_daemon_does_not_run_is_told_as_such(cluster: Town):
 
 
 @pytest.mark.slow
-def test_a_node_that_does_not_exist_is_refused(cluster: Town):
+def test_a_node_that_does_not_exist_is_refused(cluster: Daemons):
     for word in ("stop", "start"):
         ran = cluster.run("n1", "cluster", word, "n9")
         assert (ran.returncode, "node 'n9' does not exist" in ran.stderr) == (1, True)
 
 
-def test_stopping_a_node_that_takes_quorum_needs_force_and_names_what_would_stop(cluster: Town):
+def test_stopping_a_node_that_takes_quorum_needs_force_and_names_what_would_stop(cluster: Daemons):
     done(cluster, "n1", "property", "set", "stonith-enabled=false")
     done(cluster, "n1", "resource", "create", "web", "ocf:pcsx:dummy", "--wait=30")
     done(cluster, "n1", "constraint", "location", "web", "prefers", "n1=100", "--wait=30")
@@ -74,7 +74,7 @@ def test_stopping_a_node_that_takes_quorum_needs_force_and_names_what_would_stop
     assert "Stopped" in done(cluster, "n1", "cluster", "stop", "n2", "--force")
 
 
-def test_second_of_two_simultaneous_stops_is_refused(cluster: Town):
+def test_second_of_two_simultaneous_stops_is_refused(cluster: Daemons):
     with ThreadPoolExecutor() as threads:
         stops = threads.map(lambda name: cluster.run(name, "cluster", "stop"), ("n2", "n3"))
     first, second = sorted(stops, key=lambda ran: ran.returncode)
@@ -84,14 +84,14 @@ def test_second_of_two_simultaneous_stops_is_refused(cluster: Town):
 
 
 @pytest.mark.slow
-def test_another_node_is_restarted_from_here(cluster: Town):
+def test_another_node_is_restarted_from_here(cluster: Daemons):
     done(cluster, "n1", "cluster", "restart", "n2", "--wait=30")
     assert "daemon run ID 2" in cluster["n2"].log.read_text()
 
 
 @pytest.mark.parametrize("taken", ["n2", "n3"])
 @pytest.mark.sample(2)
-def test_a_node_is_taken_out_while_services_run_on(cluster: Town, taken: str):
+def test_a_node_is_taken_out_while_services_run_on(cluster: Daemons, taken: str):
     done(cluster, "n1", "property", "set", "stonith-enabled=false")
     done(cluster, "n1", "resource", "create", "web", "ocf:pcsx:dummy", "--wait=30")
     done(cluster, "n1", "cluster", "node", "remove", taken)
@@ -105,7 +105,9 @@ def test_a_node_is_taken_out_while_services_run_on(cluster: Town, taken: str):
     cluster.until_online("n1", 3)
 
 
-def test_a_removal_that_would_take_quorum_changes_nothing_and_says_what_to_do_first(cluster: Town):
+def test_a_removal_that_would_take_quorum_changes_nothing_and_says_what_to_do_first(
+    cluster: Daemons,
+):
     done(cluster, "n1", "property", "set", "stonith-enabled=false")
     done(cluster, "n3", "cluster", "stop")
     cluster.until_online("n1", 2)
@@ -119,13 +121,13 @@ def test_a_removal_that_would_take_quorum_changes_nothing_and_says_what_to_do_fi
 
 
 @pytest.mark.slow
-def test_setup_takes_the_words_of_its_usage_line_and_is_quiet_the_second_time(town: Town):
-    town.start()
+def test_setup_takes_the_words_of_its_usage_line_and_is_quiet_the_second_time(daemons: Daemons):
+    daemons.start()
     words = (
         "cluster",
         "setup",
         "web",
-        *town.words(),
+        *daemons.words(),
         "transport",
         "knet",
         "totem",
@@ -134,16 +136,16 @@ def test_setup_takes_the_words_of_its_usage_line_and_is_quiet_the_second_time(to
         "quorum",
         "wait_for_all=1",
     )
-    assert "totem join has no effect" in done(town, "n1", *words)
-    options = town.json("n1", "quorum", "status")["options"]
+    assert "totem join has no effect" in done(daemons, "n1", *words)
+    options = daemons.json("n1", "quorum", "status")["options"]
     assert options == {"failure_timeout": "5650ms", "wait_for_all": "1", "watchdog_timeout": "auto"}
-    again = town.run("n1", *words, "--idempotent", "--json")
+    again = daemons.run("n1", *words, "--idempotent", "--json")
     assert (again.returncode, json.loads(again.stdout)["changed"]) == (0, False)
-    assert town.run("n1", *words).returncode == 1
+    assert daemons.run("n1", *words).returncode == 1
 
 
 @pytest.mark.slow
-def test_join_and_removal_are_quiet_the_second_time(cluster: Town):
+def test_join_and_removal_are_quiet_the_second_time(cluster: Daemons):
     token = cluster.json("n1", "cluster", "token")["token"]
     for words in (("cluster", "join", token), ("cluster", "node", "remove", "n9")):
         assert cluster.run("n2", *words).returncode == 1
@@ -151,14 +153,14 @@ def test_join_and_removal_are_quiet_the_second_time(cluster: Town):
         assert (again.returncode, json.loads(again.stdout)["changed"]) == (0, False), again.stdout
 
 
-def test_destroying_all_returns_when_every_node_has_forgotten_the_cluster(cluster: Town):
+def test_destroying_all_returns_when_every_node_has_forgotten_the_cluster(cluster: Daemons):
     done(cluster, "n2", "cluster", "destroy", "web", "--all")
     for node in cluster.nodes.nodes:
         assert not list(node.place.glob("**/member.json")), node.name
 
 
 @pytest.mark.slow
-def test_a_replaced_machine_is_told_how_it_takes_the_place_of_the_old_one(cluster: Town):
+def test_a_replaced_machine_is_told_how_it_takes_the_place_of_the_old_one(cluster: Daemons):
     done(cluster, "n1", "property", "set", "stonith-enabled=false")
     cluster.nodes.strike(cluster["n3"])
     cluster.until_online("n1", 2)
@@ -179,7 +181,9 @@ def test_a_replaced_machine_is_told_how_it_takes_the_place_of_the_old_one(cluste
 
 
 @pytest.mark.slow
-def test_a_document_without_nodes_leaves_the_members_in_the_cluster(cluster: Town, tmp_path: Path):
+def test_a_document_without_nodes_leaves_the_members_in_the_cluster(
+    cluster: Daemons, tmp_path: Path
+):
     document = tmp_path / "now.xml"
     done(cluster, "n1", "cluster", "cib", str(document))
     text = re.sub("<nodes>.*?</nodes>", "<nodes/>", document.read_text(), flags=re.DOTALL)
@@ -189,7 +193,7 @@ def test_a_document_without_nodes_leaves_the_members_in_the_cluster(cluster: Tow
 
 
 @pytest.mark.slow
-def test_dry_runs_of_drain_and_of_saving_the_document_do_nothing(cluster: Town, tmp_path: Path):
+def test_dry_runs_of_drain_and_of_saving_the_document_do_nothing(cluster: Daemons, tmp_path: Path):
     done(cluster, "n1", "--dry-run", "node", "drain", "n2")
     assert not any(node["standby"] for node in cluster.json("n1", "status")["nodes"])
     done(cluster, "n1", "--dry-run", "cluster", "cib", str(tmp_path / "kept.xml"))
@@ -198,15 +202,15 @@ def test_dry_runs_of_drain_and_of_saving_the_document_do_nothing(cluster: Town, 
 
 @pytest.mark.slow
 def test_five_nodes_join_at_the_same_moment():
-    town = Town(8)
+    daemons = Daemons(8)
     try:
-        town.start()
-        done(town, "n1", "cluster", "setup", "web", *town.words("n1", "n2", "n3"))
+        daemons.start()
+        done(daemons, "n1", "cluster", "setup", "web", *daemons.words("n1", "n2", "n3"))
         new = [f"n{number}" for number in range(4, 9)]
-        tokens = [town.json(at, "cluster", "token")["token"] for at in ("n1", "n2", "n3") * 2]
+        tokens = [daemons.json(at, "cluster", "token")["token"] for at in ("n1", "n2", "n3") * 2]
         with ThreadPoolExecutor(len(new)) as people:
-            ran = list(people.map(lambda at, t: town.run(at, "cluster", "join", t), new, tokens))
+            ran = list(people.map(lambda at, t: daemons.run(at, "cluster", "join", t), new, tokens))
         assert [each.returncode for each in ran] == [0] * 5, [each.stderr for each in ran]
-        town.until_online("n1", 8)
+        daemons.until_online("n1", 8)
     finally:
-        town.nodes.clear()
+        daemons.nodes.clear()

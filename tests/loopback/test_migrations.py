@@ -6,7 +6,7 @@ import shlex
 
 import pytest
 
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.loopback.procedures_support import NODES, done, refused
 from tests.rigs.libvirt import FakeLibvirt, domain_xml, uuid_of
 
@@ -16,7 +16,7 @@ UNSAFE = "Migration without shared storage is unsafe"
 
 
 @pytest.fixture
-def libvirt(cluster: Town, tmp_path) -> FakeLibvirt:
+def libvirt(cluster: Daemons, tmp_path) -> FakeLibvirt:
     """Return hosts with 7168 MiB for guests, of which one runs `vm1`."""
     fake = FakeLibvirt(tmp_path)
     for name in NODES:

@@ -13,17 +13,17 @@ from pathlib import Path
 import pytest
 
 from pcsx.client import Lock
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.loopback.procedures_support import NODES, done, refused
 from tests.waiting import until
 
 pytestmark = pytest.mark.slow
 
 
-def begun(town: Town, line: str, at: str = "n1") -> subprocess.Popen[str]:
+def begun(daemons: Daemons, line: str, at: str = "n1") -> subprocess.Popen[str]:
     return subprocess.Popen(
         [sys.executable, "-m", "pcsx", *shlex.split(line)],
-        env={**os.environ, "PCSX_SOCKET": town[at].socket},
+        env={**os.environ, "PCSX_SOCKET": daemons[at].socket},
         text=True,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
@@ -31,21 +31,21 @@ def begun(town: Town, line: str, at: str = "n1") -> subprocess.Popen[str]:
     )
 
 
-def serving(town: Town) -> Town:
-    done(town, f"stonith create power fence_pcsx_demo state_dir={town.nodes.switches}")
-    done(town, "resource create web ocf:pcsx:dummy meta resource-stickiness=100 --wait=60")
-    return town
+def serving(daemons: Daemons) -> Daemons:
+    done(daemons, f"stonith create power fence_pcsx_demo state_dir={daemons.nodes.switches}")
+    done(daemons, "resource create web ocf:pcsx:dummy meta resource-stickiness=100 --wait=60")
+    return daemons
 
 
-def home(town: Town, at: str = "n1") -> list[str]:
-    return next(r["nodes"] for r in town.json(at, "status")["resources"] if r["id"] == "web")
+def home(daemons: Daemons, at: str = "n1") -> list[str]:
+    return next(r["nodes"] for r in daemons.json(at, "status")["resources"] if r["id"] == "web")
 
 
-def has_scores(town: Town) -> bool:
-    return "pcsx-drill-" in done(town, "constraint config --full")
+def has_scores(daemons: Daemons) -> bool:
+    return "pcsx-drill-" in done(daemons, "constraint config --full")
 
 
-def test_a_drill_moves_services_and_promotions_there_and_back(cluster: Town):
+def test_a_drill_moves_services_and_promotions_there_and_back(cluster: Daemons):
     serving(cluster)
     done(cluster, "resource create db ocf:pcsx:stateful promotable --wait=60")
     before = home(cluster)
@@ -61,7 +61,7 @@ def test_a_drill_moves_services_and_promotions_there_and_back(cluster: Town):
     assert "cannot fence itself in a drill" in refused(cluster, "drill --fence --node=n1 --yes")
 
 
-def test_a_failed_start_ends_the_drill_with_the_service_at_home(cluster: Town):
+def test_a_failed_start_ends_the_drill_with_the_service_at_home(cluster: Daemons):
     serving(cluster)
     (before,) = home(cluster)
     rule = f"rule #uname ne {before} fail=start"
@@ -77,7 +77,7 @@ def test_a_failed_start_ends_the_drill_with_the_service_at_home(cluster: Town):
     assert len(status["failures"]) == 1 and not status["last_drill"] and not has_scores(cluster)
 
 
-def test_an_ended_drill_leaves_no_constraint_and_a_second_one_is_refused(cluster: Town):
+def test_an_ended_drill_leaves_no_constraint_and_a_second_one_is_refused(cluster: Daemons):
     serving(cluster)
     done(cluster, "resource update web delay=3 --wait=60")
     for number in (signal.SIGINT, signal.SIGHUP, signal.SIGKILL):
@@ -93,7 +93,7 @@ def test_an_ended_drill_leaves_no_constraint_and_a_second_one_is_refused(cluster
     until(lambda: not has_scores(cluster), 150, "the cluster removes the constraints", 3)
 
 
-def test_lock_of_the_last_release_excludes_every_disruption(cluster: Town):
+def test_lock_of_the_last_release_excludes_every_disruption(cluster: Daemons):
     serving(cluster)
     with Lock("pcsx-upkeep", cluster["n2"].socket, 60):
         for line in ("node drain n3", "cluster stop n3", "cluster node remove n3", "drill --yes"):
@@ -102,7 +102,7 @@ def test_lock_of_the_last_release_excludes_every_disruption(cluster: Town):
     done(cluster, "node drain n3 --wait=60")
 
 
-def test_nodes_take_turns_and_one_in_standby_stays_so(cluster: Town, tmp_path: Path):
+def test_nodes_take_turns_and_one_in_standby_stays_so(cluster: Daemons, tmp_path: Path):
     serving(cluster)
     done(cluster, "node standby n3 --wait=60")
     alone = f"mkdir {tmp_path}/busy && sleep 1 && rmdir {tmp_path}/busy && echo >>{tmp_path}/ran"
@@ -114,7 +114,7 @@ def test_nodes_take_turns_and_one_in_standby_stays_so(cluster: Town, tmp_path: P
     assert [node["standby"] for node in status["nodes"]] == [False, False, True]
 
 
-def test_node_that_leaves_standby_during_its_update_is_drained_again(cluster: Town):
+def test_node_that_leaves_standby_during_its_update_is_drained_again(cluster: Daemons):
     serving(cluster)
     (node,) = home(cluster)
     unstandby = f"{sys.executable} -m pcsx node unstandby {node} --wait=60"
@@ -122,7 +122,7 @@ def test_node_that_leaves_standby_during_its_update_is_drained_again(cluster: To
     assert ran.returncode == 0 and "draining it again" in ran.stderr, ran.stdout + ran.stderr
 
 
-def test_standby_warns_of_a_service_that_cannot_start_elsewhere(cluster: Town):
+def test_standby_warns_of_a_service_that_cannot_start_elsewhere(cluster: Daemons):
     serving(cluster)
     (node,) = home(cluster)
     rule = f"rule '#uname' ne {node} fail=validate-all"
@@ -133,7 +133,9 @@ def test_standby_warns_of_a_service_that_cannot_start_elsewhere(cluster: Town):
     assert "app would stop, because app cannot start on" in warning
 
 
-def test_update_that_breaks_a_service_stops_at_the_first_idle_node(cluster: Town, tmp_path: Path):
+def test_update_that_breaks_a_service_stops_at_the_first_idle_node(
+    cluster: Daemons, tmp_path: Path
+):
     serving(cluster)
     (before,) = home(cluster)
     first, second = (node for node in NODES if node != before)
@@ -152,7 +154,7 @@ def test_update_that_breaks_a_service_stops_at_the_first_idle_node(cluster: Town
     assert ran.returncode == 0 and "to test it" not in ran.stderr
 
 
-def test_a_failure_keeps_the_turn_until_a_repair_or_a_release(cluster: Town):
+def test_a_failure_keeps_the_turn_until_a_repair_or_a_release(cluster: Daemons):
     serving(cluster)
     assert "does not exist" in refused(cluster, "node rolling -- /no/such")
     assert "false exited with status 1" in refused(cluster, "node rolling -- false")
@@ -171,7 +173,7 @@ def test_a_failure_keeps_the_turn_until_a_repair_or_a_release(cluster: Town):
     ]
 
 
-def test_the_turn_of_a_dead_node_stays_until_it_is_removed(cluster: Town):
+def test_the_turn_of_a_dead_node_stays_until_it_is_removed(cluster: Daemons):
     serving(cluster)
 
     def problems() -> str:
@@ -195,7 +197,7 @@ def test_the_turn_of_a_dead_node_stays_until_it_is_removed(cluster: Town):
     assert [each.returncode for each in pair] == [0, 0], outs
 
 
-def test_without_quorum_no_command_runs(cluster: Town, tmp_path: Path):
+def test_without_quorum_no_command_runs(cluster: Daemons, tmp_path: Path):
     serving(cluster)
     for name in ("n2", "n3"):
         cluster.nodes.strike(cluster[name])

@@ -11,7 +11,7 @@ from pcsx.client import Client
 from pcsx.errors import Severity
 from pcsx.protocol import GetCib
 from pcsx.shell.nodes.readiness import check_start_readiness
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.loopback.witness_support import Stand, stand, until_answers
 from tests.waiting import until
 
@@ -19,38 +19,38 @@ __all__ = ["stand"]
 pytestmark = pytest.mark.slow
 
 
-def must(town: Town, at: str, *words: str) -> None:
-    ran = town.run(at, *words)
+def must(daemons: Daemons, at: str, *words: str) -> None:
+    ran = daemons.run(at, *words)
     assert ran.returncode == 0, ran.stderr
 
 
-def until_shown(town: Town, at: str, *texts: str) -> None:
+def until_shown(daemons: Daemons, at: str, *texts: str) -> None:
     def is_shown() -> bool:
-        line = town.run(at, "status", "--check").stdout
+        line = daemons.run(at, "status", "--check").stdout
         return all(text in line for text in texts)
 
     until(is_shown, 60, f"the status on {at} has {texts}", 0.5)
 
 
-def test_a_dead_witness_and_a_deleted_state_are_in_the_status(town: Town, stand: Stand):
-    town.start("n1", "n2")
-    must(town, "n1", "cluster", "setup", "web", *town.words("n1", "n2"))
-    must(town, "n1", "property", "set", "stonith-enabled=false")
+def test_a_dead_witness_and_a_deleted_state_are_in_the_status(daemons: Daemons, stand: Stand):
+    daemons.start("n1", "n2")
+    must(daemons, "n1", "cluster", "setup", "web", *daemons.words("n1", "n2"))
+    must(daemons, "n1", "property", "set", "stonith-enabled=false")
     until(lambda: stand.run("token").returncode == 0, 60, "the witness runs")
-    must(town, "n1", "quorum", "witness", "add", stand.run("token").stdout.strip())
-    until_answers(town, "n2")
-    until_shown(town, "n1", "Failover readiness: tolerates 1 node failure")
+    must(daemons, "n1", "quorum", "witness", "add", stand.run("token").stdout.strip())
+    until_answers(daemons, "n2")
+    until_shown(daemons, "n1", "Failover readiness: tolerates 1 node failure")
     stand.end()
     lost = "If n1 or n2 fails, quorum is lost: the witness cannot vote."
-    until_shown(town, "n2", "The witness is not responding to n1 and n2", lost)
+    until_shown(daemons, "n2", "The witness is not responding to n1 and n2", lost)
     stand.start()
-    until_shown(town, "n1", "Failover readiness: tolerates 1 node failure")
-    (log,) = town["n2"].log.parent.rglob("wal")
+    until_shown(daemons, "n1", "Failover readiness: tolerates 1 node failure")
+    (log,) = daemons["n2"].log.parent.rglob("wal")
     shutil.rmtree(log.parent)
-    until_shown(town, "n1", "The state directory of n2 was deleted", "n1 must not fail")
+    until_shown(daemons, "n1", "The state directory of n2 was deleted", "n1 must not fail")
 
 
-def test_a_long_wait_of_the_dc_is_shown_on_every_node(cluster: Town):
+def test_a_long_wait_of_the_dc_is_shown_on_every_node(cluster: Daemons):
     must(cluster, "n1", "property", "set", "stonith-enabled=false")
     slow = (
         "ocf:pcsx:dummy",
@@ -67,7 +67,7 @@ def test_a_long_wait_of_the_dc_is_shown_on_every_node(cluster: Town):
         until_shown(cluster, name, "Waiting for")
 
 
-def test_a_configuration_is_checked_before_its_commit(cluster: Town, monkeypatch):
+def test_a_configuration_is_checked_before_its_commit(cluster: Daemons, monkeypatch):
     monkeypatch.setenv("PCSX_SOCKET", cluster["n2"].socket)
     with Client() as client:
         text = client.call(GetCib())["cib"]

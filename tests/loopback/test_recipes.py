@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 pytestmark = [
     pytest.mark.slow,
@@ -16,7 +16,7 @@ pytestmark = [
 ADDRESS = ("recipe", "run", "virtual-ip", "id=vip", "ip=192.0.2.9", "nic=nosuch0", "prefix=24")
 
 
-def test_a_recipe_checks_its_nodes_and_fails_if_the_service_stays_down(cluster: Town):
+def test_a_recipe_checks_its_nodes_and_fails_if_the_service_stays_down(cluster: Daemons):
     cluster.run("n1", "property", "set", "stonith-enabled=false")
     for options, place in ((["--plan"], "n1, n2 and n3"), (["nodes=n3,n2"], "n2 and n3")):
         refused = cluster.run("n1", *ADDRESS, *options)

@@ -1,4 +1,4 @@
-"""Most voters lost for good, and a node taken out while it was away: real daemons."""
+"""Real daemons recover after most voters are lost for good, and after an offline node's removal."""
 
 from __future__ import annotations
 
@@ -7,21 +7,21 @@ import time
 
 import pytest
 
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 pytestmark = pytest.mark.gate
 
 
-def wait_for_text(town: Town, at: str, pattern: str, tries: int = 300) -> None:
+def wait_for_text(daemons: Daemons, at: str, pattern: str, tries: int = 300) -> None:
     """Wait until the daemon *at* has said what *pattern* finds."""
     for _ in range(tries):
-        if re.search(pattern, town[at].log.read_text()):
+        if re.search(pattern, daemons[at].log.read_text()):
             return
         time.sleep(0.1)
-    raise AssertionError(f"{at} never logged {pattern}\n{town.logs()}")
+    raise AssertionError(f"{at} never logged {pattern}\n{daemons.logs()}")
 
 
-def test_a_lone_survivor_begins_anew_and_the_others_come_over(cluster: Town):
+def test_a_lone_survivor_begins_anew_and_the_others_come_over(cluster: Daemons):
     for name in ("n2", "n3"):
         cluster[name].kill()
     asked = cluster.run("n1", "cluster", "force-new")
@@ -60,7 +60,7 @@ def test_a_lone_survivor_begins_anew_and_the_others_come_over(cluster: Town):
 
 
 @pytest.mark.slow
-def test_a_node_that_was_taken_out_waits_to_join_a_cluster(cluster: Town):
+def test_a_node_that_was_taken_out_waits_to_join_a_cluster(cluster: Daemons):
     cluster["n3"].kill()
     cluster.until_online("n1", 2)
     ran = cluster.run("n1", "cluster", "node", "remove", "n3", "--force")

@@ -1,4 +1,4 @@
-"""The commands of the ring's services on real daemons: well used, asked for JSON, and misused."""
+"""The commands of the ring's services on real daemons: normal use, JSON output, and misuse."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ import pytest
 from pcsx.cli import run
 from pcsx.client import Client
 from pcsx.protocol import HEADER
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 GOOD = """
 ring status | Log: | role
@@ -89,7 +89,7 @@ def rows(table: str) -> list[list[str]]:
     return [[part.strip() for part in line.split("|")] for line in table.strip().splitlines()]
 
 
-def quietly_alive(cluster: Town) -> None:
+def quietly_alive(cluster: Daemons) -> None:
     for name in ("n1", "n2", "n3"):
         assert cluster.run(name, "quorum", "status").returncode == 0, cluster.logs()
     assert "Traceback" not in cluster.logs()
@@ -110,7 +110,7 @@ Typed = Callable[..., tuple[int, str, str]]
 
 @pytest.fixture
 def typed(
-    cluster: Town, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    cluster: Daemons, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> Typed:
     """Return what types a command at n1 in this very process: its status and both outputs."""
     monkeypatch.setenv("PCSX_SOCKET", cluster["n1"].socket)
@@ -125,7 +125,7 @@ def typed(
 
 
 def test_each_command_does_what_it_says_and_each_misuse_is_one_clear_message(
-    cluster: Town, typed: Typed
+    cluster: Daemons, typed: Typed
 ) -> None:
     unexpected = []
     for command, expected, key in rows(GOOD):
@@ -195,7 +195,7 @@ def lines_of(process: subprocess.Popen[str]) -> Callable[[], Any]:
     return lambda: json.loads(out.readline())
 
 
-def begun(cluster: Town, at: str, *words: str) -> subprocess.Popen[str]:
+def begun(cluster: Daemons, at: str, *words: str) -> subprocess.Popen[str]:
     return subprocess.Popen(
         [sys.executable, "-m", "pcsx", *words],
         env={**os.environ, "PCSX_SOCKET": cluster[at].socket},
@@ -205,7 +205,7 @@ def begun(cluster: Town, at: str, *words: str) -> subprocess.Popen[str]:
 
 
 def test_watchers_see_all_of_it_and_no_command_goes_on_without_its_lock(
-    cluster: Town, tmp_path: Path
+    cluster: Daemons, tmp_path: Path
 ) -> None:
     group = begun(cluster, "n1", "group", "watch", "builders", "--json")
     store = begun(cluster, "n2", "store", "watch", "view.shared.", "--json")
@@ -249,7 +249,7 @@ def test_watchers_see_all_of_it_and_no_command_goes_on_without_its_lock(
         lose_the_holder(cluster, number, tmp_path / number.name)
 
 
-def lose_the_holder(cluster: Town, number: signal.Signals, pid_file: Path) -> None:
+def lose_the_holder(cluster: Daemons, number: signal.Signals, pid_file: Path) -> None:
     holder = begun(
         cluster,
         "n1",

@@ -1,4 +1,4 @@
-"""Words of the field on a cluster of real daemons: tickets, what is settled by itself, reports."""
+"""Commands of pcs and crm on real daemons: tickets, reports, and those that pcsx does not need."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.loopback.crashes_support import until
 
 pytestmark = pytest.mark.gate
 
 
 @pytest.mark.slow
-def test_a_ticket_lets_run_what_needs_it_and_outlives_a_restart_of_the_node(cluster: Town):
+def test_a_ticket_lets_run_what_needs_it_and_outlives_a_restart_of_the_node(cluster: Daemons):
     def done(*words: str) -> str:
         ran = cluster.run("n1", *words)
         assert ran.returncode == 0, (words, ran.stderr)
@@ -41,7 +41,7 @@ def test_a_ticket_lets_run_what_needs_it_and_outlives_a_restart_of_the_node(clus
 
 
 @pytest.mark.slow
-def test_what_the_cluster_does_by_itself_says_so_and_ends_with_0(cluster: Town, tmp_path: Path):
+def test_what_the_cluster_does_by_itself_says_so_and_ends_with_0(cluster: Daemons, tmp_path: Path):
     for words in (
         "cluster sync",
         "cluster sync corosync",
@@ -75,18 +75,18 @@ def test_what_the_cluster_does_by_itself_says_so_and_ends_with_0(cluster: Town, 
     assert {"r/ring.json", "r/quorum.json", "r/status.txt", "r/cluster.json"} <= names, ran.stderr
 
 
-def test_why_tells_what_a_lone_node_of_a_pair_goes_by(town: Town):
-    town.start("n1", "n2")
-    assert town.run("n1", "cluster", "setup", "pair", *town.words("n1", "n2")).returncode == 0
+def test_why_tells_what_a_lone_node_of_a_pair_goes_by(daemons: Daemons):
+    daemons.start("n1", "n2")
+    assert daemons.run("n1", "cluster", "setup", "pair", *daemons.words("n1", "n2")).returncode == 0
     for words in (
         "property set stonith-enabled=false no-quorum-policy=ignore",
         "resource create web ocf:pcsx:dummy --wait=60",
         "resource move web n2",
     ):
-        ran = town.run("n1", *words.split())
+        ran = daemons.run("n1", *words.split())
         assert ran.returncode == 0, (words, ran.stderr)
-    town.nodes.strike(town["n2"])
-    until(lambda: "OFFLINE" in town.run("n1", "status").stdout)
-    printed = town.run("n1", "why", "web").stdout
+    daemons.nodes.strike(daemons["n2"])
+    until(lambda: "OFFLINE" in daemons.run("n1", "status").stdout)
+    printed = daemons.run("n1", "why", "web").stdout
     assert "keeps its own resources running but does not start any others" in printed
     assert "about to start" not in printed

@@ -12,7 +12,7 @@ import pytest
 from pcsx import cli
 from pcsx.errors import PcsxError
 from pcsx.shell.sources.live import LiveSource
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.shell.prompt.working_copy_support import Person
 from tests.waiting import until
 
@@ -52,8 +52,8 @@ class Author:
 
 
 class World:
-    def __init__(self, town, place, authors):
-        self.town = town
+    def __init__(self, daemons, place, authors):
+        self.daemons = daemons
         self.place = place
         self.authors = authors
         self.committed = {}
@@ -70,9 +70,9 @@ class World:
     def switch(self):
         """Kill the daemon, or start it; the services run on."""
         if self.is_up:
-            self.town.nodes.strike(self.town["n1"])
+            self.daemons.nodes.strike(self.daemons["n1"])
         else:
-            self.town.nodes.start(self.town["n1"])
+            self.daemons.nodes.start(self.daemons["n1"])
             until(self.has_leader, 120, "the daemon is back", 0.1)
             self.settle()
         self.is_up = not self.is_up
@@ -168,15 +168,15 @@ def world(tmp_path, capfd, monkeypatch):
         lambda words, env=os.environ, **more: start(words, env=env | agents, **more),
     )
     monkeypatch.setenv("PCSX_STATE", str(tmp_path / "state"))
-    town = Town(1)
+    daemons = Daemons(1)
     try:
-        monkeypatch.setenv("PCSX_SOCKET", town["n1"].socket)
-        town.start()
-        assert cli.run(["cluster", "setup", "web", *town.words()]) == 0
+        monkeypatch.setenv("PCSX_SOCKET", daemons["n1"].socket)
+        daemons.start()
+        assert cli.run(["cluster", "setup", "web", *daemons.words()]) == 0
         assert cli.run(["property", "set", "stonith-enabled=false", "--wait"]) == 0
         authors = [Author(Person([], capfd.readouterr, monkeypatch)) for _ in range(2)]
         for author in authors:
             author.person("configure\nshow")
-        yield World(town, tmp_path, authors)
+        yield World(daemons, tmp_path, authors)
     finally:
-        town.nodes.clear()
+        daemons.nodes.clear()

@@ -15,7 +15,7 @@ from pcsx.protocol import GetStatus, QuorumInfo, RingStatus, Tool
 from pcsx.readiness.decoding import decode_facts
 from pcsx.shell.install import restarting
 from pcsx.shell.sources.live import LiveSource
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.loopback.witness_support import Stand
 from tests.released.tree import RELEASED_VERSION, unpack_released
 
@@ -29,7 +29,7 @@ def until(is_so, what, limit_s=120):
         time.sleep(0.2)
 
 
-class Releases(Town):
+class Releases(Daemons):
     """The members n1 and n2, the remote node n3, and a witness, each of either release."""
 
     def __init__(self, place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -111,7 +111,7 @@ class Releases(Town):
 
 
 @pytest.fixture
-def town(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Releases]:
+def daemons(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Releases]:
     cluster = Releases(tmp_path, monkeypatch)
     try:
         yield cluster
@@ -126,23 +126,23 @@ def unpacked(tmp_path: Path, version: str = RELEASED_VERSION) -> Path:
     return tmp_path / "old"
 
 
-def start_services(town: Releases, old: Path) -> dict[Path, int]:
+def start_services(daemons: Releases, old: Path) -> dict[Path, int]:
     """Form two nodes, a witness and a remote node of the release in *old*; run three services."""
-    town.start_from(old, "n1", "n2", "n3", "witness")
-    town.must(f"cluster setup web {' '.join(town.words('n1', 'n2'))} --profile=vm")
-    town.must("property set stonith-enabled=false --force")
-    until(lambda: town.stand.run("token").returncode == 0, "the witness has not started")
-    town.must(f"quorum witness add {town.stand.run('token').stdout}")
-    town.must(f"cluster node add-remote n3 {town['n3'].address} --wait=60")
+    daemons.start_from(old, "n1", "n2", "n3", "witness")
+    daemons.must(f"cluster setup web {' '.join(daemons.words('n1', 'n2'))} --profile=vm")
+    daemons.must("property set stonith-enabled=false --force")
+    until(lambda: daemons.stand.run("token").returncode == 0, "the witness has not started")
+    daemons.must(f"quorum witness add {daemons.stand.run('token').stdout}")
+    daemons.must(f"cluster node add-remote n3 {daemons['n3'].address} --wait=60")
     for name in ("n1", "n2", "n3"):
-        town.must(f"resource create on-{name} ocf:pcsx:dummy --disabled")
-        town.must(f"constraint location on-{name} prefers {name}")
+        daemons.must(f"resource create on-{name} ocf:pcsx:dummy --disabled")
+        daemons.must(f"constraint location on-{name} prefers {name}")
         # The service runs only as long as its node has a transient attribute.
-        with Client(town["n1"].socket) as client:
+        with Client(daemons["n1"].socket) as client:
             words = (f"--node={name}", f"--name=up-{name}", "--update=1")
             assert client.call(Tool("attrd_updater", words))["status"] == 0
-        town.must(f"constraint location on-{name} rule score=-INFINITY not_defined up-{name}")
-    town.must("resource enable on-n1 on-n2 on-n3 --wait=60")
-    services = town.services()
+        daemons.must(f"constraint location on-{name} rule score=-INFINITY not_defined up-{name}")
+    daemons.must("resource enable on-n1 on-n2 on-n3 --wait=60")
+    services = daemons.services()
     assert len(services) == 3
     return services

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 
 
 class Stand:
-    """A witness's daemon at an address of the town's net."""
+    """A witness's daemon at an address in the nodes' network."""
 
     def __init__(self, place: Path, address: str) -> None:
         self.place = place
@@ -43,20 +43,20 @@ class Stand:
 
 
 @pytest.fixture
-def stand(tmp_path: Path, town: Town) -> Iterator[Stand]:
-    address = town["n1"].address.rpartition(".")[0] + ".77"
-    made = Stand(tmp_path / "witness", address)
-    made.start()
+def stand(tmp_path: Path, daemons: Daemons) -> Iterator[Stand]:
+    address = daemons["n1"].address.rpartition(".")[0] + ".77"
+    witness = Stand(tmp_path / "witness", address)
+    witness.start()
     try:
-        yield made
+        yield witness
     finally:
-        made.end()
+        witness.end()
 
 
-def until_answers(town: Town, at: str) -> None:
+def until_answers(daemons: Daemons, at: str) -> None:
     for _ in range(200):
-        witness = town.json(at, "quorum", "witness", "status")["witness"]
+        witness = daemons.json(at, "quorum", "witness", "status")["witness"]
         if witness is not None and witness["here"]:
             return
         time.sleep(0.1)
-    raise AssertionError(f"the witness does not answer {at}: {witness}\n{town.logs()}")
+    raise AssertionError(f"the witness does not answer {at}: {witness}\n{daemons.logs()}")

@@ -33,10 +33,10 @@ def pytest_runtest_makereport(item: Any) -> Generator[None, pytest.TestReport, p
     """Keep the machines' journals if a test has failed."""
     report = yield
     arguments = getattr(item, "funcargs", {}).values()
-    made = next((arg for arg in arguments if type(arg) in (Cluster, BareCluster)), None)
-    if report.failed and made is not None:
+    cluster = next((arg for arg in arguments if type(arg) in (Cluster, BareCluster)), None)
+    if report.failed and cluster is not None:
         place = Path("/tmp/pcsx-machines") / item.name
-        made.keep_journals(place)
+        cluster.keep_journals(place)
         report.sections.append(("journals", str(place)))
     return report
 
@@ -81,20 +81,20 @@ def cluster(deb: Path, figure: Figure) -> Iterator[Cluster]:
     image()
     step("the image is there")
     with Machines(3, "tests", light=True) as machines:
-        made = Cluster(machines)
+        rig = Cluster(machines)
         if machines.kept:
-            yield made
+            yield rig
             return
         step("three machines are on")
-        made.prepare_services()
+        rig.prepare_services()
         first = began = time.monotonic()
-        made.install(deb)
+        rig.install(deb)
         step("the package is installed")
-        made.start()
+        rig.start()
         step("the daemons are on")
-        made.found_by_the_manual()
+        rig.found_by_the_manual()
         step("the commands of the manual's first cluster are done")
         figure("first hour", "from the installation to the web page", time.monotonic() - first)
-        made.calm()
+        rig.calm()
         step("a database runs on two machines")
-        yield made
+        yield rig

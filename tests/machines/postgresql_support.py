@@ -21,7 +21,7 @@ DATA = "/var/lib/postgresql/db"
 def database(deb: Path, figure: Figure) -> Iterator[Database]:
     """Three machines that only had Debian's package, after the page's commands."""
     with fenced_cluster(deb, "postgresql", light=True, packages="postgresql") as cluster:
-        made = Database(cluster)
+        mirrored = Database(cluster)
         if "db-server" not in cluster.run("pcsx status --full"):
             commands = readme.page("services/postgresql")
             recipe = next(line for _, line in commands if "recipe run" in line)
@@ -31,11 +31,11 @@ def database(deb: Path, figure: Figure) -> Iterator[Database]:
             cluster.machines.everywhere(next(line for _, line in commands if "disable" in line))
             began = time.monotonic()
             assert "psql -h 10.77.0.81" in cluster.run(recipe)
-            made.wait_until_whole()
+            mirrored.wait_until_whole()
             figure("PostgreSQL", "from the recipe to two replicas", time.monotonic() - began)
-        if not made.sql(made.wait_until_whole(), "SELECT 1"):
-            made.make_table()
-        yield made
+        if not mirrored.sql(mirrored.wait_until_whole(), "SELECT 1"):
+            mirrored.make_table()
+        yield mirrored
 
 
 @pytest.fixture

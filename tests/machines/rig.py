@@ -2,7 +2,7 @@
 
     with Machines(3, "mine") as machines:
         machines.run("n1", "systemctl start nginx")     # a command inside, as root
-        machines.cut_power("n1")                        # and .power_on, .cut_cable, .mend_cable
+        machines.cut_power("n1")  # and .power_on, .cut_cable, .reconnect_cable
         machines.connect("10.77.0.1", 80)               # a connection from outside of them all
 
 Machines n1 to nN have the addresses 10.77.0.1 to 10.77.0.N and the BMCs 10.77.0.101 and on. Each
@@ -274,7 +274,7 @@ class Machines:
         """Pull the network cable."""
         self._rig("cut", node)
 
-    def mend_cable(self, node: str) -> None:
+    def reconnect_cable(self, node: str) -> None:
         """Put the network cable back."""
         self._rig("mend", node)
 

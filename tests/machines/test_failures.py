@@ -67,7 +67,7 @@ def test_cable_cut_of_the_active_machine(cluster: Cluster, figure: Figure):
     before = cluster.fenced()
     lost = move_by(cluster, figure, "cable cut", cluster.machines.cut_cable)
     assert cluster.fenced() == [lost, *before]
-    cluster.machines.mend_cable(lost)
+    cluster.machines.reconnect_cable(lost)
 
 
 def test_reboot_of_the_active_machine_fences_nothing(cluster: Cluster, figure: Figure):

@@ -64,8 +64,8 @@ def cluster(deb: Path, figure: Figure) -> Iterator[Cluster]:
             follow(cluster, [install])
             refused = cluster.machines.run("n1", recipe[1], check=False)
             assert refused.status == 1, refused.out
-            for cure in ("disable --now mariadb", "adm /var/log/mysql", "wsrep_on=ON"):
-                assert cure in refused.out
+            for fix in ("disable --now mariadb", "adm /var/log/mysql", "wsrep_on=ON"):
+                assert fix in refused.out
             follow(cluster, preparation)
             began = time.monotonic()
             follow(cluster, [recipe])
@@ -222,9 +222,9 @@ def test_a_new_node_stops_nothing_and_becomes_a_server(
     (grow,) = section(PAGE, "Add a server")
     cluster.run("rm -r /var/log/mysql /etc/mysql/mariadb.conf.d/61-galera.cnf", "n4")
     refused = cluster.machines.run("n1", grow[1], check=False)
-    cures = re.findall(r"Run on n4:\n +(.*)", refused.out)
-    assert refused.status == 1 and len(cures) == 2, refused.out
-    cluster.run(" && ".join(cures), "n4")
+    fixes = re.findall(r"Run on n4:\n +(.*)", refused.out)
+    assert refused.status == 1 and len(fixes) == 2, refused.out
+    cluster.run(" && ".join(fixes), "n4")
     with outage(writer, figure, "when a server is added"):
         follow(cluster, [grow])
     assert promoted(cluster) == [*SERVERS, "n4"]

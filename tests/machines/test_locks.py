@@ -179,7 +179,7 @@ def test_both_file_systems_go_on_after_the_leader_lost_its_network_or_its_power(
         for place in (PLACE, SECOND_PLACE):
             check_that_writing_goes_on(cluster, place, others, loss)
         if loss == "cable":
-            cluster.machines.mend_cable(lost)
+            cluster.machines.reconnect_cable(lost)
         cluster.wait_for_boot(lost)
         for place in (PLACE, SECOND_PLACE):
             check_return(cluster, place, lost)

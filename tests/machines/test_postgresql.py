@@ -269,11 +269,11 @@ def test_an_existing_database_is_adopted(database: Database):
     cluster.run("systemctl stop postgresql")
     recipe = next(line for _, line in readme.page("services/postgresql") if "first=" in line)
     recipe = recipe.replace("/17/", f"/{version}/")
-    for cure, nodes in (
+    for fix, nodes in (
         (r"pcsx property unset [\w-]+", ["n1"]),
         (r"mv \S+ \S+\.old", ["n2", "n3"]),
     ):
-        machines.everywhere(re.search(cure, machines.run("n1", recipe, check=False).out)[0], nodes)
+        machines.everywhere(re.search(fix, machines.run("n1", recipe, check=False).out)[0], nodes)
     refused = machines.run("n1", recipe, check=False).out
     file, *lines = re.search(r"lines to (\S+): (.*?sha-256); (.*?sha-256)", refused).groups()
     machines.everywhere(f"printf '%s\\n' {shlex.join(lines)} >>{file}")

@@ -59,8 +59,8 @@ def cluster(deb: Path, figure: Figure) -> Iterator[Cluster]:
             follow(cluster, [install])
             refused = cluster.machines.run("n1", recipe[1], check=False)
             assert refused.status == 1, refused.out
-            for cure in ("disable --now redis-server", "bind *", "requirepass"):
-                assert cure in refused.out
+            for fix in ("disable --now redis-server", "bind *", "requirepass"):
+                assert fix in refused.out
             follow(cluster, [disable, (where, settings.replace("PASSWORD", PASSWORD))])
             began = time.monotonic()
             assert f"redis-cli -h {NET}.85" in follow(cluster, [recipe])

@@ -1,4 +1,4 @@
-"""A pair that fences by a shared disk: taken over from Pacemaker, and then cut in two.
+"""A two-node cluster that fences by a shared disk is taken over from Pacemaker, and partitioned.
 
 The tests run in their order. The machines' watchdog is `softdog`, which cannot be disarmed.
 """
@@ -203,7 +203,7 @@ def test_of_two_nodes_without_a_link_one_is_reset_and_the_service_runs_once(clus
     machines = cluster.machines
     winner = cluster.dc()
     (loser,) = set(machines.nodes) - {winner}
-    # On a loaded host, the leader's lead of 5 s does not decide the duel.
+    # On a loaded host, the leader's lead of 5 s does not decide the fence race.
     cluster.run(f"pcsx stonith update pill pcmk_delay_base={winner}:60s")
     earlier = starts(machines)
     is_there = cluster.place("beat") == loser
@@ -221,7 +221,7 @@ def test_of_two_nodes_without_a_link_one_is_reset_and_the_service_runs_once(clus
     ended = (machines.folder(loser) / "beat").stat().st_mtime
     assert ended < (machines.folder(winner) / "began").stat().st_mtime
 
-    machines.mend_cable(loser)
+    machines.reconnect_cable(loser)
     refusal = "journalctl -b -u pcsx-sbd | grep 'SBD_STARTMODE is clean'"
     until(lambda: machines.run(loser, refusal, check=False).status == 0, 300, "it stays out", 3)
     assert cluster.online() == [winner]

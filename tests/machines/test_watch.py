@@ -1,4 +1,4 @@
-"""The judge of the scenarios sees what ran twice: no machines are needed for this."""
+"""The scenarios' checker detects a service that ran twice. These tests need no machines."""
 
 from __future__ import annotations
 

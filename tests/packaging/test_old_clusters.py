@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from pcsx.common.releases import OLDEST_LEVEL
-from tests.loopback.upgrade_support import HERE, Releases, town, unpacked
+from tests.loopback.upgrade_support import HERE, Releases, daemons, unpacked
 from tests.released.tree import COMMITS, RELEASED_VERSION
 
-__all__ = ["town"]
+__all__ = ["daemons"]
 
 
 def is_refused(place: Path, pcsx: str, *, is_active: bool = True) -> bool:
@@ -59,13 +59,13 @@ def test_only_a_running_old_cluster_is_refused(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("version", COMMITS)
-def test_output_of_each_release_is_understood(town: Releases, tmp_path: Path, version: str):
+def test_output_of_each_release_is_understood(daemons: Releases, tmp_path: Path, version: str):
     old = unpacked(tmp_path, version)
-    pcsx = f'cd {old} && PCSX_SOCKET={town["n1"].socket} exec {sys.executable} -m pcsx "$@"'
-    town.start_from(old, "n1")
+    pcsx = f'cd {old} && PCSX_SOCKET={daemons["n1"].socket} exec {sys.executable} -m pcsx "$@"'
+    daemons.start_from(old, "n1")
     assert not is_refused(tmp_path, pcsx)
     subprocess.run(
-        ["sh", "-c", pcsx, "pcsx", "cluster", "setup", "prod", *town.words("n1")], check=True
+        ["sh", "-c", pcsx, "pcsx", "cluster", "setup", "prod", *daemons.words("n1")], check=True
     )
     assert is_refused(tmp_path, pcsx) == (version != RELEASED_VERSION)
     only_the_level = f'[ "$1" = ring ] && {pcsx}'

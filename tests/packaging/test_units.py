@@ -94,20 +94,20 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     (place / "share").mkdir()
     for package in (ROOT / "dist").glob("pcsx_*.deb"):
         shutil.copy(package, place / "share/pcsx.deb")
-    made = Node(place)
-    made.rig("start", "n1")
+    machine = Node(place)
+    machine.rig("start", "n1")
     try:
         # Units of another installation on the host would be preferred to the package's, and
         # systemd cannot move a witness's state of the host.
-        made.run("ip link set lo up; rm -f /etc/systemd/system/pcsx*.service")
-        made.run("rm -rf /var/lib/pcsx-witness")
-        made.run("systemctl daemon-reload; dpkg -i /rig/pcsx.deb")
-        assert made.run("systemctl is-active pcsx || true") == "inactive"
-        assert made.run(f"systemctl enable --now --quiet pcsx; {PAUSE}") == ""
-        made.run("pcsx cluster setup web n1=127.0.0.1")
-        made.run("pcsx property set stonith-enabled=false")
-        made.run("pcsx resource create svc ocf:pcsx:dummy op monitor interval=5s --wait")
-        yield made
+        machine.run("ip link set lo up; rm -f /etc/systemd/system/pcsx*.service")
+        machine.run("rm -rf /var/lib/pcsx-witness")
+        machine.run("systemctl daemon-reload; dpkg -i /rig/pcsx.deb")
+        assert machine.run("systemctl is-active pcsx || true") == "inactive"
+        assert machine.run(f"systemctl enable --now --quiet pcsx; {PAUSE}") == ""
+        machine.run("pcsx cluster setup web n1=127.0.0.1")
+        machine.run("pcsx property set stonith-enabled=false")
+        machine.run("pcsx resource create svc ocf:pcsx:dummy op monitor interval=5s --wait")
+        yield machine
     finally:
         subprocess.run([str(RIG), "kill", str(place)], check=False)
 

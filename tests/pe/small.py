@@ -1,4 +1,4 @@
-"""Small clusters as documents, and what the engine makes of them in words.
+"""Builders for small CIBs, and the scheduler's transitions as readable text.
 
 `cluster` writes a CIB; `decided` says what is to be done, each action as `task resource node`.
 """

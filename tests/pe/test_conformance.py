@@ -1,4 +1,4 @@
-"""The golden cases that passed when `baseline.json` was written pass still."""
+"""The conformance cases that are recorded as passing in `baseline.json` still pass."""
 
 from __future__ import annotations
 

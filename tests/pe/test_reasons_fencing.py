@@ -1,4 +1,4 @@
-"""Why a node is fenced is said in words to act on."""
+"""The reason for fencing a node is worded so that an administrator can act on it."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Documents that no cluster has: the engine decides or tells a finding, and always comes back.
+"""With an invalid or extreme CIB, the scheduler always ends with a plan or a finding.
 
 Each goes through `pcsx simulate` and `pcsx cluster verify`, as a person would meet it.
 """
@@ -329,7 +329,7 @@ def test_what_hangs_together_at_length_is_decided_in_few_steps(
     tie: str, steps: Counter[str]
 ) -> None:
     names = [f"r{number}" for number in range(250)]
-    made = [primitive(name) for name in names]
+    primitives = [primitive(name) for name in names]
     constraints = {
         "group": "",
         "orders": "".join(
@@ -340,7 +340,7 @@ def test_what_hangs_together_at_length_is_decided_in_few_steps(
         ),
         "circle": circle(names),
     }[tie]
-    text = document(group("g", *made) if tie == "group" else "".join(made), constraints)
+    text = document(group("g", *primitives) if tie == "group" else "".join(primitives), constraints)
     plan = schedule(Cib.from_bytes(text.encode()), NOON)
     assert plan.notices == ()
     starts = {action.resource for action in plan.actions if action.task == "start"}

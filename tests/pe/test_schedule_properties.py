@@ -1,4 +1,4 @@
-"""Laws of every decision that need no other engine, on random clusters from fixed seeds."""
+"""Properties of every scheduler decision, checked on random clusters from fixed seeds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A storm over a small world: one seed draws the faults, then all heals and must come to rest."""
+"""Random faults from a seed for the ring's simulator. After they end, the ring must settle."""
 
 from __future__ import annotations
 

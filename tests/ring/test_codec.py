@@ -1,4 +1,4 @@
-"""Laws of the codec: what goes in comes out, and garbage is refused in one way."""
+"""The codec round-trips every value, and rejects garbage with one kind of error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Changes of who is in the ring: newcomers learn first, faults are told, links stay aligned."""
+"""Ring membership changes: new nodes start as learners, errors are reported, links stay aligned."""
 
 from dataclasses import replace
 

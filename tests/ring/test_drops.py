@@ -1,4 +1,4 @@
-"""What is dropped is counted under what was wrong with it, once, and under nothing else."""
+"""Each dropped packet is counted once, under the reason for which it was dropped."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of feature levels: what fits, and how a configuration without one reads."""
+"""Feature levels: which ranges are compatible, and the level of a configuration without one."""
 
 from __future__ import annotations
 

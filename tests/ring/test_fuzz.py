@@ -1,4 +1,4 @@
-"""Whatever arrives from the network: no decoder raises but its own error, and no heart is moved.
+"""Arbitrary network input raises only decoding errors, and never changes a heart's state.
 
 Bytes are drawn at random, and real ones are damaged: cut, lengthened, changed in a few places.
 """

@@ -1,4 +1,4 @@
-"""Laws of the messages between brains: whole, small, and never a traceback."""
+"""Messages between brains round-trip and stay small, and bad input never causes a traceback."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of what leaves a step: the disk first, and what depends on it after its answer."""
+"""The outbox holds back messages until the disk writes that they depend on have completed."""
 
 from __future__ import annotations
 

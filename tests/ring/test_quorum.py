@@ -1,4 +1,4 @@
-"""Laws of quorum: two that may decide always share a node."""
+"""Quorum calculation: any two quorums share a node."""
 
 from __future__ import annotations
 

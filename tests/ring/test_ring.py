@@ -1,4 +1,4 @@
-"""Laws of the ring's machines together, in a small world under virtual time."""
+"""The ring's state machines together, on a simulated network with virtual time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The checkers are checked: rules broken on purpose, each caught by a directed schedule.
+"""The invariant checkers catch variants of the protocol that are broken on purpose.
 
 Each law runs a schedule with the honest rule, which must hold, and with one of ring.md's broken
 variants, which the world's judge must catch: random walks are too weak for some of them.

@@ -1,4 +1,4 @@
-"""Laws of the witness: it votes once a term, for nobody who lacks what it acknowledged, durably."""
+"""The witness votes once per term, durably, and only for a node that has what it acknowledged."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""SAM: a sick program is warned and ended; what comes after is as was wished."""
+"""SAM warns and then terminates an unresponsive program, and applies its recovery policy."""
 
 from datetime import UTC, datetime
 

@@ -21,7 +21,7 @@ from pcsx import cli
 from pcsx.protocol import GetEvents, GetState
 from pcsx.web.incidents import incidents_in, incidents_json
 from pcsx.web.overview import overview_of
-from tests.daemon.joining.setup_network import Town
+from tests.daemon.joining.setup_network import SetupNetwork
 from tests.shell.support import AGENTS
 from tests.sim.clock import START
 from tests.sim.conftest import Terminal
@@ -192,19 +192,19 @@ def edits(session: Session) -> None:
 
 
 def refused_setups(session: Session) -> None:
-    def record(town: Town) -> None:
-        town.wait_out()
-        error = town.error and (town.error.code, str(town.error), town.error.hint)
-        session.transcript += [*town.lines, f"{error}, founded: {town.founded is not None}"]
+    def record(network: SetupNetwork) -> None:
+        network.wait_out()
+        error = network.error and (network.error.code, str(network.error), network.error.hint)
+        session.transcript += [*network.lines, f"{error}, founded: {network.founded is not None}"]
 
     for key in (None, b"k" * 32):
-        town = Town("n1", "n2", "n3")
-        town.houses["n2"].key = key
-        town.found()
-        record(town)
-    town = Town("n1", "n2", "n3")
-    town.found("n2=192.0.2.2", "n3=192.0.2.3")
-    record(town)
+        network = SetupNetwork("n1", "n2", "n3")
+        network.machines["n2"].key = key
+        network.found()
+        record(network)
+    network = SetupNetwork("n1", "n2", "n3")
+    network.found("n2=192.0.2.2", "n3=192.0.2.3")
+    record(network)
 
 
 def _random_loss(seed: int) -> Callable[[Session], None]:

@@ -24,7 +24,7 @@ class Cluster(MemorySource):
 
     def commit(self, base: Cib, new: Cib, command: str, **options):
         replica = Replica(base, checks=CHECKS)
-        wish = propose(
+        request = propose(
             base,
             new,
             user="root",
@@ -34,5 +34,5 @@ class Cluster(MemorySource):
             seq=1,
             force=options.get("force", ()),
         )
-        replica.judge(wish)
+        replica.judge(request)
         return super().commit(base, replica.tip, command, **options)

@@ -1,4 +1,4 @@
-"""What people type, and the part of the answer that helps them."""
+"""Typical user input, and the helpful part of each response."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One check of a change, for files and running clusters alike; and members that no edit removes."""
+"""Files and running clusters check a change the same way, and no edit can remove a member."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Changes as transactions: foreseen, recorded, undone, redone, and made on copies first."""
+"""Changes as transactions: previewed, recorded, undone, redone, and tried on copies first."""
 
 from __future__ import annotations
 
@@ -98,11 +98,11 @@ def test_a_secret_is_not_shown_and_its_change_is(shell: Shell) -> None:
 def test_undo_brings_the_document_back_and_redo_the_change(shell: Shell) -> None:
     start = shell.cib
     shell.must(CREATE)
-    made = shell.cib
+    expected_cib = shell.cib
     shell.must("undo")
     assert shell.cib.with_version(start.version) == start
     shell.must("redo")
-    assert shell.cib.with_version(made.version) == made
+    assert shell.cib.with_version(expected_cib.version) == expected_cib
 
 
 def test_undoing_an_older_change_keeps_later_ones(shell: Shell) -> None:

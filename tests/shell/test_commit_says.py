@@ -1,4 +1,4 @@
-"""A commit in crm's language says what `configure verify` knows of it."""
+"""A commit in crm's language prints the same findings as `configure verify`."""
 
 from __future__ import annotations
 

@@ -33,10 +33,10 @@ resource create x ocf:test:Newer meta remote-node=g --force | x-meta_attributes-
 
 
 def _assert_made(shell: Shell, id: str, pairs: str) -> None:
-    made = shell.at(id)
+    element = shell.at(id)
     for pair in pairs.split():
         name, _, value = pair.partition("=")
-        assert made[name] == value, made
+        assert element[name] == value, element
 
 
 @pytest.mark.parametrize("row", CRM.strip().splitlines())

@@ -1,4 +1,4 @@
-"""No process of a locked command works on after the lock is lost or free."""
+"""No process of a command that runs under a lock survives the loss or release of that lock."""
 
 from __future__ import annotations
 

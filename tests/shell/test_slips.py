@@ -1,4 +1,4 @@
-"""A slip of the hand gets a message that says what to type instead."""
+"""A typo gets a message that says what to type instead."""
 
 from __future__ import annotations
 

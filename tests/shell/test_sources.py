@@ -1,4 +1,4 @@
-"""The document in a file: whole writes, conflicts, and what a bad file is answered with."""
+"""A CIB file as the source: atomic writes, conflicts, and the errors for an invalid file."""
 
 from __future__ import annotations
 

@@ -160,8 +160,8 @@ def test_a_printed_command_makes_the_same_rule(shell, value):
     )
     assert shell("constraint location d rule", *rule).status == 0
     assert shell("resource op defaults set create meta timeout=9 rule", *rule).status == 0
-    made = shell.cib
-    assert made.tree.xpath("//expression[@attribute='site']/@value") == [value] * 2
+    expected_cib = shell.cib
+    assert expected_cib.tree.xpath("//expression[@attribute='site']/@value") == [value] * 2
     lines = [
         shell(f"{noun} config --output-format=cmd").out
         for noun in ("constraint", "resource op defaults")
@@ -170,4 +170,4 @@ def test_a_printed_command_makes_the_same_rule(shell, value):
     for line in lines:
         ran = shell("", *shlex.split(line.replace("\\\n", ""))[1:])
         assert ran.status == 0, ran.err
-    assert shell.cib.sections == made.sections
+    assert shell.cib.sections == expected_cib.sections

@@ -99,11 +99,11 @@ def run_job(job: Job, *, is_verbose: bool = False) -> Result:
     except Exception as error:
         result.failure = (str(error).partition("\n")[0] or type(error).__name__)[:FAILURE_MAX]
     result.cpu_s = round(time.process_time() - began_s, 2)
-    story = "\n".join((*chaos.cluster.trace, job.scenario, "")) if chaos is not None else ""
+    trace = "\n".join((*chaos.cluster.trace, job.scenario, "")) if chaos is not None else ""
     if result.failure:
-        result.story = story
+        result.story = trace
     if is_verbose:
-        print(story, end="")
+        print(trace, end="")
     return result
 
 

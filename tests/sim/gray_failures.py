@@ -29,28 +29,28 @@ def copy(run: Scene) -> None:
     original = run.victim
     if original.disk.blank or original.out:
         return
-    made = cluster.clone(original.id, elsewhere=True)
+    clone = cluster.clone(original.id, elsewhere=True)
     before = (cluster.hosts_of(original.id), original.disk.identity, original.node_id)
 
     def can_answer() -> bool:
         now = (cluster.hosts_of(original.id), original.disk.identity, original.node_id)
         is_there = original.is_up and original.held_ms("node") <= cluster.now_ms
-        known = made.disk.newest_config
-        at = known.node(made.node_id).addresses[0].host if known.has(made.node_id) else ""
+        known = clone.disk.newest_config
+        at = known.node(clone.node_id).addresses[0].host if known.has(clone.node_id) else ""
         is_found = now == before and cluster.machine_at(at) is original
-        return is_there and is_found and not cluster.network.parts(made.id, original.id)
+        return is_there and is_found and not cluster.network.parts(clone.id, original.id)
 
     def watch() -> None:
-        if followers := _who_uses(cluster, made.host):
+        if followers := _who_uses(cluster, clone.host):
             cluster.judge.fail("S15 a copy is never its original", f"{followers} use its address")
-        if run.over or not (made.out or can_answer()):
-            cluster.power_off(made.id)
+        if run.over or not (clone.out or can_answer()):
+            cluster.power_off(clone.id)
         else:
             cluster.at(LOOK_MS, watch)
 
     def boot() -> None:
         if not run.over and can_answer():
-            cluster.boot(made.id)
+            cluster.boot(clone.id)
             watch()
 
     after_ms = run.chance.choice((0, 0, 3000))

@@ -68,8 +68,8 @@ class Provisioning:
         def change(tree: etree._Element) -> None:
             append_to(tree, "configuration/resources", BUNDLE.format(replicas))
             for node in on:
-                wish = f'<rsc_location id="box-on-{node}" rsc="box" node="{node}" score="100"/>'
-                append_to(tree, "configuration/constraints", wish)
+                location = f'<rsc_location id="box-on-{node}" rsc="box" node="{node}" score="100"/>'
+                append_to(tree, "configuration/constraints", location)
 
         self.edit(change)
 
@@ -126,7 +126,7 @@ class Provisioning:
             old = member.ledger.replica.cib
             version = (old.version.admin_epoch, old.version.epoch, old.version.num_updates)
             self._clients += 1
-            wish = Commit(
+            request = Commit(
                 version,
                 old.digest,
                 diff(old, old.edited(change)).to_bytes().decode(),
@@ -135,7 +135,7 @@ class Provisioning:
                 1,
                 force=("*",),
             )
-            call = self.ask(machine.id, wish)
+            call = self.ask(machine.id, request)
             boots = machine.boots
             self.until(lambda: call.done or machine.boots != boots, 20_000)
             return call.ok is not None

@@ -1,4 +1,4 @@
-"""Administrators at work in a cluster in trouble: no invariant breaks, and each is answered."""
+"""Administrators change a cluster during faults: no invariant breaks, and each gets an answer."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of whole clusters, each shown once, slowly enough to be read."""
+"""Basic behaviour of simulated clusters, with one short scenario for each guarantee."""
 
 from __future__ import annotations
 
@@ -139,11 +139,11 @@ def test_a_node_that_joins_and_has_not_heard_of_the_leader_yet_stops_nothing(see
 
 def test_what_a_probe_finds_running_is_started_nowhere_else():
     # The engine would choose n1 if it did not know: the service must be found on n3 first.
-    wishes = "".join(
+    locations = "".join(
         f'<rsc_location id="{id}" rsc="db" node="{node}" score="{score}"/>'
         for id, node, score in (("first", "n3", 100), ("then", "n1", 50))
     )
-    cluster = create_cluster(constraints=wishes)
+    cluster = create_cluster(constraints=locations)
     cluster.until(cluster.at_rest, 10_000)
     assert cluster.active("db") == ["n3"]
     gone = cluster.commit(
@@ -370,9 +370,9 @@ def test_a_node_restored_from_an_old_backup_votes_for_nothing_until_it_has_the_l
     cluster.judge.restored(cluster.machines[3])
     cluster.boot(3)
     cluster.until(cluster.at_rest, 120_000)
-    story = "\n".join(cluster.trace)
-    assert "other nodes have seen a newer state of this node" in story
-    assert "copying the replicated log from the leader" in story
+    trace = "\n".join(cluster.trace)
+    assert "other nodes have seen a newer state of this node" in trace
+    assert "copying the replicated log from the leader" in trace
     node = cluster.machines[3].node
     assert node is not None and node.member is not None
     assert node.member.boot.counter > 1 << 16

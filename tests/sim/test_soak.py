@@ -1,4 +1,4 @@
-"""Loss and stalls that do not stop: an hour's worth by hand, two minutes here."""
+"""Constant packet loss and stalls cause no fencing. This is a two-minute soak."""
 
 from __future__ import annotations
 

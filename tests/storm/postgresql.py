@@ -172,7 +172,7 @@ class DatabaseStorm(WritingStorm):
             with self._faults.unarchived(primary):
                 self._lose_primary(primary, kind)
         else:
-            # A reboot cures the disk. A node that is back at once would rightly resume.
+            # A reboot fixes the disk. A node that is back at once would rightly resume.
             self.lab.boot_s = 15
             with self._faults.hanging(primary, kind):
                 self._require_successor(primary, f"the {kind} disk of {primary.name} began to hang")

@@ -1,4 +1,4 @@
-"""What a process asks of Linux to be on time: what is refused is told, and it goes on without."""
+"""Requesting real-time scheduling: each refusal is reported, and the process continues."""
 
 from __future__ import annotations
 

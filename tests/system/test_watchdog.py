@@ -1,4 +1,4 @@
-"""The watchdog's device: a pipe stands for it; what is no watchdog is refused with its reason."""
+"""The watchdog device, with a pipe in its place. Anything else is refused with a reason."""
 
 from __future__ import annotations
 
@@ -20,23 +20,23 @@ def test_it_is_petted_by_bytes_and_disarmed_by_the_magic_letter(tmp_path: Path):
     pipe = tmp_path / "watchdog"
     os.mkfifo(pipe)
     reader = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
-    dog = Watchdog(str(pipe), 7, untimed=True)
-    assert (dog.arm(), dog.refused) == (7000, "")
-    dog.pet()
+    watchdog = Watchdog(str(pipe), 7, untimed=True)
+    assert (watchdog.arm(), watchdog.refused) == (7000, "")
+    watchdog.pet()
     assert os.read(reader, 10) == b"\0\0"
-    dog.disarm()
+    watchdog.disarm()
     assert os.read(reader, 10) == b"V"
     assert os.read(reader, 10) == b"", "it is closed"
-    dog.pet()
+    watchdog.pet()
     os.close(reader)
 
 
 def test_what_is_no_watchdog_is_not_armed(tmp_path: Path):
     (tmp_path / "plain").touch()
     for path, why in (("plain", "Inappropriate ioctl"), ("none", "No such file")):
-        dog = Watchdog(str(tmp_path / path), 7)
-        assert dog.arm() == 0
-        assert why in dog.refused
+        watchdog = Watchdog(str(tmp_path / path), 7)
+        assert watchdog.arm() == 0
+        assert why in watchdog.refused
     assert (Watchdog("", 7).arm(), Watchdog("", 7).refused) == (0, "")
 
 
@@ -48,10 +48,10 @@ def test_a_device_that_cannot_be_disarmed_is_petted_until_the_next_daemon_has_it
     pipe = tmp_path / "watchdog"
     os.mkfifo(pipe)
     reader = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
-    dog = Watchdog(str(pipe), 7, untimed=True)
-    dog.arm()
+    opened = Watchdog(str(pipe), 7, untimed=True)
+    opened.arm()
     assert os.read(reader, 10) == b"\0"
-    dog.disarm()
+    opened.disarm()
     petted = b""
     limit = time.monotonic() + 20
     while len(petted) < 2 and time.monotonic() < limit:
@@ -111,10 +111,10 @@ def test_a_device_that_its_last_holder_has_not_released_yet_is_tried_again(tmp_p
         return real_open(path, *rest)
 
     monkeypatch.setattr(os, "open", busy_open)
-    dog = Watchdog(str(device), 5, untimed=True)
-    assert dog.arm() == 0 and "another program" in dog.refused
-    assert dog.arm(600) == 5000
-    dog.disarm()
+    watchdog = Watchdog(str(device), 5, untimed=True)
+    assert watchdog.arm() == 0 and "another program" in watchdog.refused
+    assert watchdog.arm(600) == 5000
+    watchdog.disarm()
 
 
 class Driver:

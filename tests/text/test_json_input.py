@@ -1,4 +1,4 @@
-"""Laws of JSON from outside: whatever is returned can be used, and the rest is a ValueError."""
+"""Parsing untrusted JSON returns a usable value, or raises ValueError."""
 
 from __future__ import annotations
 

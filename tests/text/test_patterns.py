@@ -1,4 +1,4 @@
-"""Laws of users' patterns: the results of `re`, in a bounded number of steps."""
+"""User-supplied patterns match as in `re`, within a bounded number of steps."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a secret is, and texts and commands without it."""
+"""Detecting secrets, and removing them from texts and commands."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""pcsx under other programs' names: their words, their results, their exit status."""
+"""pcsx called under other programs' names: arguments, output and exit status."""
 
 from __future__ import annotations
 

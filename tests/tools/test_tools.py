@@ -1,4 +1,4 @@
-"""Laws of the tools that agents call: their words, their output, and what they change."""
+"""The tools that agents call: their arguments, their output, and what they change."""
 
 from __future__ import annotations
 
@@ -259,9 +259,13 @@ def test_a_property_can_have_a_block_of_its_own():
 def test_a_move_prefers_the_node_until_it_is_cleared():
     result = call("crm_resource --move -r db --node n2")
     assert result.cib is not None
-    made = result.cib.tree.find("configuration/constraints/rsc_location")
-    assert made is not None
-    assert (made.get("rsc"), made.get("node"), made.get("score")) == ("c", "n2", "INFINITY")
+    location = result.cib.tree.find("configuration/constraints/rsc_location")
+    assert location is not None
+    assert (location.get("rsc"), location.get("node"), location.get("score")) == (
+        "c",
+        "n2",
+        "INFINITY",
+    )
     facts = replace(FACTS, cib=result.cib)
     cleared = answer("crm_resource", ("--clear", "-r", "db"), {}, facts)
     assert cleared.cib is not None and not cleared.cib.tree.findall(".//rsc_location")
@@ -287,9 +291,11 @@ def test_default_values_are_attributes_of_their_section():
 def test_a_move_has_the_lifetime_and_the_role_that_are_asked_for():
     result = call("crm_resource --move -r db --node n2 --promoted --lifetime PT1H")
     assert result.cib is not None
-    (made,) = result.cib.tree.iter("rsc_location")
-    assert made.get("role") == "Promoted"
-    assert [each.get("end") for each in made.iter("date_expression")] == ["2026-06-01 13:00:00Z"]
+    (location,) = result.cib.tree.iter("rsc_location")
+    assert location.get("role") == "Promoted"
+    assert [each.get("end") for each in location.iter("date_expression")] == [
+        "2026-06-01 13:00:00Z"
+    ]
     assert call("crm_resource -B -r db -N n2 -u soon").status == 64
 
 
@@ -429,7 +435,7 @@ def test_operations_end_in_complete_or_pending():
 
 
 @pytest.mark.parametrize(
-    ("line", "wish"),
+    ("line", "request"),
     [
         ("stonith_admin --reboot=n2 --tag controld", Fence("n2", "reboot", 120_000)),
         ("stonith_admin -F n2 -t 30", Fence("n2", "off", 30_000)),
@@ -443,9 +449,9 @@ def test_operations_end_in_complete_or_pending():
         ("crm_resource -C -r db -n monitor -I 10s", Cleanup("db", "", False, "monitor", 10_000)),
     ],
 )
-def test_what_others_do_is_asked_of_them(line: str, wish: Any):
+def test_what_others_do_is_asked_of_them(line: str, request: Any):
     result = call(line)
-    assert (result.status, result.then) == (0, wish)
+    assert (result.status, result.then) == (0, request)
 
 
 def test_fencing_under_way_is_found_as_agents_look_for_it():

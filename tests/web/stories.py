@@ -1,4 +1,4 @@
-"""The cluster's story as the page gets it, from events that the real story has joined."""
+"""Event histories as the web UI receives them, merged by the real `EventHistory`."""
 
 from __future__ import annotations
 

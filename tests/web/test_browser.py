@@ -1,4 +1,4 @@
-"""The page in a real browser: the demonstration's node is killed, and the page tells it all."""
+"""The web UI in a real browser shows the whole failover when a node of the demo is killed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page shows all that defines a service, and only its own constraints."""
+"""The web UI shows a service's whole definition, and only its own constraints."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The page in a real browser, before a stand-in cluster: what no daemon would show in a moment."""
+"""The web UI in a real browser, against a stub cluster with states that are hard to provoke."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`pcsx web` on a real cluster: its links, whose rights they give, what one node still shows."""
+"""`pcsx web` on a real cluster: login links, their permissions, and the view from a lone node."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ from pcsx.client import Client
 from pcsx.protocol import Tool
 from tests.live.cluster import PCSX, Cluster
 from tests.live.lab import Lab, Machine, until
-from tests.loopback.conftest import Town, cluster, town
+from tests.loopback.conftest import Daemons, cluster, daemons
 from tests.ports import free_port
 from tests.web.browser import Browser, chromium
 
-__all__ = ["cluster", "town"]
+__all__ = ["cluster", "daemons"]
 
 UPDATE_MAX_S = 0.3
 PATIENCE_S = 90
@@ -81,7 +81,7 @@ async def served(socket: str, *options: str, **env: str) -> AsyncIterator[tuple[
 
 
 @pytest.mark.slow
-def test_the_last_node_shows_what_it_knows_and_no_key_is_printed(cluster: Town):
+def test_the_last_node_shows_what_it_knows_and_no_key_is_printed(cluster: Daemons):
     async def visit() -> None:
         async with served(cluster["n3"].socket) as (page, link), ClientSession() as session:
             url, _, secret = link.partition("#")
@@ -116,7 +116,7 @@ def test_the_last_node_shows_what_it_knows_and_no_key_is_printed(cluster: Town):
 
 @pytest.mark.live
 @pytest.mark.skipif(chromium() is None, reason="Debian's package chromium is not here")
-def test_an_update_reaches_the_page_at_once(cluster: Town, tmp_path: Path):
+def test_an_update_reaches_the_page_at_once(cluster: Daemons, tmp_path: Path):
     socket = cluster["n1"].socket
 
     async def watch() -> list[float]:
@@ -152,7 +152,7 @@ def test_an_update_reaches_the_page_at_once(cluster: Town, tmp_path: Path):
 
 @pytest.mark.live
 @pytest.mark.skipif(chromium() is None, reason="Debian's package chromium is not here")
-def test_screen_on_the_wall_needs_no_person_after_a_restart(cluster: Town, tmp_path: Path):
+def test_screen_on_the_wall_needs_no_person_after_a_restart(cluster: Daemons, tmp_path: Path):
     wall = ("--wall", f"--listen=:{free_port()}")
     state = str(tmp_path / "state")
 
@@ -174,7 +174,7 @@ def test_screen_on_the_wall_needs_no_person_after_a_restart(cluster: Town, tmp_p
 
 @pytest.mark.live
 @pytest.mark.skipif(chromium() is None, reason="Debian's package chromium is not here")
-def test_maintenance_and_the_confirmation_of_a_fencing(cluster: Town, tmp_path: Path):
+def test_maintenance_and_the_confirmation_of_a_fencing(cluster: Daemons, tmp_path: Path):
     socket = cluster["n1"].socket
     for words in (
         "resource create db ocf:pcsx:dummy fake=postgres://app:hunter2@db/shop",

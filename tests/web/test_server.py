@@ -1,4 +1,4 @@
-"""The server with a stand-in for the cluster: who is let in, what is said, what is refused."""
+"""The web server against a stub cluster: authentication, responses and refusals."""
 
 import asyncio
 import json
@@ -166,8 +166,8 @@ async def test_past_moment_is_answered_from_what_was_seen(visit):
 @visited()
 async def test_plan_asks_for_a_dry_run_of_the_command_that_it_shows(visit):
     await visit.enter()
-    wish = {"do": "move", "resource": "<b>web</b>", "node": "n2"}
-    _, body, _ = await visit.ask("POST", "/plan", wish)
+    request = {"do": "move", "resource": "<b>web</b>", "node": "n2"}
+    _, body, _ = await visit.ask("POST", "/plan", request)
     assert body["commands"] == ["pcsx resource move '<b>web</b>' n2"]
     assert visit.server.helper.asked == [["--dry-run", "resource", "move", "<b>web</b>", "n2"]]
 
@@ -175,11 +175,11 @@ async def test_plan_asks_for_a_dry_run_of_the_command_that_it_shows(visit):
 @visited()
 async def test_node_is_confirmed_as_off_only_after_the_warning(visit):
     await visit.enter()
-    wish = {"do": "confirm-off", "node": "n2"}
-    _, plan, _ = await visit.ask("POST", "/plan", wish)
+    request = {"do": "confirm-off", "node": "n2"}
+    _, plan, _ = await visit.ask("POST", "/plan", request)
     assert "data will be corrupted" in plan["danger"]
     for sure in ({}, {"sure": "no"}):
-        status, answer, _ = await visit.ask("POST", "/do", wish | sure)
+        status, answer, _ = await visit.ask("POST", "/do", request | sure)
         assert (status, answer["error"]["hint"]) == (409, plan["danger"])
 
 
@@ -193,9 +193,9 @@ def test_damaged_link_file_gives_no_weak_secret(stored):
 @visited(read_only=True)
 async def test_read_only_page_explains_and_changes_nothing(visit):
     assert (await visit.enter())["readOnly"]
-    wish = {"do": "stop", "resource": "<b>web</b>"}
-    assert (await visit.ask("POST", "/do", wish))[0] == 409
-    assert (await visit.ask("POST", "/plan", wish))[0] == 409
+    request = {"do": "stop", "resource": "<b>web</b>"}
+    assert (await visit.ask("POST", "/do", request))[0] == 409
+    assert (await visit.ask("POST", "/plan", request))[0] == 409
     assert (await visit.ask("POST", "/why", {"resource": "<b>web</b>"}))[0] == 200
     assert visit.server.helper.asked == [["why", "<b>web</b>"]]
 

@@ -1,4 +1,4 @@
-"""What is remembered: moments, failures, changes."""
+"""The web UI's timeline of states, failures and changes."""
 
 import pytest
 

@@ -18,7 +18,7 @@ OVERVIEW = overview_of(
 
 
 @pytest.mark.parametrize(
-    ("wish", "commands"),
+    ("request", "commands"),
     [
         ({"do": "move", "resource": "web", "node": "n2"}, ["resource move web n2"]),
         (
@@ -50,12 +50,12 @@ OVERVIEW = overview_of(
         ),
     ],
 )
-def test_wish_is_the_command_that_one_would_type(wish, commands):
-    assert [" ".join(words) for words in commands_of(wish, OVERVIEW)] == commands
+def test_wish_is_the_command_that_one_would_type(request, commands):
+    assert [" ".join(words) for words in commands_of(request, OVERVIEW)] == commands
 
 
 @pytest.mark.parametrize(
-    "wish",
+    "request",
     [
         {},
         {"do": "destroy", "resource": "web"},
@@ -71,6 +71,6 @@ def test_wish_is_the_command_that_one_would_type(wish, commands):
         {"do": "restart", "resource": "web", "trial": True},
     ],
 )
-def test_wish_with_anything_but_known_names_is_refused(wish):
+def test_wish_with_anything_but_known_names_is_refused(request):
     with pytest.raises(Failed):
-        commands_of(wish, OVERVIEW)
+        commands_of(request, OVERVIEW)

@@ -14,9 +14,9 @@ HOST = Host(node="n1")
 
 
 def call(agent: str, action: str, target: str = "", **params: str) -> Invocation:
-    made = fence_invocation(agent, action, params, HOST, timeout_ms=60_000, target=target)
-    assert isinstance(made, Invocation)
-    return made
+    invocation = fence_invocation(agent, action, params, HOST, timeout_ms=60_000, target=target)
+    assert isinstance(invocation, Invocation)
+    return invocation
 
 
 class Asked:

@@ -1,4 +1,4 @@
-"""Our fence agents, run for real: what they call off is off."""
+"""The bundled fence agents, run for real: a node that they report as off is off."""
 
 from __future__ import annotations
 
@@ -35,9 +35,9 @@ def fence(agent: str, action: str, target: str = "", **params: str) -> Exit:
 
 @pytest.mark.parametrize("agent", sorted(FENCE_AGENTS))
 def test_an_agent_describes_itself_whole_with_old_names(agent: str):
-    made = metadata_invocation(AgentName("stonith", "", agent), HOST)
-    assert isinstance(made, Invocation)
-    answer = run(made)
+    invocation = metadata_invocation(AgentName("stonith", "", agent), HOST)
+    assert isinstance(invocation, Invocation)
+    answer = run(invocation)
     assert answer.code == 0
     metadata = parse_metadata(answer.stdout)
     assert metadata.name == agent and metadata.shortdesc and metadata.longdesc
@@ -286,8 +286,10 @@ def _wait_for(port: str) -> None:
 def test_agents_never_read_the_environment_of_python(tmp_path: Path):
     evil = tmp_path / "os.py"
     evil.write_text("raise SystemExit(99)")
-    made = metadata_invocation(AgentName("stonith", "", "fence_pcsx_demo"), HOST)
-    assert isinstance(made, Invocation)
-    env = {**dict(made.env), "PYTHONPATH": str(tmp_path)}
-    assert subprocess.run(made.argv, env=env, capture_output=True, cwd=tmp_path).returncode == 0
-    assert os.path.basename(made.argv[3]) == "fence_pcsx_demo.py"
+    invocation = metadata_invocation(AgentName("stonith", "", "fence_pcsx_demo"), HOST)
+    assert isinstance(invocation, Invocation)
+    env = {**dict(invocation.env), "PYTHONPATH": str(tmp_path)}
+    assert (
+        subprocess.run(invocation.argv, env=env, capture_output=True, cwd=tmp_path).returncode == 0
+    )
+    assert os.path.basename(invocation.argv[3]) == "fence_pcsx_demo.py"

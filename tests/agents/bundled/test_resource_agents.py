@@ -1,4 +1,4 @@
-"""Our resource agents, run for real and without root: they keep the field's rules."""
+"""The bundled resource agents, run for real and without root, follow the OCF conventions."""
 
 from __future__ import annotations
 
@@ -52,9 +52,9 @@ def host(tmp_path: Path) -> Host:
 
 def ask(host: Host, type_: str, task: str, *, interval_ms: int = 0, **params: str) -> Outcome:
     call = Call(("ocf", "pcsx", type_), task, "r", tuple(params.items()), interval_ms=interval_ms)
-    made = invocation_of(call, host)
-    assert isinstance(made, Invocation)
-    return outcome_of("ocf", task, run(made))
+    invocation = invocation_of(call, host)
+    assert isinstance(invocation, Invocation)
+    return outcome_of("ocf", task, run(invocation))
 
 
 @pytest.fixture
@@ -75,9 +75,9 @@ def get(params: dict[str, str], path: str = "/") -> bytes:
 
 @pytest.mark.parametrize("type_", AGENTS)
 def test_an_agent_describes_itself_whole(type_: str, host: Host):
-    made = metadata_invocation(AgentName("ocf", "pcsx", type_), host)
-    assert isinstance(made, Invocation)
-    metadata = parse_metadata(run(made).stdout)
+    invocation = metadata_invocation(AgentName("ocf", "pcsx", type_), host)
+    assert isinstance(invocation, Invocation)
+    metadata = parse_metadata(run(invocation).stdout)
     assert metadata.name == type_ and metadata.version == "1.1"
     assert metadata.shortdesc and metadata.longdesc
     for parameter in metadata.parameters:
@@ -220,9 +220,9 @@ def test_a_web_server_that_hangs_is_a_failure_and_can_be_stopped(
     pid = int((tmp_path / "agents" / "http-r.pid").read_text().split()[0])
     os.kill(pid, signal.SIGSTOP)
     call = Call(("ocf", "pcsx", "http"), "stop", "r", tuple(http.items()))
-    made = invocation_of(call, host)
-    assert isinstance(made, Invocation)
-    assert run(made).code == 0
+    invocation = invocation_of(call, host)
+    assert isinstance(invocation, Invocation)
+    assert run(invocation).code == 0
     assert ask(host, "http", "monitor", **http).rc == 7
 
 
@@ -285,9 +285,9 @@ esac
     (tmp_path / "units").mkdir()
 
     def unit(name: str, task: str) -> Exit:
-        made = invocation_of(Call(("systemd", "", name), task, "r"), host)
-        assert isinstance(made, Invocation)
-        return run(made)
+        invocation = invocation_of(Call(("systemd", "", name), task, "r"), host)
+        assert isinstance(invocation, Invocation)
+        return run(invocation)
 
     assert [unit("known", task).code for task in ("monitor", "start", "monitor")] == [7, 0, 0]
     dropin = tmp_path / "units" / "known.service.d" / "zz-pcsx.conf"
@@ -305,9 +305,9 @@ def test_where_systemd_does_not_run_a_unit_is_not_here_and_a_stop_is_no_failure(
     )
 
     def code(task: str) -> int | None:
-        made = invocation_of(Call(("systemd", "", "web"), task, "r"), host)
-        assert isinstance(made, Invocation)
-        return run(made).code
+        invocation = invocation_of(Call(("systemd", "", "web"), task, "r"), host)
+        assert isinstance(invocation, Invocation)
+        return run(invocation).code
 
     assert [code(task) for task in ("monitor", "start", "stop")] == [5, 5, 0]
 

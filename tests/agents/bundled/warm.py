@@ -1,4 +1,4 @@
-"""Fence agents called many times at the price of one start: each call is a child of its own still.
+"""Call fence agents quickly: load each agent once, and fork a child for every call.
 
 A process loads the agent and what it takes to speak to BMCs, and forks for every call; sessions and
 threads begin in the fork, as they would in a process that was just started.

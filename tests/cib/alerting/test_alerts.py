@@ -1,4 +1,4 @@
-"""Laws of alerts as the document has them: who is called, for what, and with which settings."""
+"""Alerts in the CIB: which agents are called, for which events, and with which settings."""
 
 from __future__ import annotations
 

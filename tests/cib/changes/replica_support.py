@@ -20,8 +20,10 @@ def with_resource(cib: Cib, name: str, kind: str = "Dummy") -> Cib:
     return cib.edited(add)
 
 
-def wish(base: Cib, new: Cib, seq: int = 1, client: str = "shell", **more: object) -> Proposal:
-    made = propose(
+def proposal_for(
+    base: Cib, new: Cib, seq: int = 1, client: str = "shell", **more: object
+) -> Proposal:
+    proposal = propose(
         base,
         new,
         user="root",
@@ -30,7 +32,7 @@ def wish(base: Cib, new: Cib, seq: int = 1, client: str = "shell", **more: objec
         client_id=client,
         seq=seq,
     )
-    return replace(made, **more)  # type: ignore[arg-type]
+    return replace(proposal, **more)  # type: ignore[arg-type]
 
 
 def names(cib: Cib) -> list[str | None]:

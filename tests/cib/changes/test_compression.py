@@ -1,4 +1,4 @@
-"""A document packed piece by piece is the document, whatever changed of it before."""
+"""Compressing the CIB incrementally gives the same document, whatever changed since last time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""History: each change can be found, told, and taken back while later ones stay."""
+"""The configuration history: each change can be found, described and undone, keeping later ones."""
 
 from dataclasses import replace
 
@@ -10,7 +10,7 @@ from pcsx.cib.changes.patch import rebase
 from pcsx.cib.changes.replica import Change, Replica
 from pcsx.errors import Conflict, Failed
 
-from .replica_support import names, start, wish, with_resource
+from .replica_support import names, proposal_for, start, with_resource
 
 
 def lived(*resources: str, limit: int = 100) -> tuple[Replica, ChangeHistory]:
@@ -18,7 +18,7 @@ def lived(*resources: str, limit: int = 100) -> tuple[Replica, ChangeHistory]:
     history = ChangeHistory(limit=limit)
     for seq, name in enumerate(resources):
         new = with_resource(replica.cib, name)
-        change = replica.judge(wish(replica.cib, new, seq, client=f"shell for {name}"))
+        change = replica.judge(proposal_for(replica.cib, new, seq, client=f"shell for {name}"))
         assert isinstance(change, Change)
         replica.apply(change)
         history.add(change)
@@ -71,7 +71,7 @@ def test_an_empty_history_says_that_nothing_was_changed() -> None:
 def record_change(
     history: ChangeHistory, replica: Replica, command: str, new: Cib, seq: int
 ) -> None:
-    proposal = replace(wish(replica.cib, new, seq), command=command)
+    proposal = replace(proposal_for(replica.cib, new, seq), command=command)
     change = replica.judge(proposal)
     assert isinstance(change, Change)
     replica.apply(change)

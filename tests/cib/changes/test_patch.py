@@ -1,4 +1,4 @@
-"""Patches: exact, invertible, and merged by element without losing what others did."""
+"""CIB patches are exact and invertible, and merge by element without losing concurrent changes."""
 
 import json
 

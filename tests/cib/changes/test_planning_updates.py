@@ -1,4 +1,4 @@
-"""The worker's document, made of what has changed, is the one that is put together whole."""
+"""The scheduler worker's incrementally updated CIB equals one that is built from scratch."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Undo, as a law: whatever was done, taking it back gives the document that was there before."""
+"""Property test: undoing any change restores the previous CIB."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_undo_after_any_transaction_gives_the_same_digest(edits: list[Edit]) -> 
 
     def commit(new: Cib, command: str) -> bool:
         base = replica.cib
-        made = replica.judge(
+        change = replica.judge(
             Proposal(
                 base=base.version,
                 base_digest=base.digest,
@@ -72,10 +72,10 @@ def test_undo_after_any_transaction_gives_the_same_digest(edits: list[Edit]) -> 
                 seq=len(history.newest()),
             )
         )
-        if not isinstance(made, Change):
+        if not isinstance(change, Change):
             return False
-        replica.apply(made)
-        history.add(made)
+        replica.apply(change)
+        history.add(change)
         return True
 
     reached = [_bare(replica.cib)]

@@ -1,4 +1,4 @@
-"""Edits of the document: laws that hold for all of them."""
+"""Properties that hold for every edit of the CIB."""
 
 from __future__ import annotations
 

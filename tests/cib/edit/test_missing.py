@@ -1,4 +1,4 @@
-"""What does not exist is told in one way, with the nearest ids."""
+"""An unknown id always gives the same error, which suggests the closest ids."""
 
 import re
 from pathlib import Path

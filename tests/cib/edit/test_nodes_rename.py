@@ -1,4 +1,4 @@
-"""A node gets another name: its fence devices, constraints and rules go on to mean it."""
+"""Renaming a node updates the fence devices, constraints and rules that refer to it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of what the document says of fencing."""
+"""Reading the fencing configuration from the CIB."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the members in the CIB: they become those of the ring, and keep what was said of them."""
+"""The CIB's nodes follow the ring's membership, and keep their attributes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What needs a remote node is refused where it is new, and kept where it is there."""
+"""A configuration that needs a remote node is refused if it is new, and kept if it exists."""
 
 from __future__ import annotations
 

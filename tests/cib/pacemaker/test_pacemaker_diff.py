@@ -1,4 +1,4 @@
-"""Differences in Pacemaker's format lead from one document to the other."""
+"""A diff in Pacemaker's format transforms one CIB into the other."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from pcsx.errors import Refused
 def document(chance: Random) -> etree._Element:
     root = etree.fromstring("<cib><configuration><resources/><tags/></configuration></cib>")
     for id in chance.sample("abcdef", chance.randrange(7)):
-        made = etree.SubElement(root[0][0], "primitive", id=id, type=chance.choice("xy"))
+        primitive = etree.SubElement(root[0][0], "primitive", id=id, type=chance.choice("xy"))
         for name in chance.sample("mno", chance.randrange(4)):
-            etree.SubElement(made, "nvpair", id=f"{id}-{name}", value=chance.choice("12"))
+            etree.SubElement(primitive, "nvpair", id=f"{id}-{name}", value=chance.choice("12"))
     return root
 
 

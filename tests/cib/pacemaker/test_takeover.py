@@ -1,4 +1,4 @@
-"""A cluster taken over: each part is accounted for, and nothing is dropped."""
+"""Importing a Pacemaker cluster's CIB accounts for every part, and drops nothing."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of `pcsx.cib.pacemaker.upgrade`: older documents are lifted, newer ones left as they are."""
+"""Upgrading the CIB's schema: older documents are converted, and newer ones are left unchanged."""
 
 from __future__ import annotations
 

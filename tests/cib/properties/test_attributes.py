@@ -1,4 +1,4 @@
-"""Laws of single values: what was set is read, and nothing else has changed."""
+"""Setting and reading a single attribute changes nothing else in the CIB."""
 
 from __future__ import annotations
 

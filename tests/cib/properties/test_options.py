@@ -1,4 +1,4 @@
-"""Options: known by every name, judged by their kind, and none twice."""
+"""The option tables: lookup by every alias, validation by type, and no duplicates."""
 
 import pytest
 

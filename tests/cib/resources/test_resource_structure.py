@@ -1,4 +1,4 @@
-"""Findings that follow from what resources are made of, and nodes that are there twice."""
+"""Validation findings about the structure of resources, and about duplicate nodes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of how long stops may last: chains by groups and orders, limits, and what is worse."""
+"""The worst-case time to stop resources, through groups and order constraints."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The shape of documents: all that the field has fits, and what does not is named by its place."""
+"""Schema validation accepts valid Pacemaker CIBs, and reports each error with its location."""
 
 import shutil
 from pathlib import Path

@@ -11,7 +11,7 @@ from pcsx.cib.security.access import Mode, can, readable
 from pcsx.cib.security.change_rights import forbidden_places
 from pcsx.cib.security.subject import Subject
 from pcsx.errors import NotAuthorised
-from tests.cib.changes.replica_support import wish
+from tests.cib.changes.replica_support import proposal_for
 
 LISTS = """
 <acls>
@@ -122,7 +122,7 @@ def test_nobody_gives_themselves_rights_by_the_change_at_hand() -> None:
 
 def test_as_a_check_of_the_replica_it_raises() -> None:
     old = document()
-    proposal = replace(wish(old, changed(old, ".//primitive")), user="bob")
+    proposal = replace(proposal_for(old, changed(old, ".//primitive")), user="bob")
     with pytest.raises(NotAuthorised):
         Replica(old).judge(proposal)
     assert isinstance(Replica(old).judge(replace(proposal, user="root")), Change)

@@ -14,7 +14,7 @@ from pcsx.cib.security.change_rights import forbidden_places
 from pcsx.cib.security.subject import Subject
 from pcsx.cib.validation.change_check import check_change
 from pcsx.errors import Conflict, NotAuthorised
-from tests.cib.changes.replica_support import wish
+from tests.cib.changes.replica_support import proposal_for
 
 ROLES = """
 <acl_role id="look"><acl_permission id="l" kind="read" xpath="/"/></acl_role>
@@ -122,7 +122,7 @@ def test_an_account_with_the_name_of_the_daemon_has_only_its_roles():
 
 def answer_to(user, old, new):
     with pytest.raises((NotAuthorised, Conflict)) as raised:
-        Replica(CIB).judge(replace(wish(old, new), user=user))
+        Replica(CIB).judge(replace(proposal_for(old, new), user=user))
     return raised.value.to_json()
 
 

@@ -1,4 +1,4 @@
-"""Laws of users' XPath: usual expressions work on a large CIB, and slow ones are refused."""
+"""User-supplied XPath: common expressions work on a large CIB, and slow ones are refused."""
 
 from __future__ import annotations
 

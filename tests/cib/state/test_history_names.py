@@ -1,4 +1,4 @@
-"""Laws of families: whose histories are cleaned up with one."""
+"""Which operation histories are cleaned up together with a resource's own."""
 
 from __future__ import annotations
 

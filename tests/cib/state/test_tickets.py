@@ -1,4 +1,4 @@
-"""Laws of tickets: how their state changes, and that a document says it back."""
+"""Ticket state changes, and how they are stored in the CIB and read back."""
 
 from __future__ import annotations
 
@@ -25,19 +25,19 @@ def test_the_moment_of_a_grant_is_kept_and_is_not_moved_by_a_second_grant():
 
 
 def test_standby_leaves_what_is_granted_and_cleanup_leaves_nothing():
-    made = changed(BARE, change_of("grant", "T"), 1)
-    made = changed(made, change_of("standby", "T"), 2)
-    assert (plain_values(made)[0]["granted"], plain_values(made)[0]["standby"]) == (True, True)
-    made = changed(made, change_of("activate", "T"), 3)
-    assert plain_values(made)[0]["standby"] is False
-    assert states_of(changed(made, change_of("cleanup", "T"), 4)) == {}
+    cib = changed(BARE, change_of("grant", "T"), 1)
+    cib = changed(cib, change_of("standby", "T"), 2)
+    assert (plain_values(cib)[0]["granted"], plain_values(cib)[0]["standby"]) == (True, True)
+    cib = changed(cib, change_of("activate", "T"), 3)
+    assert plain_values(cib)[0]["standby"] is False
+    assert states_of(changed(cib, change_of("cleanup", "T"), 4)) == {}
 
 
 def test_what_a_ticket_manager_keeps_beside_it_stays_until_it_is_dropped():
-    made = changed(BARE, TicketChange("T", (("owner", "42"), ("expires", "9"))), 1)
-    made = changed(made, change_of("grant", "T"), 2)
-    made = changed(made, TicketChange("T", dropped=("expires",)), 3)
-    assert states_of(made)["T"] == {"owner": "42", "granted": "true", "last-granted": "2"}
+    cib = changed(BARE, TicketChange("T", (("owner", "42"), ("expires", "9"))), 1)
+    cib = changed(cib, change_of("grant", "T"), 2)
+    cib = changed(cib, TicketChange("T", dropped=("expires",)), 3)
+    assert states_of(cib)["T"] == {"owner": "42", "granted": "true", "last-granted": "2"}
 
 
 def test_a_ticket_that_only_a_constraint_names_is_told_as_not_granted():

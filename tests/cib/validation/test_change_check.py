@@ -1,4 +1,4 @@
-"""What a leader asks of a change: rights, shape and sense, in one call."""
+"""The leader checks a change's permissions, schema and semantics in one call."""
 
 from dataclasses import replace
 
@@ -15,7 +15,7 @@ from pcsx.cib.validation.configuration import new_findings
 from pcsx.cib.validation.leader_checks import CHECKS
 from pcsx.cib.validation.touched import touched_children
 from pcsx.errors import NotAuthorised, Refused
-from tests.cib.changes.replica_support import start, wish
+from tests.cib.changes.replica_support import proposal_for, start
 from tests.cib.strategies import cibs
 
 
@@ -30,14 +30,16 @@ def with_child(cib: Cib, section: str, xml: str) -> Cib:
 
 def codes(xml: str) -> list[str]:
     with pytest.raises(Refused) as caught:
-        Replica(start(), checks=CHECKS).judge(wish(start(), with_child(start(), "resources", xml)))
+        Replica(start(), checks=CHECKS).judge(
+            proposal_for(start(), with_child(start(), "resources", xml))
+        )
     return [finding.code for finding in caught.value.findings]
 
 
 def test_a_sound_change_passes() -> None:
     xml = "<primitive id='a' class='lsb' type='x'/>"
     change = Replica(start(), checks=CHECKS).judge(
-        wish(start(), with_child(start(), "resources", xml))
+        proposal_for(start(), with_child(start(), "resources", xml))
     )
     assert isinstance(change, Change)
 
@@ -57,7 +59,7 @@ def test_who_has_no_right_is_told_so_first() -> None:
         "<cluster_property_set id='o'><nvpair id='p' name='enable-acl' value='true'/>"
         "</cluster_property_set>",
     )
-    proposal = wish(locked, with_child(locked, "resources", "<odd/>"))
+    proposal = proposal_for(locked, with_child(locked, "resources", "<odd/>"))
     with pytest.raises(NotAuthorised):
         Replica(locked, checks=CHECKS).judge(replace(proposal, user="ann"))
 

@@ -1,4 +1,4 @@
-"""Checks: everything wrong is said at once, and nothing is said of a sound document."""
+"""Configuration checks report all errors at once, and none for a valid CIB."""
 
 import pytest
 from hypothesis import HealthCheck, given, settings

@@ -1,4 +1,4 @@
-"""Option sets and fence devices: what is warned of, and what is another program's own."""
+"""Warnings about option sets and fence devices, except for names that other programs own."""
 
 from __future__ import annotations
 

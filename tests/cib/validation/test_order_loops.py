@@ -30,8 +30,8 @@ TAG = '<tags><tag id="both"><obj_ref id="x"/><obj_ref id="y"/></tag></tags>'
 def order(text, number=0):
     """Return XML for `first[:action] then[:action] name=value...`."""
     first, then, *more = text.split()
-    made = small.order(first, then, **dict(word.split("=") for word in more))
-    return made.replace('id="', f'id="o{number}-', 1)
+    constraint = small.order(first, then, **dict(word.split("=") for word in more))
+    return constraint.replace('id="', f'id="o{number}-', 1)
 
 
 def sets(*listed, number=0):

@@ -1,4 +1,4 @@
-"""Agents that cannot do their work are told before anybody relies on them."""
+"""Validation warns about agents that cannot work under pcsx."""
 
 import pytest
 from lxml import etree

@@ -1,4 +1,4 @@
-"""Changes on trial: taken back at their time by whoever leads, kept when confirmed."""
+"""Any leader reverts an unconfirmed change at its deadline, and keeps a confirmed one."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ def named(cib: Cib, value: str) -> Cib:
 
 def changed(ledger: Ledger, new: Cib, seq: int, *, until_s: int = 0) -> None:
     tip = ledger.replica.cib
-    wish = propose(tip, new, user="u", command="c", wall="w", client_id="c", seq=seq)
-    change = ledger.replica.judge(wish)
+    request = propose(tip, new, user="u", command="c", wall="w", client_id="c", seq=seq)
+    change = ledger.replica.judge(request)
     assert isinstance(change, Change)
     ledger.apply(ledger.index + 1, CibChange(change.to_bytes(), until_s))
 

@@ -1,4 +1,4 @@
-"""Laws of trying again after fencing failed."""
+"""The backoff before a failed fencing is retried."""
 
 from __future__ import annotations
 

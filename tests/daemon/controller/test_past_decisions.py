@@ -1,4 +1,4 @@
-"""Decisions are kept whole, bounded, and come to the same bytes when they are replayed."""
+"""Stored scheduler decisions are complete and bounded, and replay to the same bytes."""
 
 from __future__ import annotations
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from pcsx.daemon.state.records import OpRecord
 
 
-def records(*story: str) -> list[OpRecord]:
+def records(*operations: str) -> list[OpRecord]:
     """Return records of `TASK RC` each, in order; a status other than done is a third word."""
-    made = []
-    for call, line in enumerate(story, 1):
+    history = []
+    for call, line in enumerate(operations, 1):
         task, rc, *status = line.split()
-        made.append(
+        history.append(
             OpRecord(
                 "r",
                 ("ocf", "x", "y"),
@@ -31,4 +31,4 @@ def records(*story: str) -> list[OpRecord]:
                 "",
             )
         )
-    return made
+    return history

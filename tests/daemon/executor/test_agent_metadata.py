@@ -1,4 +1,4 @@
-"""Laws of asking agents what they are."""
+"""How the executor fetches the metadata of agents."""
 
 from __future__ import annotations
 

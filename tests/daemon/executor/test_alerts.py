@@ -1,4 +1,4 @@
-"""Laws of telling events: which are told, with which variables, and how many at once."""
+"""Alert delivery: which events call an agent, with which variables, and how many at once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of transient attributes: what is dampened waits until it is steady."""
+"""Transient node attributes, and how dampening delays their changes."""
 
 from __future__ import annotations
 

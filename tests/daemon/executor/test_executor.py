@@ -1,4 +1,4 @@
-"""Laws of the executor: one operation at a time a resource, monitors again and again."""
+"""The executor runs one operation at a time for each resource, and repeats monitors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the diary: run times, and what is kept of operations that failed."""
+"""The operation log: run times, and the details that are kept of failed operations."""
 
 from __future__ import annotations
 

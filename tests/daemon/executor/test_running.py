@@ -1,4 +1,4 @@
-"""Laws of what runs by a node's own history."""
+"""Deriving from a node's operation history which resources are running on it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests.daemon.executor.running_support import records
 
 
 @pytest.mark.parametrize(
-    ("story", "role"),
+    ("history", "role"),
     [
         (("monitor 7",), ""),
         (("monitor 0",), "Started"),
@@ -29,8 +29,8 @@ from tests.daemon.executor.running_support import records
         ((), ""),
     ],
 )
-def test_the_newest_operation_that_came_out_decides(story: tuple[str, ...], role: str):
-    found = running_on("n", reversed(records(*story)))
+def test_the_newest_operation_that_came_out_decides(history: tuple[str, ...], role: str):
+    found = running_on("n", reversed(records(*history)))
     assert [entry.promoted for entry in found] == [role == "Promoted"] * bool(role)
 
 

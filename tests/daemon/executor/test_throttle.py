@@ -1,4 +1,4 @@
-"""Laws of how many operations run at once."""
+"""The limit on concurrent operations."""
 
 from __future__ import annotations
 

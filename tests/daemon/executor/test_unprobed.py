@@ -1,4 +1,4 @@
-"""The services for which a node looks that stops all by itself."""
+"""Which resources a node probes when it has to stop everything without the DC."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the parameters that a fence device has for the fencer."""
+"""The parameters of a fence device that the fencer itself interprets."""
 
 from __future__ import annotations
 

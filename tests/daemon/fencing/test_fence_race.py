@@ -1,4 +1,4 @@
-"""The turns of two nodes never overlap, whatever their devices, priorities and releases."""
+"""In a two-node fence race the nodes' turns never overlap, whatever their devices and releases."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the fencer: only an agent's word of success counts, and each case has one answer."""
+"""The fencer trusts only an agent's report of success, and answers each request once."""
 
 from __future__ import annotations
 

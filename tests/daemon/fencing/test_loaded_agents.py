@@ -1,4 +1,4 @@
-"""Laws of agents that are loaded early: for the first devices of a silent node, and for a while."""
+"""Fence agents are preloaded for the first devices of a silent node, and for a limited time."""
 
 from __future__ import annotations
 

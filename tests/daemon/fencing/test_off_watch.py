@@ -1,4 +1,4 @@
-"""Laws of questions beside an agent: only to a slow device that serves two, and *off* counts."""
+"""Polling the power state beside a slow fence agent: when it happens, and what *off* proves."""
 
 from __future__ import annotations
 

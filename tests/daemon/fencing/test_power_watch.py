@@ -1,4 +1,4 @@
-"""Laws of the power watch: *off* needs proof, and a silent device is only tried later."""
+"""The power watch needs proof that a node is off, and retries an unresponsive device later."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def pdu(**more: str) -> Device:
     return device("pdu", ip="pdu", **more)
 
 
-def fenced_without_a_blow(rig: Watch, boot: int = 5) -> bool:
+def fenced_without_power_action(rig: Watch, boot: int = 5) -> bool:
     rig.ms += 2000
     rig.fence(boot=boot)
     return not rig.spawned and [(done.ok, done.reason) for done in rig.done] == [(True, NO_POWER)]
@@ -40,7 +40,7 @@ def test_node_without_power_is_fenced_without_a_call():
     rig = Watch(bmc())
     rig.well(bmc=ON)
     rig.lose(bmc=OFF)
-    assert fenced_without_a_blow(rig)
+    assert fenced_without_power_action(rig)
     assert rig.done == [FenceDone(7, True, NO_POWER, "bmc", 0)]
 
 
@@ -65,7 +65,7 @@ def test_off_is_believed_only_after_on(before: dict[str, Any]):
     rig.step(LostNodes((("b", 5),)))
     for spawn in rig.spawned:
         rig.end(child=spawn.child, **OFF)
-    assert not fenced_without_a_blow(rig)
+    assert not fenced_without_power_action(rig)
     assert rig.options["action"] == "off"
 
 
@@ -73,11 +73,11 @@ def test_off_is_not_believed_for_another_boot():
     rig = Watch(bmc())
     rig.well(bmc=ON, boot=4)
     rig.lose(bmc=OFF)
-    assert not fenced_without_a_blow(rig)
+    assert not fenced_without_power_action(rig)
     rig = Watch(bmc())
     rig.well(bmc=ON)
     rig.lose(bmc=OFF)
-    assert not fenced_without_a_blow(rig, boot=6)
+    assert not fenced_without_power_action(rig, boot=6)
 
 
 def test_off_is_not_believed_once_the_node_is_heard():
@@ -85,19 +85,19 @@ def test_off_is_not_believed_once_the_node_is_heard():
     rig.well(bmc=ON)
     rig.lose(bmc=OFF)
     rig.heard = True
-    assert not fenced_without_a_blow(rig)
+    assert not fenced_without_power_action(rig)
     rig = Watch(bmc())
     rig.well(bmc=ON)
     rig.lose(bmc=OFF)
     rig.step(LostNodes(()))
-    assert not fenced_without_a_blow(rig)
+    assert not fenced_without_power_action(rig)
 
 
 def test_an_exit_status_of_2_without_the_word_is_not_off():
     rig = Watch(bmc())
     rig.well(bmc=ON)
     rig.lose(bmc={"code": 2, "stderr": b"python3: can't open file"})
-    assert not fenced_without_a_blow(rig)
+    assert not fenced_without_power_action(rig)
 
 
 def test_a_changed_device_must_prove_itself_again():
@@ -106,7 +106,7 @@ def test_a_changed_device_must_prove_itself_again():
     rig.fencer.known.devices = type(rig.fencer.known.devices)((bmc(username="x"),))
     rig.step(LostNodes((("b", 5),)))
     assert not rig.spawned
-    assert not fenced_without_a_blow(rig)
+    assert not fenced_without_power_action(rig)
 
 
 @pytest.mark.parametrize(
@@ -123,7 +123,7 @@ def test_an_earlier_level_contradicts_a_later_one(answers: dict[str, Any], belie
     rig = Watch(bmc(), pdu(), levels=LEVELS)
     rig.well(bmc=ON, pdu=ON)
     rig.lose(**answers)
-    assert fenced_without_a_blow(rig) is believed
+    assert fenced_without_power_action(rig) is believed
 
 
 def test_all_supplies_of_a_level_must_be_off():
@@ -132,7 +132,7 @@ def test_all_supplies_of_a_level_must_be_off():
         rig = Watch(bmc(), pdu(), levels=both)
         rig.well(bmc=ON, pdu=ON)
         rig.lose(bmc=OFF, pdu=last)
-        assert fenced_without_a_blow(rig) is believed
+        assert fenced_without_power_action(rig) is believed
 
 
 def test_a_device_that_does_not_answer_is_tried_last():
@@ -216,7 +216,7 @@ def test_a_failed_check_does_not_undo_an_earlier_answer():
     rig.ms += BASELINE_INTERVAL_MS
     rig.well(bmc={"code": 1})
     rig.lose(bmc=OFF)
-    assert fenced_without_a_blow(rig)
+    assert fenced_without_power_action(rig)
 
 
 def agent(on: str = "", *actions: str) -> AgentDescription:

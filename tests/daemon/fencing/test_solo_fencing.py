@@ -1,4 +1,4 @@
-"""Laws of the survivor's machine: it looks twice, writes first, and proves what it saw itself."""
+"""Fencing by the survivor of a two-node cluster: it checks twice, and records its intent first."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A member is let in by every device that can cut it off, and on the machine where that counts."""
+"""A node is unfenced by every device that can fence it, and on the right machine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node keeps what it promised of its watchdog until all others know the new value."""
+"""A node keeps its published watchdog guarantee until all other nodes know the new value."""
 
 from __future__ import annotations
 

@@ -32,15 +32,17 @@ def write(place: Path, *persists: Persist) -> None:
 def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StateDirectory:
     monkeypatch.setattr(wal, "SEGMENT_BYTES", 8192)
     monkeypatch.setattr(disk, "BALLAST_BYTES", 4096)
-    made = StateDirectory(str(tmp_path / "state"))
-    node = RingNode(1, NodeName("a"), (Address("127.0.0.1", 5450),), public_of(made.identity()))
+    directory = StateDirectory(str(tmp_path / "state"))
+    node = RingNode(
+        1, NodeName("a"), (Address("127.0.0.1", 5450),), public_of(directory.identity())
+    )
     snapshot = Snapshot(1, 1, RingConfig(CLUSTER, "test", 7, (node,)), b"founded")
-    made.create_cluster(StoreNewCluster(1, CLUSTER, 1, (("psk", bytes(32)),), snapshot))
-    made.open(CLUSTER)
+    directory.create_cluster(StoreNewCluster(1, CLUSTER, 1, (("psk", bytes(32)),), snapshot))
+    directory.open(CLUSTER)
     batches = (Persist(1, entries=(entry,)) for entry in ENTRIES)
-    write(made.path / CLUSTER, Persist(1, HardState(term=1, boot_counter=1)), *batches)
-    made.write_decision(WriteDecision(1, b"{}", b"body"))
-    return made
+    write(directory.path / CLUSTER, Persist(1, HardState(term=1, boot_counter=1)), *batches)
+    directory.write_decision(WriteDecision(1, b"{}", b"body"))
+    return directory
 
 
 def read(state: StateDirectory) -> stored_node.StoredNode:

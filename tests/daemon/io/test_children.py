@@ -1,4 +1,4 @@
-"""Real children: each ends as it ended, none is waited for, and nothing is left behind."""
+"""Real child processes: exit statuses are reported, nothing blocks, and none is left behind."""
 
 from __future__ import annotations
 

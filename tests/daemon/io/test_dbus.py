@@ -1,4 +1,4 @@
-"""Laws of D-Bus messages: values come back as they went, at their places."""
+"""D-Bus messages survive encoding and decoding, with the right alignment."""
 
 from __future__ import annotations
 

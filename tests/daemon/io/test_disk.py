@@ -1,4 +1,4 @@
-"""Laws of the disk: what was answered is there after a crash, and a fault is never hidden."""
+"""The on-disk log: acknowledged writes survive a crash, and disk errors are never hidden."""
 
 from __future__ import annotations
 

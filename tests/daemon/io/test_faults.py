@@ -1,4 +1,4 @@
-"""The file of crashes survives a disk that fills up."""
+"""The crash record file survives a full disk."""
 
 from __future__ import annotations
 

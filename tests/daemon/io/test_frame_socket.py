@@ -1,4 +1,4 @@
-"""Laws of the socket between heart and brain: whole frames, in order, and nobody waits."""
+"""The socket between heart and brain delivers whole frames in order, and never blocks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the heart's process, with real ones on loopback: they find, carry and miss each other."""
+"""Real heart processes on loopback find each other, carry messages and detect failures."""
 
 from __future__ import annotations
 

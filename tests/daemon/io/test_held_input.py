@@ -1,4 +1,4 @@
-"""Laws of agents that are loaded early: without their options they do nothing, and they end."""
+"""A preloaded fence agent does nothing until it gets its options, and exits if they never come."""
 
 from __future__ import annotations
 

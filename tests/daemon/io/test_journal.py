@@ -1,4 +1,4 @@
-"""Lines of the log, as a terminal and as systemd's journal take them."""
+"""The format of log lines on a terminal and in the systemd journal."""
 
 from __future__ import annotations
 

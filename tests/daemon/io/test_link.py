@@ -1,4 +1,4 @@
-"""Laws of a link's sockets: who is woken by what, what counts when, and whose the address is."""
+"""A link's UDP sockets: which packets wake the heart, how they count, and who owns the address."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who asks is what the kernel says, and what they ask is taken whole or not at all."""
+"""The local socket identifies callers by kernel credentials, and accepts only complete requests."""
 
 from __future__ import annotations
 
@@ -144,12 +144,12 @@ def test_a_request_counts_though_its_client_has_gone_before_the_caller_was_known
 
 
 def test_requests_are_taken_whole_however_they_are_cut(tmp_path: Path) -> None:
-    wishes = [
+    requests = [
         pack({"id": 1, "do": "status"}),
         *(pack_send(n, GroupSend("g", bytes(n))) for n in (2, 300, 4000)),
         pack({"id": 5000, "do": "store-get", "prefix": "x" * 300}),
     ]
-    sent = b"".join(wishes)
+    sent = b"".join(requests)
     chance = Random(1)
     for _ in range(20):
         cuts = sorted(chance.sample(range(len(sent)), 5))

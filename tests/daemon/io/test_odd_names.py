@@ -1,4 +1,4 @@
-"""Names that libraries refuse, from a user or from anybody on the network, end no daemon."""
+"""Names that libraries reject, from a user or from the network, never crash the daemon."""
 
 from __future__ import annotations
 

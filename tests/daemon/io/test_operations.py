@@ -1,4 +1,4 @@
-"""Executor, children and agents together: a service is started, watched, lost, and stopped."""
+"""Executor, child processes and real agents together start, monitor and stop a service."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of what is left for a crash kernel: only root reads it, and whoever sends it is believed."""
+"""The death notices for the crash kernel: only root can read them, and peers accept them."""
 
 from __future__ import annotations
 

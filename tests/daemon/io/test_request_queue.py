@@ -1,4 +1,4 @@
-"""Laws of the waiting requests: users take turns, and each has limits of their own."""
+"""The request queue serves users in turn, and limits each user separately."""
 
 from __future__ import annotations
 

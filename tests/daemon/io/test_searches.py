@@ -1,4 +1,4 @@
-"""Laws of searches in child processes: they end in time, and keep no other user waiting."""
+"""Searches in child processes have a time limit, and do not delay other users."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a resource was started with is on record for the next life of the daemon."""
+"""A resource's start parameters are recorded for the daemon's next run."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -16,8 +16,8 @@ WEB = StartRecord(("ocf", "heartbeat", "nginx"), (("conf", "/etc/ä b"), ("passw
 def do(place: Path, task: str, script: str, resource: str = "web:0") -> Exit:
     """Run *script* as the operation *task*."""
     host = Host(run_dir=str(place))
-    made = replace(shell(script), recorded=recorded_operation(resource, WEB, task, host))
-    return run(made)[0]
+    invocation = replace(shell(script), recorded=recorded_operation(resource, WEB, task, host))
+    return run(invocation)[0]
 
 
 def test_a_start_is_on_record_before_it_begins_and_a_stop_ends_that(tmp_path: Path):
@@ -44,12 +44,12 @@ def test_a_probe_that_finds_the_resource_puts_it_on_record(tmp_path: Path):
 
 
 def test_an_agent_that_does_not_exist_has_started_nothing(tmp_path: Path):
-    made = replace(
+    invocation = replace(
         shell(""),
         argv=("/nowhere",),
         recorded=recorded_operation("r", WEB, "start", Host(run_dir=str(tmp_path))),
     )
-    assert run(made)[0].errno
+    assert run(invocation)[0].errno
     assert started.read(str(tmp_path)) == ()
 
 

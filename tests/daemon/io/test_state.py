@@ -1,4 +1,4 @@
-"""Laws of what a daemon keeps on its disk: a cluster that never began is none."""
+"""The daemon's state directory: a cluster whose setup never finished does not count."""
 
 from __future__ import annotations
 

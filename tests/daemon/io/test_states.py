@@ -1,4 +1,4 @@
-"""Laws of writing and reading what was decided: nobody waits for it."""
+"""Snapshots of the committed state are written and read without blocking the event loop."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ from pcsx.daemon.state.ledger import BootEnded, Ledger, LedgerSnapshot
 def ledger(nodes: int = 4000) -> Ledger:
     text = "".join(f'<node id="{n}" uname="n{n:x}" type="member"/>' for n in range(nodes))
     cib = f"<cib><configuration><nodes>{text}</nodes></configuration></cib>"
-    made = Ledger(Replica(Cib.from_bytes(cib.encode())))
-    made.apply(1, BootEnded(3, 7, "left"))
-    return made
+    state = Ledger(Replica(Cib.from_bytes(cib.encode())))
+    state.apply(1, BootEnded(3, 7, "left"))
+    return state
 
 
 class Watched(LedgerSnapshot):

@@ -1,4 +1,4 @@
-"""Each damaged file of a state directory ends in a running node, or in a message with the cure."""
+"""With any damaged file in its state directory, a node starts or says how to fix the file."""
 
 from __future__ import annotations
 
@@ -107,10 +107,10 @@ def test_a_missing_member_file_is_named_and_the_node_waits_to_join(state):
 
 @pytest.mark.parametrize("lost", ["remote.json", "identity.key"])
 def test_a_remote_node_names_its_damaged_file_and_the_cure(tmp_path: Path, lost: str):
-    made = StateDirectory(str(tmp_path))
+    directory = StateDirectory(str(tmp_path))
     (tmp_path / "remote.json").write_bytes(b"")
     if lost == "remote.json":
         (tmp_path / "identity.key").write_bytes(b"k" * 32)
     with pytest.raises(Failed, match=lost) as caught:
-        read(made)
+        read(directory)
     assert "add-remote" in caught.value.hint

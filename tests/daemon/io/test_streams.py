@@ -1,4 +1,4 @@
-"""Laws of the TCP streams: whole messages, and a stranger cannot fill the memory."""
+"""TCP streams deliver whole messages, and an unknown peer cannot exhaust the memory."""
 
 from __future__ import annotations
 

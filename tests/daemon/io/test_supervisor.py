@@ -1,4 +1,4 @@
-"""Laws of the supervisor, with real processes: both live and die together, and it knows when."""
+"""The supervisor, with real processes: heart and brain are started and restarted together."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def wait_for(question: Callable[[], bool]) -> None:
     until(question, LIMIT_S, "the wanted state", 0.005)
 
 
-class Story:
+class SupervisedRun:
     """A supervisor in a process of its own; its children leave lines in a file."""
 
     def __init__(self, path: Path) -> None:
@@ -94,12 +94,12 @@ class Story:
 
 
 @pytest.fixture
-def story(tmp_path: Path) -> Iterator[Story]:
-    made = Story(tmp_path / "story")
-    yield made
-    if made.pid:
-        os.kill(made.pid, signal.SIGKILL)
-        os.waitpid(made.pid, 0)
+def supervised(tmp_path: Path) -> Iterator[SupervisedRun]:
+    run = SupervisedRun(tmp_path / "story")
+    yield run
+    if run.pid:
+        os.kill(run.pid, signal.SIGKILL)
+        os.waitpid(run.pid, 0)
 
 
 def is_there(pid: int) -> bool:
@@ -110,53 +110,53 @@ def is_there(pid: int) -> bool:
     return stat[0] not in ("Z", "X")
 
 
-def heart_of(story: Story) -> Callable[[socket.socket, socket.socket], int]:
+def heart_of(supervised: SupervisedRun) -> Callable[[socket.socket, socket.socket], int]:
     def heart(brain: socket.socket, supervisor: socket.socket) -> int:
-        story.report("heart", os.getpid())
+        supervised.report("heart", os.getpid())
         return 3 if brain.recv(100) == b"" else 0
 
     return heart
 
 
-def idle(story: Story) -> Callable[[socket.socket, socket.socket], int]:
+def idle(supervised: SupervisedRun) -> Callable[[socket.socket, socket.socket], int]:
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.report("brain", os.getpid())
+        supervised.report("brain", os.getpid())
         while True:
             signal.pause()
 
     return brain
 
 
-def test_an_orderly_leave_ends_everything_with_status_0(story: Story) -> None:
+def test_an_orderly_leave_ends_everything_with_status_0(supervised: SupervisedRun) -> None:
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-        story.report("brain", os.getpid())
+        supervised.report("brain", os.getpid())
         while True:
             signal.pause()
 
-    story.begin(heart_of(story), brain)
-    wait_for(lambda: len(story.lines()) == 2)
-    os.kill(story.pid, signal.SIGTERM)
-    assert story.status() == 0
-    assert not any(is_there(int(line.split()[1])) for line in story.lines())
+    supervised.begin(heart_of(supervised), brain)
+    wait_for(lambda: len(supervised.lines()) == 2)
+    os.kill(supervised.pid, signal.SIGTERM)
+    assert supervised.status() == 0
+    assert not any(is_there(int(line.split()[1])) for line in supervised.lines())
 
 
-def test_a_stop_before_the_brain_listens_is_an_orderly_one(story: Story) -> None:
-    story.begin(heart_of(story), idle(story))
-    wait_for(lambda: len(story.lines()) == 2)
-    os.kill(story.pid, signal.SIGTERM)
-    assert story.status() == 0
+def test_a_stop_before_the_brain_listens_is_an_orderly_one(supervised: SupervisedRun) -> None:
+    supervised.begin(heart_of(supervised), idle(supervised))
+    wait_for(lambda: len(supervised.lines()) == 2)
+    os.kill(supervised.pid, signal.SIGTERM)
+    assert supervised.status() == 0
 
 
 @pytest.mark.parametrize("victim", ["heart", "brain"])
-def test_when_one_is_killed_both_begin_again(story: Story, victim: str) -> None:
-    story.begin(heart_of(story), idle(story))
-    wait_for(lambda: len(story.lines()) == 2)
-    first = {int(line.split()[1]) for line in story.lines()}
-    os.kill(int(story.lines(victim)[0].split()[1]), signal.SIGKILL)
-    wait_for(lambda: len(story.lines()) == 4)
+def test_when_one_is_killed_both_begin_again(supervised: SupervisedRun, victim: str) -> None:
+    supervised.begin(heart_of(supervised), idle(supervised))
+    wait_for(lambda: len(supervised.lines()) == 2)
+    first = {int(line.split()[1]) for line in supervised.lines()}
+    os.kill(int(supervised.lines(victim)[0].split()[1]), signal.SIGKILL)
+    wait_for(lambda: len(supervised.lines()) == 4)
     assert not any(is_there(pid) for pid in first)
-    assert all(is_there(int(line.split()[1])) for line in story.lines()[2:])
+    assert all(is_there(int(line.split()[1])) for line in supervised.lines()[2:])
 
 
 @pytest.fixture
@@ -165,35 +165,35 @@ def _no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("_no_pauses")
-def test_a_loop_of_killed_brains_keeps_the_daemon_down(story: Story) -> None:
+def test_a_loop_of_killed_brains_keeps_the_daemon_down(supervised: SupervisedRun) -> None:
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.report("brain", os.getpid())
+        supervised.report("brain", os.getpid())
         os.kill(os.getpid(), signal.SIGKILL)
         return 0
 
-    story.begin(heart_of(story), brain)
-    assert story.status() == EXIT_TOO_OFTEN
-    assert len(story.lines("brain")) == CRASHES_MAX
-    kept = faults.load_crashes(story.crashes)
+    supervised.begin(heart_of(supervised), brain)
+    assert supervised.status() == EXIT_TOO_OFTEN
+    assert len(supervised.lines("brain")) == CRASHES_MAX
+    kept = faults.load_crashes(supervised.crashes)
     assert [crash.cause for crash in kept] == ["killed by SIGKILL"] * CRASHES_MAX
 
 
 @pytest.mark.usefixtures("_no_pauses")
 @pytest.mark.parametrize("victim", ["heart", "brain"])
 def test_an_exception_is_kept_and_only_a_loop_of_them_keeps_the_daemon_down(
-    story: Story, victim: str
+    supervised: SupervisedRun, victim: str
 ) -> None:
     def fails(one: socket.socket, supervisor: socket.socket) -> int:
-        story.report(victim, os.getpid())
+        supervised.report(victim, os.getpid())
         raise KeyError("this cannot be")
 
     if victim == "brain":
-        story.begin(heart_of(story), fails)
+        supervised.begin(heart_of(supervised), fails)
     else:
-        story.begin(fails, idle(story))
-    assert story.status() == EXIT_BUG
-    assert len(story.lines(victim)) == CRASHES_MAX
-    kept = faults.load_crashes(story.crashes)
+        supervised.begin(fails, idle(supervised))
+    assert supervised.status() == EXIT_BUG
+    assert len(supervised.lines(victim)) == CRASHES_MAX
+    kept = faults.load_crashes(supervised.crashes)
     assert [crash.cause for crash in kept] == ["KeyError: 'this cannot be'"] * CRASHES_MAX
     assert [crash.final for crash in kept] == [False] * (CRASHES_MAX - 1) + [True]
     assert "in fails" in kept[0].trace
@@ -201,93 +201,95 @@ def test_an_exception_is_kept_and_only_a_loop_of_them_keeps_the_daemon_down(
 
 @pytest.mark.usefixtures("_no_pauses")
 def test_lives_that_were_ended_by_others_are_followed_by_any_number_of_new_ones(
-    story: Story,
+    supervised: SupervisedRun,
 ) -> None:
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.report("brain", os.getpid())
-        return EXIT_RESTART if len(story.lines("brain")) < 12 else 0
+        supervised.report("brain", os.getpid())
+        return EXIT_RESTART if len(supervised.lines("brain")) < 12 else 0
 
-    story.begin(heart_of(story), brain)
-    assert story.status() == 0
-    assert len(story.lines("brain")) == 12
-    assert faults.load_crashes(story.crashes) == []
+    supervised.begin(heart_of(supervised), brain)
+    assert supervised.status() == 0
+    assert len(supervised.lines("brain")) == 12
+    assert faults.load_crashes(supervised.crashes) == []
 
 
 def test_a_routine_restart_is_no_crash_and_has_no_pause(
-    story: Story, monkeypatch: pytest.MonkeyPatch
+    supervised: SupervisedRun, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("pcsx.daemon.state.crash_records.PAUSES_S", (600.0,))
 
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.report("brain", os.getpid())
-        return EXIT_RESTART_AT_ONCE if len(story.lines("brain")) < 3 else 0
+        supervised.report("brain", os.getpid())
+        return EXIT_RESTART_AT_ONCE if len(supervised.lines("brain")) < 3 else 0
 
-    story.begin(heart_of(story), brain)
-    assert story.status() == 0
-    assert faults.load_crashes(story.crashes) == []
+    supervised.begin(heart_of(supervised), brain)
+    assert supervised.status() == 0
+    assert faults.load_crashes(supervised.crashes) == []
 
 
 def test_a_program_that_was_replaced_is_started_in_place_of_the_old_one(
-    story: Story, monkeypatch: pytest.MonkeyPatch
+    supervised: SupervisedRun, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(
         "pcsx.daemon.io.supervisor._installed_version",
-        lambda: ((len(story.lines("brain")) // 2, 0),),
+        lambda: ((len(supervised.lines("brain")) // 2, 0),),
     )
     monkeypatch.setattr(os, "execv", lambda *words: os._exit(55 if words[1] else 56))
 
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.report("brain", os.getpid())
+        supervised.report("brain", os.getpid())
         return EXIT_RESTART
 
     monkeypatch.setattr("pcsx.daemon.state.crash_records.PAUSES_S", (0.0,))
-    story.begin(heart_of(story), brain)
-    assert story.status() == 55
-    assert len(story.lines("brain")) == 2
+    supervised.begin(heart_of(supervised), brain)
+    assert supervised.status() == 55
+    assert len(supervised.lines("brain")) == 2
 
 
 def test_a_stop_during_the_pause_after_a_crash_ends_the_daemon(
-    story: Story, monkeypatch: pytest.MonkeyPatch
+    supervised: SupervisedRun, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("pcsx.daemon.state.crash_records.PAUSES_S", (60.0,))
 
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.report("brain", os.getpid())
+        supervised.report("brain", os.getpid())
         raise AssertionError("this cannot be")
 
-    story.begin(heart_of(story), brain)
-    wait_for(lambda: bool(faults.load_crashes(story.crashes)))
-    os.kill(story.pid, signal.SIGTERM)
-    assert story.status() == EXIT_BUG
-    assert len(story.lines("brain")) == 1
+    supervised.begin(heart_of(supervised), brain)
+    wait_for(lambda: bool(faults.load_crashes(supervised.crashes)))
+    os.kill(supervised.pid, signal.SIGTERM)
+    assert supervised.status() == EXIT_BUG
+    assert len(supervised.lines("brain")) == 1
 
 
-def test_a_brain_that_cannot_be_here_is_not_started_again(story: Story) -> None:
+def test_a_brain_that_cannot_be_here_is_not_started_again(supervised: SupervisedRun) -> None:
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.report("brain", os.getpid())
+        supervised.report("brain", os.getpid())
         return EXIT_CANNOT_RUN
 
-    story.begin(heart_of(story), brain)
-    assert story.status() == EXIT_CANNOT_RUN
-    assert len(story.lines("brain")) == 1
+    supervised.begin(heart_of(supervised), brain)
+    assert supervised.status() == EXIT_CANNOT_RUN
+    assert len(supervised.lines("brain")) == 1
 
 
 @pytest.mark.usefixtures("_no_pauses")
-def test_a_brain_that_cannot_run_after_a_routine_restart_is_tried_again(story: Story) -> None:
+def test_a_brain_that_cannot_run_after_a_routine_restart_is_tried_again(
+    supervised: SupervisedRun,
+) -> None:
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.report("brain", os.getpid())
-        return (EXIT_RESTART_AT_ONCE, EXIT_CANNOT_RUN, 0)[len(story.lines("brain")) - 1]
+        supervised.report("brain", os.getpid())
+        return (EXIT_RESTART_AT_ONCE, EXIT_CANNOT_RUN, 0)[len(supervised.lines("brain")) - 1]
 
-    story.begin(heart_of(story), brain)
-    assert story.status() == 0
+    supervised.begin(heart_of(supervised), brain)
+    assert supervised.status() == 0
 
 
-def test_both_die_with_the_supervisor(story: Story) -> None:
-    story.begin(heart_of(story), idle(story))
-    wait_for(lambda: len(story.lines()) == 2)
-    pids = [int(line.split()[1]) for line in story.lines()]
-    os.kill(story.pid, signal.SIGKILL)
-    assert story.status() == -signal.SIGKILL
+def test_both_die_with_the_supervisor(supervised: SupervisedRun) -> None:
+    supervised.begin(heart_of(supervised), idle(supervised))
+    wait_for(lambda: len(supervised.lines()) == 2)
+    pids = [int(line.split()[1]) for line in supervised.lines()]
+    os.kill(supervised.pid, signal.SIGKILL)
+    assert supervised.status() == -signal.SIGKILL
     wait_for(lambda: not any(is_there(pid) for pid in pids))
 
 
@@ -296,7 +298,9 @@ def spawn(group: int | None = None) -> int:
     return os.posix_spawn("/bin/sleep", ["sleep", "60"], {}, setpgroup=group or 0)
 
 
-def test_running_operations_are_ended_before_the_will_and_services_live_on(story: Story) -> None:
+def test_running_operations_are_ended_before_the_will_and_services_live_on(
+    supervised: SupervisedRun,
+) -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as peer:
         peer.bind(("127.0.0.1", 0))
         peer.settimeout(LIMIT_S)
@@ -305,7 +309,7 @@ def test_running_operations_are_ended_before_the_will_and_services_live_on(story
         def heart(brain: socket.socket, supervisor: socket.socket) -> int:
             notices = StoreDeathNotices(Boot(7, 8), (DeathNotice((address,), 42, KEY),))
             supervisor.send(DEATH_NOTICES.encode(notices))
-            story.report("heart", os.getpid())
+            supervised.report("heart", os.getpid())
             return 3 if brain.recv(100) == b"" else 0
 
         def brain(heart: socket.socket, supervisor: socket.socket) -> int:
@@ -315,57 +319,59 @@ def test_running_operations_are_ended_before_the_will_and_services_live_on(story
             groups.begin(running)
             groups.begin(service)
             groups.end(service)
-            story.report("running", running)
-            story.report("service", service)
-            story.report("brain", os.getpid())
+            supervised.report("running", running)
+            supervised.report("service", service)
+            supervised.report("brain", os.getpid())
             while True:
                 signal.pause()
 
-        story.begin(heart, brain)
-        wait_for(lambda: len(story.lines()) == 4)
-        running = int(story.lines("running")[0].split()[1])
-        services = [int(story.lines("service")[0].split()[1])]
+        supervised.begin(heart, brain)
+        wait_for(lambda: len(supervised.lines()) == 4)
+        running = int(supervised.lines("running")[0].split()[1])
+        services = [int(supervised.lines("service")[0].split()[1])]
         try:
-            os.kill(int(story.lines("brain")[0].split()[1]), signal.SIGKILL)
+            os.kill(int(supervised.lines("brain")[0].split()[1]), signal.SIGKILL)
             data = peer.recv(1000)
             assert open_death_notice(data, KEY) == (Boot(7, 8), -9)
             assert not is_there(running)
             assert is_there(services[0])
-            wait_for(lambda: len(story.lines()) == 8)
-            services.append(int(story.lines("service")[1].split()[1]))
+            wait_for(lambda: len(supervised.lines()) == 8)
+            services.append(int(supervised.lines("service")[1].split()[1]))
         finally:
             for pid in services:
                 os.kill(pid, signal.SIGKILL)
 
 
-def test_the_next_supervisor_ends_the_operations_of_one_that_was_killed(story: Story) -> None:
+def test_the_next_supervisor_ends_the_operations_of_one_that_was_killed(
+    supervised: SupervisedRun,
+) -> None:
     def first(heart: socket.socket, supervisor: socket.socket) -> int:
-        groups = ProcessGroupNames(supervisor, story.groups)
+        groups = ProcessGroupNames(supervisor, supervised.groups)
         running = spawn()
         service = spawn()
         groups.begin(running)
         groups.begin(service)
         groups.end(service)
-        story.report("first", running, service, os.getpid())
+        supervised.report("first", running, service, os.getpid())
         while True:
             signal.pause()
 
     def second(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.report("second", is_there(running), is_there(service))
+        supervised.report("second", is_there(running), is_there(service))
         return 0
 
-    story.begin(heart_of(story), first)
-    wait_for(lambda: bool(story.lines("first")))
-    running, service, brain = map(int, story.lines("first")[0].split()[1:])
+    supervised.begin(heart_of(supervised), first)
+    wait_for(lambda: bool(supervised.lines("first")))
+    running, service, brain = map(int, supervised.lines("first")[0].split()[1:])
     try:
-        assert end_recorded(story.groups, 5) and is_there(running), "its daemon still runs"
-        os.kill(story.pid, signal.SIGKILL)
-        assert story.status() == -signal.SIGKILL
+        assert end_recorded(supervised.groups, 5) and is_there(running), "its daemon still runs"
+        os.kill(supervised.pid, signal.SIGKILL)
+        assert supervised.status() == -signal.SIGKILL
         wait_for(lambda: not is_there(brain))
-        story.begin(heart_of(story), second)
-        assert story.status() == 0
-        assert story.lines("second") == ["second False True"]
-        assert not os.listdir(story.groups)
+        supervised.begin(heart_of(supervised), second)
+        assert supervised.status() == 0
+        assert supervised.lines("second") == ["second False True"]
+        assert not os.listdir(supervised.groups)
     finally:
         for pid in filter(is_there, (running, service)):
             os.kill(pid, signal.SIGKILL)
@@ -388,19 +394,19 @@ def test_a_recorded_group_is_left_alone_if_its_number_was_reused(tmp_path: Path,
 
 
 def test_no_new_life_begins_beside_an_operation_that_cannot_be_killed(
-    story: Story, monkeypatch: pytest.MonkeyPatch
+    supervised: SupervisedRun, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "killpg", lambda group, number: None)
 
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
         running = spawn()
         ProcessGroupNames(supervisor).begin(running)
-        story.report("brain", running)
+        supervised.report("brain", running)
         return 1
 
-    story.begin(heart_of(story), brain, group_wait_s=0.1)
-    assert story.status() == EXIT_STUCK
-    (line,) = story.lines("brain")
+    supervised.begin(heart_of(supervised), brain, group_wait_s=0.1)
+    assert supervised.status() == EXIT_STUCK
+    (line,) = supervised.lines("brain")
     os.kill(int(line.split()[1]), signal.SIGKILL)
 
 

@@ -1,4 +1,4 @@
-"""Laws of units: what is asked of the service manager, what comes of it, and what is heard."""
+"""Controlling systemd units: the requests, their results, and notifications of state changes."""
 
 from __future__ import annotations
 

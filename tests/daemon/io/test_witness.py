@@ -20,9 +20,9 @@ IDENTITY = bytes(range(32))
 
 @pytest.fixture
 def files(tmp_path: Path) -> Files:
-    made = Files(str(tmp_path / "witness"))
-    made.create_directories()
-    return made
+    witness_files = Files(str(tmp_path / "witness"))
+    witness_files.create_directories()
+    return witness_files
 
 
 def token_of(files: Files) -> Token:

@@ -1,4 +1,4 @@
-"""The worker is a process that is told what has changed, and answers as the engine would here."""
+"""The scheduler's worker process gets incremental updates, and plans like the in-process engine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the brain's loop: an exception anywhere of its own ends it at once, whatever its type."""
+"""An exception of any type in the brain's event loop ends the process at once."""
 
 from __future__ import annotations
 

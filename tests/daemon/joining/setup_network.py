@@ -1,4 +1,4 @@
-"""Acceptors and founders joined in memory: streams, keys, disks and clocks of a small town."""
+"""An in-memory network for tests of `cluster setup`, with streams, keys, disks and clocks."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ NOON: Final = datetime(2030, 1, 1, 12, tzinfo=UTC)
 
 
 @dataclass
-class House:
+class SetupHost:
     """One node: its acceptor, its bootstrap key, its clock and what is on its disk."""
 
     name: str
@@ -77,7 +77,7 @@ class House:
         return tuple(each.partition("/")[0] for each in self.interfaces) or (self.address,)
 
 
-class Town:
+class SetupNetwork:
     """Nodes with their acceptors, stepped until nothing moves any more. `home` is the first.
 
     Each stream and each disk keeps its own order. With a *seed*, chance orders them among
@@ -85,17 +85,17 @@ class Town:
     """
 
     def __init__(self, *names: str, seed: int | None = None) -> None:
-        self.houses = {
-            name: House(name, f"192.0.2.{number}") for number, name in enumerate(names, 1)
+        self.machines = {
+            name: SetupHost(name, f"192.0.2.{number}") for number, name in enumerate(names, 1)
         }
         self.chance = Random(seed or 1)
         self._is_random = seed is not None
-        for house in self.houses.values():
-            identity = hashlib.sha256(house.name.encode()).digest()
-            me = LocalEndpoint(house.name, "", 5450, identity, "0.1.0")
-            house.own = Credentials(me, self.chance.randbytes)
-            house.acceptor = ConnectionAcceptor(house.own, count(2, 2))
-        self.home = self.houses[names[0]]
+        for machine in self.machines.values():
+            identity = hashlib.sha256(machine.name.encode()).digest()
+            me = LocalEndpoint(machine.name, "", 5450, identity, "0.1.0")
+            machine.own = Credentials(me, self.chance.randbytes)
+            machine.acceptor = ConnectionAcceptor(machine.own, count(2, 2))
+        self.home = self.machines[names[0]]
         self.closed: dict[str, str] = {}
         """Addresses that do not take a connection, and the errno's name that they give."""
         self.names: dict[str, str] = {}
@@ -105,8 +105,8 @@ class Town:
         """Codes shown: (at whom, about whom, digits)."""
         self.now_ms = 1000
         self._incoming = count(1, 2)
-        self._ends: dict[tuple[str, int], tuple[House, int]] = {}
-        """The other end of each stream of each house."""
+        self._ends: dict[tuple[str, int], tuple[SetupHost, int]] = {}
+        """The other end of each stream of each machine."""
         self._queues: dict[Any, deque[Callable[[], None]]] = defaultdict(deque)
 
     founded = property(lambda self: self.home.founded)
@@ -115,33 +115,33 @@ class Town:
 
     # --- the world --------------------------------------------------------------------------------
 
-    def now(self, house: House) -> Now:
-        """Return the clocks of *house*."""
-        return Now(self.now_ms, NOON + timedelta(milliseconds=self.now_ms, seconds=house.skew_s))
+    def now(self, machine: SetupHost) -> Now:
+        """Return the clocks of *machine*."""
+        return Now(self.now_ms, NOON + timedelta(milliseconds=self.now_ms, seconds=machine.skew_s))
 
     def announce(self, *names: str) -> None:
-        """Have these houses announce all of their addresses."""
+        """Have these machines announce all of their addresses."""
         for name in names:
             self.announced.append(
-                NodeDiscovered(name, self.houses[name].hosts, 5450, f"key-{name}")
+                NodeDiscovered(name, self.machines[name].hosts, 5450, f"key-{name}")
             )
 
-    def begin(self, house: House, *words: str, name: str = "web", **more: Any) -> None:
-        """Begin `cluster setup NAME WORDS` at *house*."""
+    def begin(self, machine: SetupHost, *words: str, name: str = "web", **more: Any) -> None:
+        """Begin `cluster setup NAME WORDS` at *machine*."""
         nodes = []
-        for word in words or tuple(f"{h.name}={h.address}" for h in self.houses.values()):
+        for word in words or tuple(f"{h.name}={h.address}" for h in self.machines.values()):
             host, _, addresses = word.partition("=")
             nodes.append(SetupNode(host, tuple(filter(None, addresses.split(",")))))
         request = ClusterSetup(name, tuple(nodes), **more)
-        acceptor = house.acceptor
-        house.founded = house.error = None
-        house.setup = SharedSetup(
+        acceptor = machine.acceptor
+        machine.founded = machine.error = None
+        machine.setup = SharedSetup(
             request,
-            house.name,
+            machine.name,
             acceptor,
-            lambda: Founder(request, house.own, house.numbers, acceptor, acceptor.cluster),
+            lambda: Founder(request, machine.own, machine.numbers, acceptor, acceptor.cluster),
         )
-        self._founder(house, house.setup.begin(self.now(house)))
+        self._founder(machine, machine.setup.begin(self.now(machine)))
 
     def found(self, *words: str, **more: Any) -> None:
         """Run `cluster setup` at the first node, to its end or until it waits."""
@@ -170,9 +170,9 @@ class Town:
     def pass_time(self, ms: int) -> None:
         """Let *ms* pass, and have the setups whose time has come look at it."""
         self.now_ms += ms
-        for house in self.houses.values():
-            if house.setup is not None and house.setup.deadline_ms <= self.now_ms:
-                self._tell(house, Tick())
+        for machine in self.machines.values():
+            if machine.setup is not None and machine.setup.deadline_ms <= self.now_ms:
+                self._tell(machine, Tick())
 
     def wait(self) -> None:
         """Let time pass to the first node's next deadline."""
@@ -185,19 +185,19 @@ class Town:
             assert self.now_ms < 1_000_000
             self.wait()
 
-    def stand(self, *members: str, house: House | None = None) -> None:
-        """Tell the setup of the first node, or of *house*, who is in the ring."""
-        here = house or self.home
+    def stand(self, *members: str, machine: SetupHost | None = None) -> None:
+        """Tell the setup of the first node, or of *machine*, who is in the ring."""
+        here = machine or self.home
         standing = here.setup.on_cluster_state(
-            members or tuple(self.houses), quorate=True, at_rest=True
+            members or tuple(self.machines), quorate=True, at_rest=True
         )
         self._founder(here, standing)
-        if house is None:
+        if machine is None:
             self.settle()
 
-    def interrupt(self, house: House) -> None:
-        """Have the client of the setup at *house* go away."""
-        self._founder(house, house.setup.abandon(self.now(house)))
+    def interrupt(self, machine: SetupHost) -> None:
+        """Have the client of the setup at *machine* go away."""
+        self._founder(machine, machine.setup.abandon(self.now(machine)))
 
     def compare(self, name: str, same: bool) -> None:
         """Have the person at the founder judge the code of *name*."""
@@ -206,107 +206,109 @@ class Town:
 
     def accept(self, name: str, code: str, same: bool) -> None:
         """Have the person at *name* judge *code*."""
-        house = self.houses[name]
-        self._acceptor(house, house.acceptor.answer(code, same))
+        machine = self.machines[name]
+        self._acceptor(machine, machine.acceptor.answer(code, same))
         self.settle()
 
     def as_it_was(self) -> bool:
         """Return whether no node has anything of the cluster."""
-        return not any(h.stored or h.acceptor.adopted or h.in_ring for h in self.houses.values())
+        return not any(h.stored or h.acceptor.adopted or h.in_ring for h in self.machines.values())
 
     # --- effects ----------------------------------------------------------------------------------
 
-    def _tell(self, house: House, event: Any) -> None:
-        if house.setup is not None:
-            self._founder(house, house.setup.step(event, self.now(house)))
+    def _tell(self, machine: SetupHost, event: Any) -> None:
+        if machine.setup is not None:
+            self._founder(machine, machine.setup.step(event, self.now(machine)))
 
-    def _later(self, house: House, event: Any) -> None:
-        key = (house.name, getattr(event, "stream", type(event)))
-        self._queues[key].append(lambda: self._tell(house, event))
+    def _later(self, machine: SetupHost, event: Any) -> None:
+        key = (machine.name, getattr(event, "stream", type(event)))
+        self._queues[key].append(lambda: self._tell(machine, event))
 
-    def _founder(self, house: House, effects: list[Any]) -> None:
+    def _founder(self, machine: SetupHost, effects: list[Any]) -> None:
         for effect in effects:
             match effect:
                 case Resolve(ticket, names):
                     answers = tuple(
                         (name, tuple(self.names.get(name, "").split())) for name in names
                     )
-                    interfaces = house.interfaces or (f"{house.address}/24",)
-                    self._later(house, Resolved(ticket, answers, interfaces * bool(house.address)))
+                    interfaces = machine.interfaces or (f"{machine.address}/24",)
+                    self._later(
+                        machine, Resolved(ticket, answers, interfaces * bool(machine.address))
+                    )
                 case Discover():
                     for announcement in self.announced:
-                        other = self.houses.get(announcement.name)
+                        other = self.machines.get(announcement.name)
                         if other is None or not other.in_ring:
-                            self._later(house, announcement)
+                            self._later(machine, announcement)
                 case ReadKey(ticket):
-                    problem = "" if house.key else "no bootstrap key here"
-                    self._later(house, KeyRead(ticket, house.key, problem))
+                    problem = "" if machine.key else "no bootstrap key here"
+                    self._later(machine, KeyRead(ticket, machine.key, problem))
                 case OpenStream(stream, host):
-                    self._open(house, stream, host)
+                    self._open(machine, stream, host)
                 case SendStream(stream, data):
-                    other, number = self._ends[house.name, stream]
+                    other, number = self._ends[machine.name, stream]
                     self._to_acceptor(other, StreamData(number, data))
-                case CloseStream(stream) if (house.name, stream) in self._ends:
-                    other, number = self._ends[house.name, stream]
+                case CloseStream(stream) if (machine.name, stream) in self._ends:
+                    other, number = self._ends[machine.name, stream]
                     self._to_acceptor(other, StreamClosed(number))
                 case StoreNewCluster() | DiscardClusterState():
-                    self._later(house, self._disk(house, effect))
+                    self._later(machine, self._disk(machine, effect))
                 case ProgressLine(_, text):
-                    house.lines.append(text)
+                    machine.lines.append(text)
                 case ConfirmCode(node, digits):
-                    self.codes.append((house.name, node, digits))
+                    self.codes.append((machine.name, node, digits))
                 case EnterCluster():
-                    house.in_ring = True
+                    machine.in_ring = True
                 case SetupSucceeded():
-                    house.founded = effect
-                    house.setup = None
-                    house.acceptor.cluster = effect.config.name
+                    machine.founded = effect
+                    machine.setup = None
+                    machine.acceptor.cluster = effect.config.name
                 case SetupFailed(error):
-                    house.error = error
-                    house.setup = None
+                    machine.error = error
+                    machine.setup = None
 
-    def _open(self, house: House, stream: int, host: str) -> None:
-        other = next((each for each in self.houses.values() if host in each.hosts), None)
+    def _open(self, machine: SetupHost, stream: int, host: str) -> None:
+        other = next((each for each in self.machines.values() if host in each.hosts), None)
         if other is None or host in self.closed:
-            self._later(house, StreamClosed(stream, self.closed.get(host, "EHOSTUNREACH")))
+            self._later(machine, StreamClosed(stream, self.closed.get(host, "EHOSTUNREACH")))
             return
         number = next(self._incoming)
-        self._ends[house.name, stream] = other, number
-        self._ends[other.name, number] = house, stream
-        self._to_acceptor(other, StreamOpened(number, house.address, True))
-        self._later(house, StreamOpened(stream, host, False))
+        self._ends[machine.name, stream] = other, number
+        self._ends[other.name, number] = machine, stream
+        self._to_acceptor(other, StreamOpened(number, machine.address, True))
+        self._later(machine, StreamOpened(stream, host, False))
 
-    def _to_acceptor(self, house: House, event: Any) -> None:
-        self._queues[house.name, getattr(event, "stream", type(event))].append(
-            lambda: self._acceptor(house, house.acceptor.step(event, self.now(house)))
+    def _to_acceptor(self, machine: SetupHost, event: Any) -> None:
+        self._queues[machine.name, getattr(event, "stream", type(event))].append(
+            lambda: self._acceptor(machine, machine.acceptor.step(event, self.now(machine)))
         )
 
-    def _acceptor(self, house: House, effects: list[Any]) -> None:
+    def _acceptor(self, machine: SetupHost, effects: list[Any]) -> None:
         for effect in effects:
             match effect:
                 case ReadKey(ticket):
-                    problem = "" if house.key else "/etc/key can be read by others"
-                    self._to_acceptor(house, KeyRead(ticket, house.key, problem))
+                    problem = "" if machine.key else "/etc/key can be read by others"
+                    self._to_acceptor(machine, KeyRead(ticket, machine.key, problem))
                 case SendStream(stream, data):
-                    other, number = self._ends[house.name, stream]
+                    other, number = self._ends[machine.name, stream]
                     self._later(other, StreamData(number, data))
                 case CloseStream(stream):
-                    other, number = self._ends[house.name, stream]
+                    other, number = self._ends[machine.name, stream]
                     self._later(other, StreamClosed(number))
                 case StoreNewCluster() | DiscardClusterState():
-                    self._to_acceptor(house, self._disk(house, effect))
+                    self._to_acceptor(machine, self._disk(machine, effect))
                 case ConfirmCode(peer, digits):
-                    self.codes.append((house.name, peer, digits))
+                    self.codes.append((machine.name, peer, digits))
                 case EnterCluster():
-                    house.in_ring = True
+                    machine.in_ring = True
 
-    def _disk(self, house: House, effect: StoreNewCluster | DiscardClusterState) -> Stored:
-        assert house.stored <= {effect.cluster}, f"{house.name} belongs to another founder"
+    def _disk(self, machine: SetupHost, effect: StoreNewCluster | DiscardClusterState) -> Stored:
+        assert machine.stored <= {effect.cluster}, f"{machine.name} belongs to another founder"
         if isinstance(effect, DiscardClusterState):
-            house.stored.discard(effect.cluster)
-            house.in_ring = False
-        elif house.full:
-            return Stored(effect.ticket, failure=house.full)
+            machine.stored.discard(effect.cluster)
+            machine.in_ring = False
+        elif machine.full:
+            return Stored(effect.ticket, failure=machine.full)
         else:
-            house.stored.add(effect.cluster)
+            machine.stored.add(effect.cluster)
         return Stored(effect.ticket)

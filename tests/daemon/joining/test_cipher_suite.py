@@ -9,35 +9,35 @@ import pytest
 from pcsx.daemon.ports.suite_report import decode_keys
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.transport.first_trust import public_of
-from tests.daemon.joining.setup_network import Town
+from tests.daemon.joining.setup_network import SetupNetwork
 
 DEFAULT, FIPS = CipherSuite
 
 
-def town_with(**changes_by_name):
-    town = Town("n1", "n2", "n3")
+def network_with(**changes_by_name):
+    network = SetupNetwork("n1", "n2", "n3")
     for name, changes in changes_by_name.items():
-        own = town.houses[name].own
+        own = network.machines[name].own
         own.me = replace(own.me, **changes)
-    return town
+    return network
 
 
 @pytest.mark.parametrize("suites", [(FIPS,), (FIPS, DEFAULT)], ids=["library", "kernel"])
 @pytest.mark.parametrize("name", ["n1", "n3"])
 def test_one_node_in_fips_mode_decides_the_suite(name, suites):
-    town = town_with(**{name: {"suites": suites}})
-    town.found()
-    config = town.houses["n2"].acceptor.adoption.config
+    network = network_with(**{name: {"suites": suites}})
+    network.found()
+    config = network.machines["n2"].acceptor.adoption.config
     assert config.suites == (FIPS,)
-    keys = [public_of(house.own.me.identity, FIPS) for house in town.houses.values()]
+    keys = [public_of(machine.own.me.identity, FIPS) for machine in network.machines.values()]
     assert [node.key for node in config.nodes] == keys
 
 
 @pytest.mark.parametrize(("option", "suite"), [("", DEFAULT), ("fips", FIPS)])
 def test_other_nodes_get_the_requested_suite(option, suite):
-    town = town_with()
-    town.found(cipher=option)
-    assert town.houses["n2"].acceptor.adoption.config.suite is suite
+    network = network_with()
+    network.found(cipher=option)
+    assert network.machines["n2"].acceptor.adoption.config.suite is suite
 
 
 @pytest.mark.parametrize(
@@ -50,10 +50,10 @@ def test_other_nodes_get_the_requested_suite(option, suite):
     ],
 )
 def test_setup_without_a_common_suite_stores_nothing(changes, option, message):
-    town = town_with(**changes)
-    town.found(cipher=option)
-    assert message in str(town.error.to_json())
-    assert not any(house.stored for house in town.houses.values())
+    network = network_with(**changes)
+    network.found(cipher=option)
+    assert message in str(network.error.to_json())
+    assert not any(machine.stored for machine in network.machines.values())
 
 
 def test_reported_key_that_is_not_on_the_curve_is_rejected():

@@ -1,4 +1,4 @@
-"""Laws of coming back: who one is decides what one is told, and only nodes of old are believed."""
+"""Key recovery for a returning node: answers depend on its identity, and only known nodes count."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from pcsx.protocol import ClusterJoin, NodeInfo, NodeStart
 from pcsx.ring.transport.first_trust import Token
 from tests.daemon.joining.key_recovery_support import THREE, me, now
 from tests.daemon.joining.managers_support import asked
-from tests.daemon.joining.setup_network import Town
+from tests.daemon.joining.setup_network import SetupNetwork
 
 
 @pytest.fixture
@@ -55,7 +55,7 @@ def test_failed_search_refuses(exit: Exit):
 
 def node(*, stopped: bool = False) -> Brain:
     chance = Random(1)
-    made = Brain(
+    brain = Brain(
         me("n1"),
         host=Host(),
         random=chance,
@@ -63,8 +63,8 @@ def node(*, stopped: bool = False) -> Brain:
         away=THREE if stopped else None,
         discovery=False,
     )
-    made.begin(now(0))
-    return made
+    brain.begin(now(0))
+    return brain
 
 
 TOKEN = Token(THREE.cluster, bytes(16), bytes(16), ("192.0.2.2 5450",)).to_text()
@@ -95,27 +95,27 @@ def test_info_lists_them_for_check_and_import():
     assert reply.reply["ok"]["managers"][0]["code"] == managers.CODE
 
 
-def beside(town: Town, name: str) -> None:
-    acceptor = town.houses[name].acceptor
+def beside(network: SetupNetwork, name: str) -> None:
+    acceptor = network.machines[name].acceptor
     plain = acceptor.answer_survey
     acceptor.answer_survey = lambda stream, _others, now: plain(stream, ("Pacemaker",), now)
 
 
 def test_setup_is_refused_where_another_node_runs_pacemaker_unless_it_is_taken_over():
-    town = Town("n1", "n2", "n3")
-    beside(town, "n3")
-    town.found()
-    assert "Pacemaker is running on n3" in str(town.error)
-    assert town.as_it_was()
+    network = SetupNetwork("n1", "n2", "n3")
+    beside(network, "n3")
+    network.found()
+    assert "Pacemaker is running on n3" in str(network.error)
+    assert network.as_it_was()
     for more in ({"force": True}, {"beside": True}):
-        town = Town("n1", "n2", "n3")
-        beside(town, "n3")
-        town.found(**more)
-        assert town.error is None
+        network = SetupNetwork("n1", "n2", "n3")
+        beside(network, "n3")
+        network.found(**more)
+        assert network.error is None
 
 
 def test_setup_with_watchdog_fencing_creates_nothing_if_a_node_has_no_watchdog():
-    town = Town("n1", "n2", "n3")
-    town.found(needs_watchdog=True, force=True)
-    assert "n3 has no watchdog" in str(town.error)
-    assert town.as_it_was()
+    network = SetupNetwork("n1", "n2", "n3")
+    network.found(needs_watchdog=True, force=True)
+    assert "n3 has no watchdog" in str(network.error)
+    assert network.as_it_was()

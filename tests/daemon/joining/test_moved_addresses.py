@@ -1,4 +1,4 @@
-"""A node that moved is found at its new address, which only it can tell, and only for itself."""
+"""A node with a new address is found there. A node can announce only its own address."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A snapshot over TCP: from the leader alone, to nodes of the cluster alone, or not at all."""
+"""A snapshot over TCP goes only from the leader to members, and arrives complete or not at all."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Nodes are asked over TCP to start or stop: by proven keys alone, and each answer is told once."""
+"""Remote start and stop requests need an authenticated key, and each result is reported once."""
 
 from __future__ import annotations
 

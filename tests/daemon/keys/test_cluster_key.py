@@ -1,4 +1,4 @@
-"""The cluster's key changes while all goes on: nobody is without a key that the others open."""
+"""During a rotation of the cluster key, all nodes can always decrypt each other's messages."""
 
 from datetime import UTC, datetime
 from hashlib import sha256
@@ -29,7 +29,7 @@ OLD = b"o" * 32
 NEW = b"n" * 32
 
 
-class Town:
+class RotatingNodes:
     """Some nodes, a log that decides what the leader proposes, and words in one order."""
 
     def __init__(self, count: int, seed: int = 0) -> None:
@@ -86,40 +86,40 @@ class Town:
 
 @pytest.mark.parametrize("seed", range(8))
 def test_the_key_changes_and_at_every_moment_all_can_call_all(seed: int) -> None:
-    town = Town(3, seed)
+    cluster = RotatingNodes(3, seed)
 
-    town.do(1, list(town.nodes[1].begin(NEW, "test")))
-    town.run(OVERLAP_MS + 3000)
+    cluster.do(1, list(cluster.nodes[1].begin(NEW, "test")))
+    cluster.run(OVERLAP_MS + 3000)
 
-    assert town.facts == ["KeyPrepared", "KeyActive", "KeyRetired"]
-    assert set(town.uses.values()) == {(NEW,)}
+    assert cluster.facts == ["KeyPrepared", "KeyActive", "KeyRetired"]
+    assert set(cluster.uses.values()) == {(NEW,)}
 
 
 def test_nothing_is_activated_before_the_last_node_has_the_key() -> None:
-    town = Town(3)
-    town.up = {1, 2}
-    town.do(1, list(town.nodes[1].begin(NEW, "test")))
-    town.run(60_000)
-    assert town.facts == ["KeyPrepared"]
+    cluster = RotatingNodes(3)
+    cluster.up = {1, 2}
+    cluster.do(1, list(cluster.nodes[1].begin(NEW, "test")))
+    cluster.run(60_000)
+    assert cluster.facts == ["KeyPrepared"]
 
-    town.up = {1, 2, 3}
+    cluster.up = {1, 2, 3}
     for node in (1, 2, 3):
-        town.do(node, list(town.nodes[node].view_changed(town.trust)))
-    town.run(OVERLAP_MS + 5000)
+        cluster.do(node, list(cluster.nodes[node].view_changed(cluster.trust)))
+    cluster.run(OVERLAP_MS + 5000)
 
-    assert town.facts[-1] == "KeyRetired"
+    assert cluster.facts[-1] == "KeyRetired"
 
 
 def test_a_leader_without_the_key_to_come_takes_the_preparation_back() -> None:
-    town = Town(2)
+    cluster = RotatingNodes(2)
     fact = KeyPrepared(b"x" * 32, "the leader that had it is gone")
-    town.trust.apply(fact)
+    cluster.trust.apply(fact)
 
-    done = town.nodes[1].lead(town.trust, nodes=[1, 2], members=[1, 2], now=town.now)
+    done = cluster.nodes[1].lead(cluster.trust, nodes=[1, 2], members=[1, 2], now=cluster.now)
 
     assert done == [CommitKeyFact(KeyRetired(b""))]
-    town.do(1, list(done))
-    assert town.trust.pending == b""
+    cluster.do(1, list(done))
+    assert cluster.trust.pending == b""
 
 
 def test_a_key_that_the_log_did_not_announce_is_not_kept() -> None:
@@ -190,13 +190,13 @@ def test_the_active_key_is_offered_to_a_member_that_does_not_have_it():
 
 
 def test_a_rotation_that_begins_during_an_overlap_keeps_the_previous_key() -> None:
-    town = Town(3)
+    cluster = RotatingNodes(3)
     third = b"t" * 32
-    town.do(1, list(town.nodes[1].begin(NEW, "test")))
-    town.run(1000)
-    assert town.facts == ["KeyPrepared", "KeyActive"]
+    cluster.do(1, list(cluster.nodes[1].begin(NEW, "test")))
+    cluster.run(1000)
+    assert cluster.facts == ["KeyPrepared", "KeyActive"]
 
-    town.do(1, list(town.nodes[1].begin(third, "a node was removed")))
-    assert town.nodes[1].keys == (NEW, OLD, third)
-    town.run(1000)
-    assert set(town.uses.values()) == {(third, NEW)}
+    cluster.do(1, list(cluster.nodes[1].begin(third, "a node was removed")))
+    assert cluster.nodes[1].keys == (NEW, OLD, third)
+    cluster.run(1000)
+    assert set(cluster.uses.values()) == {(third, NEW)}

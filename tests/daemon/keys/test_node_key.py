@@ -1,4 +1,4 @@
-"""A node's own key: on the disk, then asked for until it is decided, then alone."""
+"""Rotating a node's key: it is stored, then proposed until it is committed, then used alone."""
 
 from __future__ import annotations
 

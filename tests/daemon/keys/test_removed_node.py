@@ -1,4 +1,4 @@
-"""A removed node's key opens nothing from the commit on, also where the disk is busy."""
+"""A removed node's key is rejected from the commit on, even while the disk is busy."""
 
 from __future__ import annotations
 

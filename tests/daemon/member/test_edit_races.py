@@ -1,4 +1,4 @@
-"""Edits of the ring's configuration that wait while it changes: answered, and no daemon ends."""
+"""Racing changes of the ring's configuration are all answered, and crash no daemon."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A part is entered once, and gets its ticks, messages and news from that."""
+"""A component of the member is registered once, and then gets its ticks, messages and updates."""
 
 from __future__ import annotations
 

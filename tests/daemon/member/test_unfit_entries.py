@@ -1,4 +1,4 @@
-"""An entry of the log that no program here can apply: all leave it out, and the cluster goes on."""
+"""All nodes skip a log entry that none of them can apply, and the cluster keeps running."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The state that a member gives to a newcomer fits the entry that it is said to follow."""
+"""The snapshot that a member sends to a joining node matches the log index that it claims."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How agents in a container are called: secrets by the environment, and no word for our own use."""
+"""Calling agents in a container: secrets go by environment, and internal options stay out."""
 
 from __future__ import annotations
 

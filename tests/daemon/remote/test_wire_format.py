@@ -1,4 +1,4 @@
-"""What a cluster node and a remote node say to each other comes through whole, or is refused."""
+"""Messages between cluster nodes and remote nodes decode unchanged, or are rejected."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ import pytest
 from pcsx.daemon.events import Caller
 from pcsx.daemon.requests.as_user import unwrap_request
 from pcsx.system.acting_user import ActingUser
-from tests.loopback.conftest import Town
+from tests.loopback.conftest import Daemons
 from tests.tools.peer_names import peer, primitive
 
 __all__ = ["peer"]
@@ -90,21 +90,21 @@ def test_daemon_refuses_an_invalid_user(fault):
 @pytest.mark.live
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can take on the rights of another user")
 def test_reader_cannot_change_a_running_cluster():
-    town = Town(1)
+    daemons = Daemons(1)
     try:
-        town.start()
+        daemons.start()
         for words in (
-            ("cluster", "setup", "prod", *town.words("n1")),
+            ("cluster", "setup", "prod", *daemons.words("n1")),
             ("acl", "role", "create", "observer", "read", "xpath", "/cib"),
             ("acl", "user", "create", "reader", "observer"),
             ("acl", "enable"),
         ):
-            ran = town.run("n1", *words)
+            ran = daemons.run("n1", *words)
             assert ran.returncode == 0, ran.stderr
 
         def status(user, line):
             module = "pcsx" if line.startswith(("property", "status")) else "pcsx.tools.main"
-            env = {**os.environ, "CIB_user": user, "PCSX_SOCKET": str(town["n1"].socket)}
+            env = {**os.environ, "CIB_user": user, "PCSX_SOCKET": str(daemons["n1"].socket)}
             words = [sys.executable, "-m", module, *line.split()]
             return subprocess.run(words, env=env, capture_output=True, check=False).returncode
 
@@ -118,4 +118,4 @@ def test_reader_cannot_change_a_running_cluster():
         ):
             assert (status("reader", line), status("root", line)) == (4, 0), line
     finally:
-        town.nodes.clear()
+        daemons.nodes.clear()

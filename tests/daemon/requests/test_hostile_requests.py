@@ -1,4 +1,4 @@
-"""Nothing that a client may say ends a daemon: requests of any sense are answered, or refused."""
+"""No client request, however malformed, crashes the daemon: each is answered or refused."""
 
 from __future__ import annotations
 

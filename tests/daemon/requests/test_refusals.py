@@ -1,4 +1,4 @@
-"""What of refused requests goes into the journal."""
+"""Which refused requests are logged, and with which details."""
 
 from __future__ import annotations
 

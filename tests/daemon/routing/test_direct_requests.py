@@ -1,4 +1,4 @@
-"""Errands between two members, of which any packet may be lost."""
+"""Direct requests between two members, when any packet may be lost."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Requests for the leader while the leader changes: done once, or told how to find out."""
+"""During a leader change, a request runs once, or the client learns how to check its outcome."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What clients are told of quorum and the store: whole, in order, once, and within bounds."""
+"""Clients get quorum and store notifications complete, in order, once, and within size limits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Large changes: applied everywhere, refused where the log or a member cannot take them."""
+"""A large change is applied on all nodes, or refused if the log or a member cannot hold it."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ def changed(ledger: Ledger, value: str, until_s: int = 0) -> Change:
     tip = ledger.replica.cib
     new = tip.edited(lambda tree: tree.find("configuration").set("name", value))  # type: ignore[union-attr]
     seq = ledger.index + 1
-    wish = propose(tip, new, user="u", command="c", wall="w", client_id="c", seq=seq)
-    change = ledger.replica.judge(wish)
+    proposal = propose(tip, new, user="u", command="c", wall="w", client_id="c", seq=seq)
+    change = ledger.replica.judge(proposal)
     assert isinstance(change, Change)
     ledger.apply(seq, decode(encode(CibChange(change.to_bytes(), until_s))))
     return change

@@ -1,4 +1,4 @@
-"""Laws of packing: what was packed is the same unpacked, and nothing grows without bound."""
+"""Compressed data decompresses to the original, and its size is bounded."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of records: what is digested, and by which names a reload is told from a restart."""
+"""Operation records: what their digests cover, and which parameters cause a reload or a restart."""
 
 from __future__ import annotations
 
@@ -38,9 +38,14 @@ def record(order: ActionOrder, rc: int = 0, metadata: AgentDescription | None = 
 
 
 def test_a_record_names_its_order_and_its_outcome():
-    made = record(ORDER, 1)
-    assert (made.term, made.transition, made.action, made.target_rc) == (3, 2, 1, 0)
-    assert (made.rc, made.reason, made.call, made.changed_s) == (1, "why", 7, 9)
+    op_record = record(ORDER, 1)
+    assert (op_record.term, op_record.transition, op_record.action, op_record.target_rc) == (
+        3,
+        2,
+        1,
+        0,
+    )
+    assert (op_record.rc, op_record.reason, op_record.call, op_record.changed_s) == (1, "why", 7, 9)
 
 
 def test_the_digest_is_of_all_parameters_whatever_is_known_of_the_agent():
@@ -49,9 +54,9 @@ def test_the_digest_is_of_all_parameters_whatever_is_known_of_the_agent():
 
 
 def test_names_are_told_whether_or_not_they_are_set():
-    made = record(ORDER, metadata=RELOADS)
-    assert (made.restart_params, made.restart_digest) == (" b c ", digest_of({"b": "2"}))
-    assert (made.secure_params, made.secure_digest) == (" c ", made.digest)
+    op_record = record(ORDER, metadata=RELOADS)
+    assert (op_record.restart_params, op_record.restart_digest) == (" b c ", digest_of({"b": "2"}))
+    assert (op_record.secure_params, op_record.secure_digest) == (" c ", op_record.digest)
 
 
 def test_an_agent_that_cannot_reload_has_no_names():
@@ -61,8 +66,8 @@ def test_an_agent_that_cannot_reload_has_no_names():
 
 def test_an_agent_whose_every_parameter_is_reloadable_never_restarts():
     every = replace(RELOADS, parameters=(Parameter("a", reloadable=True),))
-    made = record(ORDER, metadata=every)
-    assert made.restart_params.split() == [] and made.restart_digest == digest_of({})
+    op_record = record(ORDER, metadata=every)
+    assert op_record.restart_params.split() == [] and op_record.restart_digest == digest_of({})
 
 
 @pytest.mark.parametrize("task", ["start", "stop", "promote"])
@@ -70,5 +75,5 @@ def test_only_moves_and_their_probes_tell_from_where_to_where(task: str):
     meta = (("migrate_source", "n1"), ("migrate_target", "n2"))
     assert record(replace(ORDER, task=task, meta=meta)).migrate_source == ""
     for recorded in ("migrate_from", "monitor"):
-        made = record(replace(ORDER, task=recorded, meta=meta))
-        assert (made.migrate_source, made.migrate_target) == ("n1", "n2")
+        op_record = record(replace(ORDER, task=recorded, meta=meta))
+        assert (op_record.migrate_source, op_record.migrate_target) == ("n1", "n2")

@@ -1,4 +1,4 @@
-"""Laws of what counts as a failure, and of the slots of the history."""
+"""Which results count as failures, and which records a node's operation history keeps."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node's status tells which of its orders are still under way."""
+"""A node's status lists the operations that were ordered and have not finished."""
 
 from __future__ import annotations
 

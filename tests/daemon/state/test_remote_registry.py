@@ -1,4 +1,4 @@
-"""Remote nodes as the log has them: names, numbers and keys, and their way through a snapshot."""
+"""The registry of remote nodes: names, numbers and keys, also across a snapshot."""
 
 from __future__ import annotations
 
@@ -21,23 +21,23 @@ def test_a_ledger_without_remote_nodes_has_no_word_of_them():
 
 
 def test_remote_nodes_outlive_a_snapshot():
-    made = ledger()
-    made.apply(3, decode(encode(RemoteAdded("w1", KEY, "root"))))
-    again = Ledger.restored(made.snapshot())
-    assert again.remotes.entries == made.remotes.entries
+    state = ledger()
+    state.apply(3, decode(encode(RemoteAdded("w1", KEY, "root"))))
+    again = Ledger.restored(state.snapshot())
+    assert again.remotes.entries == state.remotes.entries
     (entry,) = again.remotes.entries
     assert (entry.id, entry.name, entry.key) == (REMOTES_FROM + 3, "w1", KEY)
 
 
 def test_another_machine_of_the_same_name_gets_another_number():
-    made = ledger()
-    made.apply(3, RemoteAdded("w1", KEY, "root"))
-    made.apply(4, RemoteAdded("w1", KEY, "root"))
-    assert [entry.id for entry in made.remotes.entries] == [REMOTES_FROM + 3]
-    made.apply(5, RemoteAdded("w1", OTHER, "root"))
-    assert [entry.id for entry in made.remotes.entries] == [REMOTES_FROM + 5]
-    made.apply(6, RemoteRemoved(REMOTES_FROM + 5, "root"))
-    assert not made.remotes
+    state = ledger()
+    state.apply(3, RemoteAdded("w1", KEY, "root"))
+    state.apply(4, RemoteAdded("w1", KEY, "root"))
+    assert [entry.id for entry in state.remotes.entries] == [REMOTES_FROM + 3]
+    state.apply(5, RemoteAdded("w1", OTHER, "root"))
+    assert [entry.id for entry in state.remotes.entries] == [REMOTES_FROM + 5]
+    state.apply(6, RemoteRemoved(REMOTES_FROM + 5, "root"))
+    assert not state.remotes
 
 
 def with_resources(text):
@@ -47,25 +47,25 @@ def with_resources(text):
 
 
 def ledger_with_removed_guest():
-    made = ledger()
-    made.apply(3, RemoteAdded("w1", KEY, "root"))
+    state = ledger()
+    state.apply(3, RemoteAdded("w1", KEY, "root"))
     guest = with_resources(
         '<primitive id="vm"><meta_attributes id="meta">'
         '<nvpair id="name" name="remote-node" value="w1"/></meta_attributes></primitive>'
     )
-    made.remotes.remember_machines(guest, with_resources(""))
-    return made
+    state.remotes.remember_machines(guest, with_resources(""))
+    return state
 
 
 def test_the_machine_of_a_removed_guest_is_known_until_the_guest_is_released():
-    made = Ledger.restored(ledger_with_removed_guest().snapshot())
-    assert made.remotes.machines == {"w1": "vm"}
-    made.apply(4, RemoteRemoved(REMOTES_FROM + 3, "root"))
-    assert not made.remotes.machines
+    ledger = Ledger.restored(ledger_with_removed_guest().snapshot())
+    assert ledger.remotes.machines == {"w1": "vm"}
+    ledger.apply(4, RemoteRemoved(REMOTES_FROM + 3, "root"))
+    assert not ledger.remotes.machines
 
 
 def test_a_guest_that_became_a_remote_node_has_no_machine():
-    made = ledger_with_removed_guest()
+    ledger = ledger_with_removed_guest()
     remote = with_resources('<primitive id="w1" class="ocf" provider="pacemaker" type="remote"/>')
-    made.remotes.remember_machines(remote, with_resources(""))
-    assert not made.remotes.machines
+    ledger.remotes.remember_machines(remote, with_resources(""))
+    assert not ledger.remotes.machines

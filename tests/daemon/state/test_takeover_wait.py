@@ -1,4 +1,4 @@
-"""Laws of the wait without fencing: no shorter than what the lost node may need, by its row."""
+"""Without fencing, a takeover waits at least as long as the lost node may need to stop."""
 
 from __future__ import annotations
 

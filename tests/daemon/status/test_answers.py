@@ -1,4 +1,4 @@
-"""What clients are told of fencing that failed: of the present life alone, until it succeeds."""
+"""Status reports failed fencing only for the node's current boot, and until fencing succeeds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the witness's daemon: who is heard, and that nothing is said before the disk has it."""
+"""The witness daemon accepts only authenticated nodes, and answers only after writing to disk."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ from pcsx.protocol import ClusterJoin, ClusterToken, NodeStart, NodeStop, Remote
 from pcsx.ring.config import Address
 from pcsx.ring.messages import Vote, encode
 from pcsx.ring.transport.first_trust import TrustChannel
-from tests.daemon.joining.setup_network import Town
+from tests.daemon.joining.setup_network import SetupNetwork
 from tests.daemon.witness.witness_support import PAIR, TOKEN, Stand
 from tests.fuzz.inputs.odd import spoiled_bytes, spoiled_json
 from tests.sim.chaos import RESOURCES
@@ -128,7 +128,7 @@ def of_founder(chance: Random) -> Iterator[object]:
     """Spoil what a founder and the waiting nodes say to each other."""
     for _ in range(30):
         with spoiling(chance, 0.15) as spoiled:
-            Town("n1", "n2", "n3").found()
+            SetupNetwork("n1", "n2", "n3").found()
         yield from spoiled
 
 

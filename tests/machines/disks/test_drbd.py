@@ -33,7 +33,7 @@ HANDLER_DEFAULT_S = 90
 TABLE = "CREATE USER app SUPERUSER PASSWORD 'app'; CREATE TABLE seen (id bigint)"
 IPMITOOL = ("ipmitool", "-I", "lanplus", "-C", "3", "-U", "admin", "-P", "secret")
 LINK = "for end in sport dport; do ip rule {} ipproto tcp $end 7789 blackhole; done"
-"""Breaks (`add`) or mends (`del`) the replication link alone."""
+"""Breaks (`add`) or restores (`del`) the replication link alone."""
 
 
 class MirroredDatabase:
@@ -121,7 +121,7 @@ class MirroredDatabase:
 
 @pytest.fixture(scope="module")
 def database(pair: Cluster) -> Iterator[MirroredDatabase]:
-    made = MirroredDatabase(pair)
+    mirrored = MirroredDatabase(pair)
     if "crm-db" not in pair.run("pcsx status --full"):
         ((_, recipe),) = section(PAGE, "Run the recipe")
         install, *rest = section(PAGE, "Move the database to DRBD")
@@ -136,10 +136,10 @@ def database(pair: Cluster) -> Iterator[MirroredDatabase]:
             assert refused.status == 1 and fault in refused.out, refused.out
         follow(pair, section(PAGE, "Create the DRBD resource") + rest)
         pair.machines.run("n1", recipe, timeout_s=3 * PATIENCE_S)
-    if not made.sql("SELECT 1"):
+    if not mirrored.sql("SELECT 1"):
         calm(pair)
-        pair.run(f'cd /; runuser -u postgres -- psql -c "{TABLE}"', made.wait_until_whole()[0])
-    yield made
+        pair.run(f'cd /; runuser -u postgres -- psql -c "{TABLE}"', mirrored.wait_until_whole()[0])
+    yield mirrored
     if not os.environ.get("PCSX_TEST_KEEP"):
         pair.run("pcsx resource disable crm-disk --wait")
 

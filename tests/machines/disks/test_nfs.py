@@ -89,7 +89,7 @@ def share(pair: Cluster) -> Iterator[Share]:
     The root of these machines cannot be exported, and NFS 4 walks down from there. So the export
     is its root, `fsid=0`, and the page's mount falls back to NFS 3.
     """
-    made = Share(pair)
+    export = Share(pair)
     if "files-server" not in pair.run("pcsx status --full"):
         install, disable, mkfs, (_, recipe) = section(PAGE, "Set up the server")
         follow(pair, [install])
@@ -98,18 +98,18 @@ def share(pair: Cluster) -> Iterator[Share]:
         assert disable[1].removeprefix("sudo ") in refused.out
         follow(pair, [disable, mkfs])
         pair.machines.run("n1", f"{recipe} fsid=0", timeout_s=3 * PATIENCE_S)
-    if not made.answers("compete-3"):
+    if not export.answers("compete-3"):
         calm(pair)
-        pair.run(f"chown nobody {SHARE}", made.server())
+        pair.run(f"chown nobody {SHARE}", export.server())
         follow(pair, section(PAGE, "Mount the export"))
         for version, mount in MOUNTS.items():
             mounted = f"grep -q ' {mount} .*,vers={version},' /proc/mounts"
             pair.run(f"{mounted} || mount -t nfs -o vers={version} {NET}.82:/ {mount}", CLIENT)
             pair.run(mounted, CLIENT)
         shutil.copy(Path(__file__).with_name("nfs_client.py"), pair.machines.folder(CLIENT))
-        made.start(OWNERS)
-        made.start(RIVALS)
-    yield made
+        export.start(OWNERS)
+        export.start(RIVALS)
+    yield export
     if not os.environ.get("PCSX_TEST_KEEP"):
         pair.run("systemctl stop 'write-*' 'hold-*' 'compete-*'", CLIENT)
         pair.run("pcsx resource disable files --wait")

@@ -1,4 +1,4 @@
-"""Small working sets, built by hand: nodes and resources with exactly what a law is about."""
+"""Builders for small working sets, with only the nodes and resources that a test needs."""
 
 from __future__ import annotations
 
@@ -72,35 +72,35 @@ def add_primitive(
 
 def add_group(work: WorkingSet, rsc_id: str, members: str, *, active: str = "") -> ResourceGroup:
     """Return a new group with *members*, tied as groups tie them."""
-    made = ResourceGroup(rsc_id, None, None)
-    made.allowed = dict.fromkeys(work.nodes, 0)
-    made.active = [node_of(work, name) for name in active.split()]
-    _register(work, made, None)
+    resource = ResourceGroup(rsc_id, None, None)
+    resource.allowed = dict.fromkeys(work.nodes, 0)
+    resource.active = [node_of(work, name) for name in active.split()]
+    _register(work, resource, None)
     before: Resource | None = None
     for name in members.split():
-        member = add_primitive(work, name, active=active, parent=made)
+        member = add_primitive(work, name, active=active, parent=resource)
         if before is not None:
             colocate(member, before)
         before = member
-    return made
+    return resource
 
 
 def add_clone(work: WorkingSet, name: str, count: int, *, active: str = "") -> Clone:
     """Return a new anonymous clone of *count* instances; one is active on each of *active*."""
-    made = Clone(f"{name}-clone", None, None)
-    made.globally_unique = False
-    made.clone_max = count
-    made.allowed = dict.fromkeys(work.nodes, 0)
-    _register(work, made, None)
+    resource = Clone(f"{name}-clone", None, None)
+    resource.globally_unique = False
+    resource.clone_max = count
+    resource.allowed = dict.fromkeys(work.nodes, 0)
+    _register(work, resource, None)
     where = active.split()
-    made.active = [node_of(work, node) for node in where]
+    resource.active = [node_of(work, node) for node in where]
     for number in range(count):
         here = where[number] if number < len(where) else ""
         instance = add_primitive(
-            work, f"{name}:{number}", active=here, parent=made, instance=number
+            work, f"{name}:{number}", active=here, parent=resource, instance=number
         )
         instance.globally_unique = False
-    return made
+    return resource
 
 
 def _register(work: WorkingSet, rsc: Resource, parent: Collective | None) -> None:

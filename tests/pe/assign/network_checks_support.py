@@ -22,5 +22,5 @@ def checked(results, resources=SERVICE, *, id="vip", histories=ON_A, more="", **
         node: more if result == "-" else f"{LINK.attribute}={result} {more}"
         for node, result in zip("abc", results.split(), strict=True)
     }
-    made = cluster(resources, nodes="a b c", histories=histories, attributes=attributes, **given)
-    return checks.add(made, id, LINK)
+    cib = cluster(resources, nodes="a b c", histories=histories, attributes=attributes, **given)
+    return checks.add(cib, id, LINK)

@@ -1,4 +1,4 @@
-"""Small documents for the laws of constraints: nodes a, b, c and whatever a law needs."""
+"""Small CIBs for tests of constraints, with the nodes a, b and c."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whom sets name: what follows a resource that there is not is ignored, by each kind of constraint.
+"""Each kind of constraint ignores what follows an unknown resource in a resource set.
 
 What is inside a clone has no name of its own until a history goes by it.
 """
@@ -52,5 +52,5 @@ def test_a_colocation_keeps_the_places_of_unknown_resources(
     sets: tuple[str, ...], pairs: list[tuple[str, str]]
 ):
     work = work_with('rsc_colocation score="INFINITY"', *sets)
-    made = [(one.dependent.id, one.primary.id) for one in work.colocations if one.explicit]
-    assert made == pairs
+    colocated = [(one.dependent.id, one.primary.id) for one in work.colocations if one.explicit]
+    assert colocated == pairs

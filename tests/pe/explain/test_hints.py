@@ -1,4 +1,4 @@
-"""The status says why what should run does not, and nothing of what is meant to rest."""
+"""Status explains why a resource is not running, unless it is meant to be stopped."""
 
 from __future__ import annotations
 

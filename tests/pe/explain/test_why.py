@@ -1,4 +1,4 @@
-"""Why: each cause is told with the id of what made it, and the advice helps."""
+"""`why` reports each cause with the id of the object behind it, and its advice works."""
 
 from __future__ import annotations
 

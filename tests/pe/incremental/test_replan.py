@@ -1,4 +1,4 @@
-"""What was decided again after a change is what would be decided from the beginning."""
+"""An incremental plan after a change equals the plan that is computed from scratch."""
 
 from __future__ import annotations
 

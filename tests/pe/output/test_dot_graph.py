@@ -1,4 +1,4 @@
-"""The picture tells what is done, what cannot be done, and with all actions what needs not be."""
+"""The DOT graph shows runnable and unrunnable actions, and optional ones on request."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who is promotable: clones that say so, and what is in them."""
+"""Which resources are promotable: clones that are configured so, and their members."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Guests that only histories still know of."""
+"""Guest nodes that appear only in operation histories."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Wishes for what is to be different on paper."""
+"""Injecting hypothetical events into a CIB for a simulation."""
 
 import pytest
 
@@ -11,12 +11,12 @@ from tests.pe.small import NOON, cluster, primitive, started
 RUNNING = cluster(primitive("A"), histories={"a": started("A")})
 
 
-def wished(wishes: InjectedEvents, cib: Cib = RUNNING) -> Cib:
-    return inject_events(cib, wishes, NOON, start_is_fatal=True).cib
+def with_events(injected: InjectedEvents, cib: Cib = RUNNING) -> Cib:
+    return inject_events(cib, injected, NOON, start_is_fatal=True).cib
 
 
 @pytest.mark.parametrize(
-    ("wishes", "updates"),
+    ("injected", "updates"),
     [
         (InjectedEvents(tickets_granted=("T",)), 1),
         (InjectedEvents(operations=("A_monitor_10000@a=1",)), 1),
@@ -27,13 +27,13 @@ def wished(wishes: InjectedEvents, cib: Cib = RUNNING) -> Cib:
     ids=["ticket", "operation", "failed", "down", "without state"],
 )
 def test_each_change_of_the_status_makes_the_document_newer(
-    wishes: InjectedEvents, updates: int
+    injected: InjectedEvents, updates: int
 ) -> None:
-    assert wished(wishes).version == Version(0, 0, RUNNING.version.num_updates + updates)
+    assert with_events(injected).version == Version(0, 0, RUNNING.version.num_updates + updates)
 
 
 def test_a_node_without_state_that_goes_down_gets_the_state_of_one_that_is_down() -> None:
-    (state,) = wished(InjectedEvents(nodes_down=("new",))).tree.iterfind(
+    (state,) = with_events(InjectedEvents(nodes_down=("new",))).tree.iterfind(
         ".//node_state[@uname='new']"
     )
     assert (state.get("in_ccm"), state.get("crmd"), state.get("join")) == (

@@ -1,4 +1,4 @@
-"""Laws of carrying a transition out: what goes, what an abort leaves, and what it must not."""
+"""Executing a transition: which actions are dispatched, and what happens after an abort."""
 
 from __future__ import annotations
 
@@ -50,37 +50,37 @@ def begun(effects: list[RunEffect]) -> list[int]:
 
 
 def test_an_action_goes_when_all_it_waits_for_is_done():
-    made = run(action(1), action(2, 1))
-    assert begun(made.step(RunBegins(), NOW)) == [1]
-    assert begun(made.step(ActionConfirmed(1), NOW)) == [2]
-    assert made.step(ActionConfirmed(2), NOW) == [RunEnded("")]
+    execution = run(action(1), action(2, 1))
+    assert begun(execution.step(RunBegins(), NOW)) == [1]
+    assert begun(execution.step(ActionConfirmed(1), NOW)) == [2]
+    assert execution.step(ActionConfirmed(2), NOW) == [RunEnded("")]
 
 
 def test_after_an_abort_nothing_begins_and_what_is_in_flight_is_waited_for():
-    made = run(action(1), action(2, 1))
-    made.step(RunBegins(), NOW)
-    assert made.step(Abort("news"), NOW) == []
-    assert made.step(ActionConfirmed(1), NOW) == [RunEnded("news")]
+    execution = run(action(1), action(2, 1))
+    execution.step(RunBegins(), NOW)
+    assert execution.step(Abort("news"), NOW) == []
+    assert execution.step(ActionConfirmed(1), NOW) == [RunEnded("news")]
 
 
 def test_others_are_told_of_what_was_done_even_after_an_abort():
-    made = run(action(1, task="promote"), action(2, 1, task="notify", priority=URGENT))
-    made.step(RunBegins(), NOW)
-    made.step(Abort("news"), NOW)
-    assert begun(made.step(ActionConfirmed(1), NOW)) == [2]
-    assert made.step(ActionConfirmed(2), NOW) == [RunEnded("news")]
+    execution = run(action(1, task="promote"), action(2, 1, task="notify", priority=URGENT))
+    execution.step(RunBegins(), NOW)
+    execution.step(Abort("news"), NOW)
+    assert begun(execution.step(ActionConfirmed(1), NOW)) == [2]
+    assert execution.step(ActionConfirmed(2), NOW) == [RunEnded("news")]
 
 
 def test_nobody_is_told_of_what_failed():
-    made = run(action(1, task="promote"), action(2, 1, task="notify", priority=URGENT))
-    made.step(RunBegins(), NOW)
-    assert [type(effect) for effect in made.step(Fail(1, "broken"), NOW)] == [RunEnded]
+    execution = run(action(1, task="promote"), action(2, 1, task="notify", priority=URGENT))
+    execution.step(RunBegins(), NOW)
+    assert [type(effect) for effect in execution.step(Fail(1, "broken"), NOW)] == [RunEnded]
 
 
 def test_no_more_migrates_from_a_node_at_once_than_may():
-    made = run(*(action(id, task="migrate_to") for id in (1, 2, 3)), migration_limit=2)
-    assert begun(made.step(RunBegins(), NOW)) == [1, 2]
-    assert begun(made.step(ActionConfirmed(1), NOW)) == [3]
+    execution = run(*(action(id, task="migrate_to") for id in (1, 2, 3)), migration_limit=2)
+    assert begun(execution.step(RunBegins(), NOW)) == [1, 2]
+    assert begun(execution.step(ActionConfirmed(1), NOW)) == [3]
 
 
 @pytest.mark.parametrize("limit", ["migration_limit", "batch_limit"])
@@ -97,40 +97,40 @@ def test_runs_share_their_limits(limit: str):
 
 def test_aborted_run_is_busy_only_with_running_actions_and_their_notifications():
     notifications = (action(id, id - 1, task="notify", priority=URGENT) for id in (2, 4))
-    made = run(action(1), action(3, 1), *notifications)
-    made.step(RunBegins(), NOW)
-    assert {name for name, _ in made.busy} == {"r1", "r2", "r3", "r4"}
-    made.step(Abort("news"), NOW)
-    assert {name for name, _ in made.busy} == {"r1", "r2"}
-    made.step(Fail(1, "broken"), NOW)
-    assert not made.busy
+    execution = run(action(1), action(3, 1), *notifications)
+    execution.step(RunBegins(), NOW)
+    assert {name for name, _ in execution.busy} == {"r1", "r2", "r3", "r4"}
+    execution.step(Abort("news"), NOW)
+    assert {name for name, _ in execution.busy} == {"r1", "r2"}
+    execution.step(Fail(1, "broken"), NOW)
+    assert not execution.busy
 
 
 def test_postponed_action_ends_with_an_abort():
-    made = run(action(1), action(2, 1))
-    made.step(RunBegins(), NOW)
-    assert made.step(Postpone(1), NOW) == []
-    assert made.step(Abort("news"), NOW) == [RunEnded("news")]
+    execution = run(action(1), action(2, 1))
+    execution.step(RunBegins(), NOW)
+    assert execution.step(Postpone(1), NOW) == []
+    assert execution.step(Abort("news"), NOW) == [RunEnded("news")]
 
 
 @pytest.mark.parametrize(("limit", "at_once"), [(2, [1, 2]), (-1, [1, 2, 3])])
 def test_no_more_is_in_flight_than_the_batch_limit_and_below_zero_there_is_none(
     limit: int, at_once: list[int]
 ):
-    made = run(action(1), action(2), action(3), batch_limit=limit)
-    assert begun(made.step(RunBegins(), NOW)) == at_once
+    execution = run(action(1), action(2), action(3), batch_limit=limit)
+    assert begun(execution.step(RunBegins(), NOW)) == at_once
 
 
 def test_what_waits_for_something_that_is_not_planned_never_goes_and_the_run_ends():
-    made = run(action(1), action(2, 1, 13))
-    made.step(RunBegins(), NOW)
-    assert made.step(ActionConfirmed(1), NOW) == [RunEnded("")]
-    assert made.done == {1}
+    execution = run(action(1), action(2, 1, 13))
+    execution.step(RunBegins(), NOW)
+    assert execution.step(ActionConfirmed(1), NOW) == [RunEnded("")]
+    assert execution.done == {1}
 
 
 def test_two_guests_migrate_from_or_to_a_host_at_once_by_default() -> None:
     routes = [("n1", "n3"), ("n1", "n4"), ("n1", "n5"), ("n2", "n3"), ("n2", "n3")]
-    made = run(
+    execution = run(
         *(
             replace(
                 action(id, task="migrate_to"),
@@ -141,5 +141,5 @@ def test_two_guests_migrate_from_or_to_a_host_at_once_by_default() -> None:
             for id, (source, target) in enumerate(routes, 1)
         )
     )
-    assert begun(made.step(RunBegins(), NOW)) == [1, 2, 4]
-    assert begun(made.step(ActionConfirmed(1), NOW)) == [3, 5]
+    assert begun(execution.step(RunBegins(), NOW)) == [1, 2, 4]
+    assert begun(execution.step(ActionConfirmed(1), NOW)) == [3, 5]

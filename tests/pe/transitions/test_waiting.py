@@ -34,9 +34,9 @@ def prefer(resource: str, node: str) -> str:
     return f'<rsc_location id="l-{resource}" rsc="{resource}" node="{node}" score="INFINITY"/>'
 
 
-def with_remote(runs: str, *wishes: str):
+def with_remote(runs: str, *locations: str):
     """Return a cluster whose node `a` is connected to the remote node `r`, where *runs* runs."""
-    cib = cluster(REMOTE + TWO, histories={"a": CONNECTED}, constraints="".join(wishes))
+    cib = cluster(REMOTE + TWO, histories={"a": CONNECTED}, constraints="".join(locations))
 
     def connect(tree: etree._Element) -> None:
         lrm = f'<lrm id="r"><lrm_resources>{started(runs)}</lrm_resources></lrm>'
@@ -72,13 +72,15 @@ def sized(id: str) -> str:
 
 
 def test_only_starts_that_need_capacity_wait_for_a_resource_that_has_to_free_it():
-    wishes = prefer("a", "b") + prefer("b", "a") + prefer("c", "a") + prefer("d", "b")
+    locations = prefer("a", "b") + prefer("b", "a") + prefer("c", "a") + prefer("d", "b")
     resources = sized("a") + sized("b") + primitive("c") + sized("d")
     options = "placement-strategy=utilization"
-    leaving = cluster(resources, constraints=wishes, options=options, histories={"a": started("a")})
+    leaving = cluster(
+        resources, constraints=locations, options=options, histories={"a": started("a")}
+    )
     assert done(leaving, ("a", "a")) == ["start c a", "start d b"]
     # Its start has been ordered, and is not in the history yet.
-    starting = cluster(resources, constraints=wishes, options=options)
+    starting = cluster(resources, constraints=locations, options=options)
     assert done(starting, ("a", "a")) == ["start c a", "start d b"]
     assert done(starting, ("a", "b")) == ["start b a", "start c a", "start d b"]
 
@@ -150,8 +152,8 @@ def test_plan_around_a_busy_resource_is_incremental():
     busy = (("a", "a"),)
     replanner = Replanner()
     running = {"a": "".join(map(started, ids[1:4])), "b": "".join(map(started, ids[4:]))}
-    wishes = "".join(prefer(id, "a" if id < "e" else "b") for id in ids)
-    cib = cluster("".join(map(primitive, ids)), histories=running, constraints=wishes)
+    locations = "".join(prefer(id, "a" if id < "e" else "b") for id in ids)
+    cib = cluster("".join(map(primitive, ids)), histories=running, constraints=locations)
     replanner.plan(cib, NOON, changed=None, busy=busy)
     for waits_for in (busy, ()):
         expected = schedule(cib, NOON, waits_for)

@@ -1,4 +1,4 @@
-"""Laws of the log in memory."""
+"""The in-memory replicated log."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of promises and leases."""
+"""Leader leases, and the promises that they rest on."""
 
 from __future__ import annotations
 

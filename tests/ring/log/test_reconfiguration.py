@@ -1,4 +1,4 @@
-"""Laws of the changes that a leader asks for by itself."""
+"""The configuration changes that a leader proposes automatically."""
 
 from __future__ import annotations
 

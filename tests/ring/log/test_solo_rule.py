@@ -1,4 +1,4 @@
-"""Laws of the solo rule: the survivor of a pair goes on by proof, and by nothing less."""
+"""The solo rule: the survivor of a two-node cluster continues only with proof of fencing."""
 
 from __future__ import annotations
 

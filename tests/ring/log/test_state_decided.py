@@ -1,4 +1,4 @@
-"""Laws of what a disk knows to be decided: a start goes by that, and by nothing more."""
+"""After a restart, a node relies only on the entries that its disk records as committed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the log's bytes: what a crash may do to them is cut off, any other fault is seen."""
+"""The WAL's format: a tail that a crash has torn is truncated, and other corruption is detected."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Locks: one holder at most, tokens that only rise, and nothing given away too early."""
+"""Locks have at most one holder and increasing tokens, and are never handed over too early."""
 
 from random import Random
 

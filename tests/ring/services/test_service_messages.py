@@ -1,4 +1,4 @@
-"""The services' words: what decodes encodes to the same bytes, and nothing else raises."""
+"""The services' messages re-encode to the same bytes, and bad input raises only a decode error."""
 
 from contextlib import suppress
 

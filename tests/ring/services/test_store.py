@@ -1,4 +1,4 @@
-"""The store: a node's own words are its own, and a merge has one outcome everywhere."""
+"""The key-value store: a node owns its own keys, and a merge has the same result on all nodes."""
 
 from itertools import permutations
 

@@ -1,4 +1,4 @@
-"""Laws of the will: only the key's holder can write it, and it says just what was written."""
+"""Only the holder of a node's key can create its death notice, and nobody can alter it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of fragments: what is cut joins again in any order, and loss leaks nothing."""
+"""Fragments are reassembled in any order, and lost ones leak no memory."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the heart, on networks in memory: who is up, who is down, how soon, and on whose word."""
+"""Hearts on an in-memory network: which nodes are reported up or down, how soon, and why."""
 
 from __future__ import annotations
 

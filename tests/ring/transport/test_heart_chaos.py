@@ -1,4 +1,4 @@
-"""Hearts under random faults: what must never be told, and what must be true once faults stop."""
+"""Hearts under random faults never report a false state, and converge once the faults stop."""
 
 from __future__ import annotations
 

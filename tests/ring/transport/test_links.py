@@ -1,4 +1,4 @@
-"""Laws of links: the best path is alive both ways, wanted, clean and quick, in this order."""
+"""Link selection prefers links that work both ways, then priority, low loss and low latency."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from pcsx.ring.transport.packets import PACKET_SIZES
 
 def paths(*priorities: int) -> PeerLinks:
     addresses = tuple(Address(f"10.{n}.0.1", 5450) for n in range(len(priorities)))
-    made = PeerLinks(addresses, priorities)
-    for link in made.links:
+    peer_links = PeerLinks(addresses, priorities)
+    for link in peer_links.links:
         link.heard_ms = 1000
         link.reaches = True
-    return made
+    return peer_links
 
 
 def beat(link: Link, number: int, now_ms: int, *, rtt_ms: int = 1) -> None:
@@ -36,33 +36,33 @@ def test_the_first_of_equal_links_is_the_best() -> None:
 
 
 def test_priority_outweighs_everything_but_silence() -> None:
-    made = paths(0, 5)
+    peer_links = paths(0, 5)
     for number in range(1, 40):
-        beat(made.links[1], 3 * number, 1000, rtt_ms=80)
-        beat(made.links[0], number, 1000)
-    assert made.best(1000, 500).index == 1
-    assert made.best(2000, 500).index == 1, "both are silent"
-    made.links[0].heard_ms = 2000
-    assert made.best(3000, 1500).index == 0
+        beat(peer_links.links[1], 3 * number, 1000, rtt_ms=80)
+        beat(peer_links.links[0], number, 1000)
+    assert peer_links.best(1000, 500).index == 1
+    assert peer_links.best(2000, 500).index == 1, "both are silent"
+    peer_links.links[0].heard_ms = 2000
+    assert peer_links.best(3000, 1500).index == 0
 
 
 def test_link_without_reach_to_the_peer_is_not_the_best() -> None:
-    made = paths(9, 0)
-    made.links[0].reaches = False
-    assert made.best(1000, 500).index == 1
+    peer_links = paths(9, 0)
+    peer_links.links[0].reaches = False
+    assert peer_links.best(1000, 500).index == 1
 
 
 def test_of_equal_priorities_the_cleaner_link_is_the_best_then_the_quicker() -> None:
-    made = paths(0, 0)
+    peer_links = paths(0, 0)
     for number in range(1, 60):
-        beat(made.links[0], 2 * number, 1000)
-        beat(made.links[1], number, 1000, rtt_ms=30)
-    assert made.best(1000, 500).index == 1
-    made = paths(0, 0)
+        beat(peer_links.links[0], 2 * number, 1000)
+        beat(peer_links.links[1], number, 1000, rtt_ms=30)
+    assert peer_links.best(1000, 500).index == 1
+    peer_links = paths(0, 0)
     for number in range(1, 60):
-        beat(made.links[0], number, 1000, rtt_ms=30)
-        beat(made.links[1], number, 1000)
-    assert made.best(1000, 500).index == 1
+        beat(peer_links.links[0], number, 1000, rtt_ms=30)
+        beat(peer_links.links[1], number, 1000)
+    assert peer_links.best(1000, 500).index == 1
 
 
 def test_the_measured_loss_approaches_the_true_one_and_returns_to_nothing() -> None:

@@ -1,4 +1,4 @@
-"""Laws of the wire: heartbeats keep what they were given, and garbage is malformed."""
+"""The packet format: heartbeats round-trip, and garbage is rejected as malformed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of sealing: each packet opens once, in any order within the window, and only as it was."""
+"""Authenticated encryption: a packet is accepted once, unmodified, and within the replay window."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the handshake that a network in memory does not show: cookies, ciphers, numbers."""
+"""Details of the handshake that the in-memory network does not show: cookies, ciphers, numbers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of who belongs together."""
+"""Choosing a set of nodes that can all reach each other."""
 
 from __future__ import annotations
 

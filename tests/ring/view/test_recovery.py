@@ -1,4 +1,4 @@
-"""Laws of where an old view ends."""
+"""Recovery after a view change: which messages of the old view are still delivered."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of one view's order: places, repair, stability and flow."""
+"""Total order within a view: sequence numbers, retransmission, stability and flow control."""
 
 from __future__ import annotations
 

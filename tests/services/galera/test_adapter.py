@@ -55,11 +55,11 @@ class Server:
 
 @pytest.fixture
 def server(monkeypatch, tmp_path) -> Server:
-    made = Server()
+    stub = Server()
     monkeypatch.setenv("PCSX_RUN_DIR", str(tmp_path))
     monkeypatch.setenv("OCF_RESOURCE_INSTANCE", "db")
-    monkeypatch.setattr(GaleraClient, "query", made.query)
-    return made
+    monkeypatch.setattr(GaleraClient, "query", stub.query)
+    return stub
 
 
 def observe(peers: OtherPrimaries = OtherPrimaries.WATCHED):

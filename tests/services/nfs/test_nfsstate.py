@@ -30,8 +30,10 @@ def ask(tmp_path: Path):
 
     def call(task: str, **given: str) -> Outcome:
         params = {"directory": f"{tmp_path}/disk/.nfsinfo", "ip": "192.0.2.82"} | given
-        made = invocation_of(Call(("ocf", "pcsx", "nfsstate"), task, "r", (*params.items(),)), host)
-        return outcome_of("ocf", task, run(made))
+        invocation = invocation_of(
+            Call(("ocf", "pcsx", "nfsstate"), task, "r", (*params.items(),)), host
+        )
+        return outcome_of("ocf", task, run(invocation))
 
     return call
 

@@ -1,4 +1,4 @@
-"""Status shows what the agent pgsql knows of its replicas, and the safe cure for its lock."""
+"""Status shows what the agent pgsql knows of its replicas, and the safe fix for its lock file."""
 
 from __future__ import annotations
 

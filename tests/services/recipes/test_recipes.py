@@ -1,4 +1,4 @@
-"""Recipes take their defaults from the nodes, and name what a node lacks, with the cure."""
+"""Recipes take their defaults from the nodes, and report what a node lacks and how to fix it."""
 
 from __future__ import annotations
 
@@ -33,14 +33,14 @@ POSTGRESQL = DEBIAN | {
 
 
 @pytest.mark.parametrize(
-    ("release", "config", "cure"),
+    ("release", "config", "fix"),
     [
         ("ID=ubuntu\nID_LIKE=debian", "/etc/apache2/apache2.conf", "apt install apache2"),
         ('ID="rocky"\nID_LIKE="rhel centos"', "/etc/httpd/conf/httpd.conf", "dnf install httpd"),
         ('ID="opensuse-leap"', "/etc/apache2/httpd.conf", "zypper install apache2"),
     ],
 )
-def test_paths_and_cures_are_those_of_the_distribution(release: str, config: str, cure: str):
+def test_paths_and_cures_are_those_of_the_distribution(release: str, config: str, fix: str):
     nodes = [machine(name, {"/etc/os-release": release, "curl": ""}) for name in ("n1", "n2")]
     text, (finding,) = surveyed("web ip=192.0.2.80", *nodes)
     assert f"configfile={config} " in text
@@ -48,7 +48,7 @@ def test_paths_and_cures_are_those_of_the_distribution(release: str, config: str
         "on n1 and n2, Apache is not installed",
         "cannot-start",
     )
-    assert finding.hint == f"Run on n1, n2:\n    {cure}"
+    assert finding.hint == f"Run on n1, n2:\n    {fix}"
 
 
 def test_nodes_that_differ_in_a_default_are_refused_unless_the_value_is_given():

@@ -1,4 +1,4 @@
-"""What an agent said of itself is kept for as long as its file is the same."""
+"""An agent's metadata is cached until its file changes."""
 
 from __future__ import annotations
 

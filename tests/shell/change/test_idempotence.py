@@ -1,4 +1,4 @@
-"""What is there already counts as made, what is gone as deleted; the rest is a conflict."""
+"""Creating what exists or deleting what is gone is idempotent. Any other overlap is a conflict."""
 
 from __future__ import annotations
 

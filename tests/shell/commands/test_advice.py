@@ -1,4 +1,4 @@
-"""What is said of a whole configuration beyond its own text."""
+"""Advice about a whole configuration that goes beyond validating it."""
 
 from __future__ import annotations
 

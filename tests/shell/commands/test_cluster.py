@@ -1,4 +1,4 @@
-"""The whole document by commands, and corosync.conf."""
+"""Commands that work on the whole CIB, and on corosync.conf."""
 
 from __future__ import annotations
 

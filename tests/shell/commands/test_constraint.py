@@ -1,4 +1,4 @@
-"""Constraints by commands: ids, doubles, rules, sets."""
+"""Constraint commands: ids, duplicates, rules and resource sets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Failures as they are counted and told, and what asks for them to be forgotten."""
+"""How failures are counted and shown, and the commands that clean them up."""
 
 from __future__ import annotations
 
@@ -127,7 +127,7 @@ class Desk:
 
 
 @pytest.mark.parametrize(
-    ("words", "given", "wish", "expected"),
+    ("words", "given", "request", "expected"),
     [
         ("", {}, Cleanup(), "Cleaned up all resources on all nodes"),
         (
@@ -141,11 +141,11 @@ class Desk:
     ],
 )
 def test_cleanup_asks_for_what_its_words_say(
-    failing: Shell, words: str, given: dict[str, Any], wish: Cleanup, expected: str
+    failing: Shell, words: str, given: dict[str, Any], request: Cleanup, expected: str
 ) -> None:
     run: Any = Desk(failing, **given)
     state.cleanup(run, words.split())
-    assert (run.asked, run.printed) == ([wish], expected)
+    assert (run.asked, run.printed) == ([request], expected)
     assert isinstance(run, Desk) and not isinstance(run, Run)
 
 

@@ -1,4 +1,4 @@
-"""Input of any size: what no configuration is, is refused at once, in a message of a screen."""
+"""Oversized input is refused at once, with a message that fits on a screen."""
 
 from __future__ import annotations
 

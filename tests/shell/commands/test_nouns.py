@@ -1,4 +1,4 @@
-"""Properties, nodes, fence devices, access, alerts and tags by commands."""
+"""Commands for properties, nodes, fence devices, ACLs, alerts and tags."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of what pcs and crm have beside resources: recipes, booth, reports, backups."""
+"""The other commands of pcs and crm: recipes, booth, reports and backups."""
 
 from __future__ import annotations
 
@@ -217,9 +217,9 @@ def test_a_move_for_a_time_has_the_fields_ids(shell: Shell) -> None:
         "resource create a ocf:test:Service path=/a",
         "resource move-with-constraint a n1 lifetime=PT1H",
     )
-    made = shell.cib.tree.find(".//constraints/rsc_location")
-    assert made is not None
-    assert [e.get("id") for e in made.iter()] == [
+    location = shell.cib.tree.find(".//constraints/rsc_location")
+    assert location is not None
+    assert [e.get("id") for e in location.iter()] == [
         "cli-prefer-a",
         "cli-prefer-rule-a",
         "cli-prefer-expr-a",

@@ -1,4 +1,4 @@
-"""What pcs refuses is refused, what it takes is taken, and the shapes are those it makes."""
+"""pcsx refuses and accepts the same commands as pcs, and creates the same XML."""
 
 from __future__ import annotations
 

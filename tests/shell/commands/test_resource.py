@@ -1,4 +1,4 @@
-"""Resources by commands: what lands in the document, and what is refused."""
+"""Resource commands: what they write to the CIB, and what they refuse."""
 
 from __future__ import annotations
 

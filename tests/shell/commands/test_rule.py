@@ -1,4 +1,4 @@
-"""Rules tested by hand, access tested by hand, and relations told."""
+"""Commands that test a rule, test a user's access, and show a resource's relations."""
 
 from __future__ import annotations
 

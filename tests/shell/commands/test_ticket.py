@@ -1,4 +1,4 @@
-"""Tickets by hand: what is refused without a word more, and what is shown."""
+"""Ticket commands: what they refuse without confirmation, and what they show."""
 
 from __future__ import annotations
 

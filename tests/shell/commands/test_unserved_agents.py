@@ -1,4 +1,4 @@
-"""Whoever creates a resource that cannot do its work here is told so, and may create it."""
+"""Creating a resource whose agent cannot work under pcsx succeeds with a warning."""
 
 import pytest
 

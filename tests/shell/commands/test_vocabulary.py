@@ -1,4 +1,4 @@
-"""Every word of the field's tools leads somewhere: it is done, or its answer says what does it.
+"""Every command of pcs and crm is implemented, or its error names the replacement.
 
 The words are the facts of an interface: which commands pcs 0.11 and 0.12 and crm have.
 """

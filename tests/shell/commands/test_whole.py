@@ -1,4 +1,4 @@
-"""The whole configuration by commands: applied, saved, loaded, converted, drawn, gone back to."""
+"""Commands that apply, save, load, convert, draw and restore the whole configuration."""
 
 from __future__ import annotations
 
@@ -56,11 +56,11 @@ def test_what_is_saved_loads_into_the_same_configuration(
     shell: Shell, file: Path, form: str
 ) -> None:
     shell.must(f"apply {file}")
-    made = shell.cib
+    expected_cib = shell.cib
     saved = file.with_name(f"saved.{form}")
     shell.must(f"config save {saved} --format {form}", "resource delete c")
     shell.must(f"config load --replace {saved}")
-    assert shell.cib.with_version(made.version) == made
+    assert shell.cib.with_version(expected_cib.version) == expected_cib
     assert saved.stat().st_mode & 0o077 == 0
 
 

@@ -1,4 +1,4 @@
-"""`why`, `simulate` and its long words, on a document in a file."""
+"""`why` and `simulate`, with its long options, on a CIB file."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of completion and marks: the fitting kind only, by metadata, by type; never an exception."""
+"""Completion and highlighting follow the expected type and agent metadata, and never raise."""
 
 from __future__ import annotations
 

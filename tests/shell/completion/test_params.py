@@ -1,4 +1,4 @@
-"""The short cut of completion offers the parameters that the whole shell offers, and no others."""
+"""The fast path of completion offers exactly the parameters that the full shell offers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every code that the program can give is explained, and nothing else is."""
+"""Every error code that pcsx can return has an explanation, and no explanation is unused."""
 
 from __future__ import annotations
 

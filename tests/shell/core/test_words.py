@@ -1,4 +1,4 @@
-"""Options and words: where they may stand, and what a bad one is answered with."""
+"""Parsing options and arguments: where they may appear, and the errors for invalid ones."""
 
 from __future__ import annotations
 

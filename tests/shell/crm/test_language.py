@@ -1,4 +1,4 @@
-"""The language: what it says is what it makes, and what it prints reads back."""
+"""crm's configuration language creates the expected XML, and its output parses back the same."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Words and lines: joined, quoted, commented, and written so that they come back."""
+"""The lexer handles continuation lines, quotes and comments, and its quoting round-trips."""
 
 import pytest
 from hypothesis import given

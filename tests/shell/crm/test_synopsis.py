@@ -1,4 +1,4 @@
-"""The synopses are true: one for each reader, and every example is one of what they describe."""
+"""Each statement has a synopsis, and every example is a valid statement of its kind."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The workspace: definitions meet what is there; deleting takes along what made no sense alone."""
+"""The workspace merges definitions with existing ones, and deletes dependent objects too."""
 
 import pytest
 

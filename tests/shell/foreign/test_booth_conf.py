@@ -16,9 +16,9 @@ ticket = "web"
 
 
 def test_comments_stay_with_their_lines_when_tickets_come_and_go():
-    made = BoothConf.parsed(TEXT, "booth.conf")
-    assert made.text() == TEXT
-    made.tickets["db"] = []
-    assert made.text() == TEXT.replace("# the end", 'ticket = "db"\n# the end')
-    del made.tickets["web"], made.tickets["db"]
-    assert made.text() == TEXT[: TEXT.index("# the shop")] + "# the end\n"
+    conf = BoothConf.parsed(TEXT, "booth.conf")
+    assert conf.text() == TEXT
+    conf.tickets["db"] = []
+    assert conf.text() == TEXT.replace("# the end", 'ticket = "db"\n# the end')
+    del conf.tickets["web"], conf.tickets["db"]
+    assert conf.text() == TEXT[: TEXT.index("# the shop")] + "# the end\n"

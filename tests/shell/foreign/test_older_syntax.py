@@ -1,4 +1,4 @@
-"""Words of guides from other years, and values as people type them, do what was meant."""
+"""The syntax of older guides, and common ways to write values, have the intended effect."""
 
 from __future__ import annotations
 

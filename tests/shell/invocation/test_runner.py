@@ -1,4 +1,4 @@
-"""What a command ends with is what the invocation ends with."""
+"""A command's exit status becomes that of the invocation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the live screen and of metrics: what is shown, chosen, filtered, and told as events."""
+"""The live status screen and metrics: display, selection, filters and events."""
 
 from __future__ import annotations
 

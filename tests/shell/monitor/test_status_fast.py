@@ -1,4 +1,4 @@
-"""The short cut of `pcsx status` says what the command says, and leaves the rest to it."""
+"""The fast path of `pcsx status` prints the same as the full command, or falls back to it."""
 
 from __future__ import annotations
 
@@ -91,9 +91,9 @@ def daemon(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Daemon]:
     monkeypatch.setenv("PCSX_STATE", str(tmp_path / "state"))
     for name in status_fast._COPIES:
         monkeypatch.delenv(name, raising=False)
-    made = Daemon(path)
-    yield made
-    made.close()
+    stub = Daemon(path)
+    yield stub
+    stub.close()
 
 
 def _without_time(text: str) -> str:

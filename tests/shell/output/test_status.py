@@ -1,4 +1,4 @@
-"""The state of the cluster: what is told as wrong, and the exit status for monitoring."""
+"""`pcsx status`: which problems it reports, and its exit status for monitoring."""
 
 from __future__ import annotations
 

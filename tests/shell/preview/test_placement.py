@@ -1,4 +1,4 @@
-"""A move is foreseen on paper: it reaches its node and lasts, or it is refused with the reason."""
+"""A move is simulated first, and is refused with a reason unless it would succeed and last."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def test_a_move_to_where_it_may_not_run_is_refused():
 
 
 def test_a_move_that_would_not_last_is_refused_with_the_way_to_keep_it():
-    wish = '<rsc_location id="l" rsc="a" node="n1" score="100"/>'
+    location = '<rsc_location id="l" rsc="a" node="n1" score="100"/>'
     with pytest.raises(Failed, match="'a' would not stay on n2") as refused:
-        check(running_on_n1(stickiness=1, constraints=wish), "n2")
+        check(running_on_n1(stickiness=1, constraints=location), "n2")
     assert "--keep-constraint" in refused.value.hint

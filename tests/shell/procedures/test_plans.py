@@ -131,8 +131,8 @@ def test_connection_of_a_remote_node_is_not_drilled():
 def failed_start(cib: Cib, node: str, exit_code: int) -> tuple[Cib, list]:
     """Return *cib* after a move of `a` to *node* has failed at the start, and the failures."""
     moved = settled(procedures.with_drill_scores(cib, "a", "Started", {node: "INFINITY"}), NOON)
-    wishes = InjectedEvents(operations=(f"a_start_0@{node}={exit_code}",))
-    failed = settled(inject_events(moved, wishes, NOON, start_is_fatal=True).cib, NOON)
+    injected = InjectedEvents(operations=(f"a_start_0@{node}={exit_code}",))
+    failed = settled(inject_events(moved, injected, NOON, start_is_fatal=True).cib, NOON)
     return failed, status(failed)["failures"]
 
 
@@ -172,8 +172,8 @@ def test_pinned_service_may_be_down_while_its_node_is_drained(reserve, is_expect
 def test_service_is_healthy_only_by_evidence(monkeypatch, published, attempt, is_healthy):
     cib = running(primitive("a", pairs("m", "meta_attributes", "pcsx-check-1", "tcp://a:1")))
     if published:
-        wishes = InjectedEvents(attributes=(f"#check-of-a.1={published}@n1",))
-        cib = inject_events(cib, wishes, NOON, start_is_fatal=True).cib
+        injected = InjectedEvents(attributes=(f"#check-of-a.1={published}@n1",))
+        cib = inject_events(cib, injected, NOON, start_is_fatal=True).cib
     monkeypatch.setattr(health, "try_on_node", lambda *_: CheckResult("a", "", "n1", attempt, ""))
     session = SimpleNamespace(cib=lambda: cib, run=None)
     assert (health.find_failing_check(session) is None) == is_healthy

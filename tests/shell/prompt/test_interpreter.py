@@ -1,4 +1,4 @@
-"""Laws of the shell's lines: levels, prefixes, scripts that stop at the first fault."""
+"""The shell's interpreter: levels, command prefixes, and scripts that stop at the first error."""
 
 from __future__ import annotations
 

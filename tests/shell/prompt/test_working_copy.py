@@ -14,10 +14,10 @@ __all__ = ["shell"]
 
 @pytest.fixture
 def person(shell, capfd, monkeypatch):
-    made = Person(["-f", str(shell.path)], capfd.readouterr, monkeypatch)
+    user = Person(["-f", str(shell.path)], capfd.readouterr, monkeypatch)
     shell.must("resource create a ocf:test:Service path=/a level=1")
-    assert made("configure\nshow").status == 0
-    return made
+    assert user("configure\nshow").status == 0
+    return user
 
 
 @pytest.fixture

@@ -115,10 +115,10 @@ def test_service_that_was_down_does_not_undo_a_drain(site):
 def test_service_whose_failure_a_retry_has_just_cleared_does_not_undo_a_drain(site):
     site.must("resource update web fake=typo --force")
     site.cluster.run(1000)
-    story = site.cluster.trace
+    trace = site.cluster.trace
     since = len(site.cluster.trace)
     site.cluster.faults.agent_ms = (300, 300)
-    site.cluster.until(lambda: any("probing the" in line for line in story[since:]), 10_000, 5)
+    site.cluster.until(lambda: any("probing the" in line for line in trace[since:]), 10_000, 5)
     site.must("node drain {home}")
 
 

@@ -1,4 +1,4 @@
-"""What several ask of fencing at once, and which member does what only some of them may do."""
+"""Concurrent fencing requests, and which member runs a device that only some may use."""
 
 from __future__ import annotations
 

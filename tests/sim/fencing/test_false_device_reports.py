@@ -1,4 +1,4 @@
-"""A power switch that says it did what it did not: outside what can be promised, and soon over."""
+"""A fence device that falsely reports success voids the guarantees, but only for a short time."""
 
 from __future__ import annotations
 

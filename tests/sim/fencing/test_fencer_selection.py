@@ -1,4 +1,4 @@
-"""Who carries out a fencing: one member, also when one that was lost with it is back."""
+"""Exactly one member executes a fencing, also when a member lost with the target returns."""
 
 from __future__ import annotations
 

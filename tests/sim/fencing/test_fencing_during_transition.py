@@ -16,7 +16,7 @@ def test_a_transition_goes_on_after_its_fencing():
     cluster.power_off(int(where[1:]))
     cluster.until(lambda: cluster.active("db") != [], 30_000)
     cluster.run(2_000)
-    story = "\n".join(cluster.trace[began:])
+    trace = "\n".join(cluster.trace[began:])
     assert (
-        "fencing of" in story and "stopped: the cluster's node configuration changed" not in story
-    ), story
+        "fencing of" in trace and "stopped: the cluster's node configuration changed" not in trace
+    ), trace

@@ -1,4 +1,4 @@
-"""The fencing on record is the same on every node, and a person may have it forgotten."""
+"""The fencing history is the same on every node, and an administrator can clear it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A kernel panics: the crash kernel's word replaces silence, and nothing else."""
+"""After a kernel panic, the crash kernel's notice replaces only the failure timeout."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The word of a person that a node is off is heard, whichever nodes the fence devices cover."""
+"""`stonith confirm` is accepted, whichever nodes the fence devices cover."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A lost node whose devices report that it has no power is over without being cut off."""
+"""A lost node counts as fenced without a power action if its devices report that it is off."""
 
 from __future__ import annotations
 

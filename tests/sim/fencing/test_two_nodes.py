@@ -1,4 +1,4 @@
-"""Laws of two nodes: the survivor goes on by proof, whoever shoots, and however late it is."""
+"""The survivor of two nodes continues only with proof, whichever node fences and however late."""
 
 from __future__ import annotations
 
@@ -236,8 +236,8 @@ def test_who_runs_what_matters_more_shoots_first(important: str):
 
 
 def test_what_is_promoted_counts_one_more_where_it_counts_at_all():
-    def weight(*story: str, **priorities: int) -> int:
-        return total_priority(NodeHistory(tuple(records(*story))), priorities)
+    def weight(*history: str, **priorities: int) -> int:
+        return total_priority(NodeHistory(tuple(records(*history))), priorities)
 
     assert weight("start 0", r=5) == 5
     assert weight("start 0", "promote 0", r=5) == 6

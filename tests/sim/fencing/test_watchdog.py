@@ -1,4 +1,4 @@
-"""Laws of watchdogs: they end what others take over, and nothing else."""
+"""Watchdog fencing resets a node whose services the others take over, and no other node."""
 
 from __future__ import annotations
 

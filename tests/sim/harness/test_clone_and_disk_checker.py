@@ -1,4 +1,4 @@
-"""The judge of copies and bad disks sees a program that is wrong on purpose."""
+"""The checks on cloned machines and bad disks catch a daemon that is broken on purpose."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The judge of histories: what it must accept, what it must refuse, and clusters under it."""
+"""The linearizability checker accepts and refuses the right histories, and checks real clusters."""
 
 from __future__ import annotations
 

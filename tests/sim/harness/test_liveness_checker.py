@@ -1,4 +1,4 @@
-"""The laws of liveness are judged: what never comes to be, or does not stay, is found."""
+"""The liveness checker detects a cluster that never recovers, or does not stay recovered."""
 
 from __future__ import annotations
 

@@ -15,8 +15,8 @@ UNFENCED = (("stonith-enabled", "false"),)
 
 
 def started(count: int, **more) -> Cluster:
-    wish = ON_N2 if count > 1 else ""
-    cluster = Cluster(1, count, resources=RESOURCES, constraints=wish, **more)
+    location = ON_N2 if count > 1 else ""
+    cluster = Cluster(1, count, resources=RESOURCES, constraints=location, **more)
     cluster.judge.exclusive = set(EXCLUSIVE)
     cluster.boot()
     cluster.until(cluster.at_rest, 15_000)

@@ -177,13 +177,13 @@ def test_a_disk_that_hangs_and_is_not_needed_is_only_reported():
 
 
 @pytest.mark.parametrize(
-    ("count", "cure"), [(1, "from a backup"), (2, "force-new --accept-loss n1")]
+    ("count", "fix"), [(1, "from a backup"), (2, "force-new --accept-loss n1")]
 )
-def test_a_lost_log_that_leaves_no_leader_is_shown_with_the_cure(count: int, cure: str):
+def test_a_lost_log_that_leaves_no_leader_is_shown_with_the_cure(count: int, fix: str):
     cluster = started(count)
     for id in cluster.machines:
         cluster.power_off(id)
     cluster.machines[1].disk.rot()
     cluster.boot()
     cluster.run(3000)
-    assert not member(cluster, count).cluster_state.leader and cure in shown(cluster, count, 1)
+    assert not member(cluster, count).cluster_state.leader and fix in shown(cluster, count, 1)

@@ -1,4 +1,4 @@
-"""Laws of rolling upgrades: old and new programs run together, and step up at once."""
+"""Rolling upgrades: old and new releases run together, and raise the feature level in one step."""
 
 from __future__ import annotations
 

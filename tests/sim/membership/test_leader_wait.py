@@ -30,16 +30,16 @@ def without_leader(for_ms: int, **properties: str) -> tuple[Cluster, str]:
 
 @pytest.mark.parametrize("policy", ["stop", "demote"])
 def test_services_go_on_while_the_view_has_the_votes(policy: str):
-    cluster, story = without_leader(12_000, no_quorum_policy=policy)
-    assert " stop ok" not in story and " demote ok" not in story, story
+    cluster, trace = without_leader(12_000, no_quorum_policy=policy)
+    assert " stop ok" not in trace and " demote ok" not in trace, trace
     for machine in cluster.machines.values():
         machine.disk.slow_ms = 0
     cluster.until(cluster.at_rest, 60_000)
 
 
 def test_the_policy_takes_effect_when_no_leader_comes_in_time():
-    _, story = without_leader(LEADER_WAIT_MS + 20_000)
-    assert " stop ok" in story, story
+    _, trace = without_leader(LEADER_WAIT_MS + 20_000)
+    assert " stop ok" in trace, trace
 
 
 @pytest.mark.parametrize(("alone_ms", "stops"), [(1000, False), (6000, True)])

@@ -1,4 +1,4 @@
-"""A node that is told to leave in more than one way does all that it was told."""
+"""A node that gets several kinds of request to leave carries out all of them."""
 
 from __future__ import annotations
 

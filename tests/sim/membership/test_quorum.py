@@ -1,4 +1,4 @@
-"""Laws of quorum as its users change it, on whole clusters."""
+"""Changing quorum options and votes on simulated clusters."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""No change of votes is taken by which the nodes that are here would lose quorum."""
+"""A change of votes is refused if the online nodes would lose quorum."""
 
 from __future__ import annotations
 

@@ -9,8 +9,8 @@ from tests.sim.resources.live_migration_support import DB
 
 def with_remote() -> RemoteCluster:
     """Return a cluster with the remote node n4, whose service runs on n2."""
-    wish = '<rsc_location id="wish" rsc="db" node="n2" score="200"/>'
-    cluster = RemoteCluster(1, 3, profile="fast", resources=DB.format(""), constraints=wish)
+    location = '<rsc_location id="wish" rsc="db" node="n2" score="200"/>'
+    cluster = RemoteCluster(1, 3, profile="fast", resources=DB.format(""), constraints=location)
     cluster.judge.exclusive = {"db"}
     cluster.boot()
     cluster.until(cluster.at_rest, 20_000)

@@ -1,4 +1,4 @@
-"""Laws of bundles: replicas run in containers, are promoted, and are recovered with their hosts."""
+"""Bundles: replicas run in containers, are promoted, and are recovered with their hosts."""
 
 from __future__ import annotations
 

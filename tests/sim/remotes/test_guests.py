@@ -1,4 +1,4 @@
-"""Laws of guest nodes: machines that the cluster runs as resources, and that run resources."""
+"""Guest nodes: virtual machines that run as resources, and that run resources themselves."""
 
 from __future__ import annotations
 

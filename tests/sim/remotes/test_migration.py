@@ -51,15 +51,15 @@ def test_a_service_runs_once_although_its_target_is_lost_as_the_migration_is_ord
     earlier_ms: int,
 ) -> None:
     rehearsal = with_remote()
-    made = with_remote()
-    for cluster in (rehearsal, made):
+    timed = with_remote()
+    for cluster in (rehearsal, timed):
         cluster.faults = Faults(agent_ms=(3000, 3000), fence_fails=1)
         cluster.pause(4, 40_000)
     lost_ms = rehearsal.until(lambda: "n4 is lost" in rehearsal.tail(), 20_000, 1)
-    made.run(lost_ms - PLANNING_MS - earlier_ms)
-    made.prefer("db", "n4", "500")
-    made.run(25_000)
-    assert len(made.active("db")) == 1
+    timed.run(lost_ms - PLANNING_MS - earlier_ms)
+    timed.prefer("db", "n4", "500")
+    timed.run(25_000)
+    assert len(timed.active("db")) == 1
 
 
 @pytest.mark.parametrize("after_ms", [None, 1, 2, 3])

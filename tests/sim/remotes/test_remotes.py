@@ -1,4 +1,4 @@
-"""Laws of remote nodes: they serve, move between hosts, are lost, fenced, and come back."""
+"""Remote nodes run services, change their connection host, are lost and fenced, and return."""
 
 from __future__ import annotations
 

@@ -124,9 +124,9 @@ def test_a_drained_node_is_used_again_without_a_failure() -> None:
     "doubt", [None, "connection active", "start ordered", "status forgotten", "lost"]
 )
 def test_a_boot_ends_only_if_the_node_is_known_to_be_empty(doubt: str | None) -> None:
-    made = served()
-    cluster = made.machines[1].node.member.cluster_state
-    id = made.remote_id("n4")
+    timed = served()
+    cluster = timed.machines[1].node.member.cluster_state
+    id = timed.remote_id("n4")
     node = cluster.node_table.nodes[id]
     node.present = False
     node.why = ReachReason.SILENCE if doubt == "lost" else ReachReason.HEARD
@@ -139,7 +139,7 @@ def test_a_boot_ends_only_if_the_node_is_known_to_be_empty(doubt: str | None) ->
     elif doubt == "status forgotten":
         node.boot = Boot(0, 0)
     admissions = Admissions(cluster, lambda _node: False)
-    now = made.machines[1].clock.now(made.now_ms)
+    now = timed.machines[1].clock.now(timed.now_ms)
     assert bool(admissions.entries_to_commit(now, at_rest=True)) == (doubt is None)
     # No plan may start the connection again until the end is committed.
     admissions.entries_to_commit(now, at_rest=False)

@@ -1,4 +1,4 @@
-"""The laws of remote nodes are strong enough: variants that are broken on purpose are caught."""
+"""The invariants of remote nodes catch variants that are broken on purpose."""
 
 from __future__ import annotations
 

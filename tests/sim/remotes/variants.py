@@ -1,4 +1,4 @@
-"""Remote nodes and members that are broken on purpose: the laws must catch each of them."""
+"""Remote nodes and members that are broken on purpose. The invariants must catch each of them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A node whose state is not what the log decided goes by it no more, and takes the leader's."""
+"""A node whose state has diverged from the log stops using it, and copies the leader's."""
 
 from __future__ import annotations
 

@@ -114,8 +114,8 @@ def test_a_leader_whose_lease_is_over_does_not_answer_that_nothing_changed():
     cluster.partition((leader,), tuple(id for id in cluster.machines if id != leader))
     log = cluster.machines[leader].node.member.ring.log
     log.role.rounds.lease_until_ms = 0
-    wishes = (TicketSet("t", forgotten=True), QuorumUpdate((("votes.n1", "1"),)))
-    calls = [cluster.ask(leader, wish) for wish in wishes]
+    requests = (TicketSet("t", forgotten=True), QuorumUpdate((("votes.n1", "1"),)))
+    calls = [cluster.ask(leader, request) for request in requests]
     calls.append(cluster.commit(leader, lambda tree: None))
     cluster.until(lambda: all(call.done for call in calls), 30_000)
     assert [call.replies[-1]["error"]["code"] for call in calls] == ["no-quorum"] * 3

@@ -1,4 +1,4 @@
-"""Laws of snapshots in whole clusters: written and read beside the loop, while all goes on."""
+"""Snapshots are written and read in the background while the cluster keeps working."""
 
 from __future__ import annotations
 

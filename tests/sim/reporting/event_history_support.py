@@ -74,8 +74,8 @@ def started(
     def furnish(root: Any) -> None:
         add_mail(root)
         root.find("configuration/resources").append(etree.fromstring(WEB))
-        wish = f'<rsc_location id="l" rsc="web" node="n{home}" score="10"/>'
-        root.find("configuration/constraints").append(etree.fromstring(wish))
+        location = f'<rsc_location id="l" rsc="web" node="n{home}" score="10"/>'
+        root.find("configuration/constraints").append(etree.fromstring(location))
 
     cluster.commit(dc, furnish)
     cluster.until(lambda: cluster.active("web") == [f"n{home}"], 10_000)

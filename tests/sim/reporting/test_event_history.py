@@ -1,4 +1,4 @@
-"""The story outlives any node, and each incident gives one message."""
+"""The event history survives the loss of any node, and each incident sends one alert."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What status tells of a cluster that recovers: who is lost, what is waited for, and what helps."""
+"""Status during a recovery shows the lost nodes, what the cluster waits for, and what to do."""
 
 from __future__ import annotations
 

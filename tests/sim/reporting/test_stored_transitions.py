@@ -1,4 +1,4 @@
-"""Laws of decisions that are kept: any node tells them, and a restart loses none."""
+"""Any node can show the stored scheduler decisions, and a restart loses none."""
 
 from __future__ import annotations
 

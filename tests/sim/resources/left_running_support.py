@@ -35,8 +35,8 @@ def set_meta(tree: etree._Element, kind: str, id: str, name: str, value: str) ->
 
 
 def prefer(tree: etree._Element, resource: str, node: str) -> None:
-    wish = {"id": "wish", "rsc": resource, "node": node, "score": "1000"}
-    etree.SubElement(tree.find("configuration/constraints"), "rsc_location", wish)
+    location = {"id": "wish", "rsc": resource, "node": node, "score": "1000"}
+    etree.SubElement(tree.find("configuration/constraints"), "rsc_location", location)
 
 
 def maintain(cluster: Cluster, scope: str, id: int, *, on: bool) -> None:

@@ -63,19 +63,19 @@ def migrate(seed, commands, *, has_storage=False, policy="stay"):
     (host,) = hosts.active("vm")
     if policy == "restart":  # then it is enough that it never ran twice, which the judge checks
         return
-    story = " ".join(f"{task}:{node}" for id, task, node in hosts.operations if id == "vm")
-    assert not hosts.count("start")["vm"], f"{commands}: {story}"
+    history = " ".join(f"{task}:{node}" for id, task, node in hosts.operations if id == "vm")
+    assert not hosts.count("start")["vm"], f"{commands}: {history}"
     given = {name for name, _ in commands}
     if "move back" in given and given.isdisjoint(("standby source", "stop source")):
-        assert host == source, f"{commands}: {story}"
+        assert host == source, f"{commands}: {history}"
     else:
         assert (host == target) == given.isdisjoint(
             ("standby target", "stop target", "ban target")
-        ), story
+        ), history
     assert ("vm", "monitor", host) in hosts.operations
     members = [machine.node.member for machine in hosts.members() if machine.node.member]
     attributes = [name for member in members for name in member.local.attributes]
-    assert not [name for name in attributes if name.startswith("fail-count")], story
+    assert not [name for name in attributes if name.startswith("fail-count")], history
 
 
 @pytest.mark.parametrize(

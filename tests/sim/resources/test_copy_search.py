@@ -131,9 +131,9 @@ def test_bundle_is_neither_reported_nor_disturbed_by_probes():
     cluster.until(cluster.at_rest, 20_000)
     assert answer(cluster, SearchCopies()) == {"incomplete": "", "extra_copies": []}
     assert (cluster.inside(), promoted(cluster)) == before
-    story = "\n".join(cluster.trace[since:])
-    assert story.count("probing the resources") == 2
-    assert " stop " not in story and " demote " not in story
+    trace = "\n".join(cluster.trace[since:])
+    assert trace.count("probing the resources") == 2
+    assert " stop " not in trace and " demote " not in trace
 
 
 def site_with_bill(monkeypatch, agent):

@@ -14,7 +14,7 @@ WEB = """
 </primitive>
 <primitive id="power" class="stonith" type="fence_pcsx_demo"/>
 """
-WISH = '<rsc_location id="wish" rsc="web" node="n3" score="100"/>'
+PREFERS_N3 = '<rsc_location id="wish" rsc="web" node="n3" score="100"/>'
 
 
 def failures(cluster: Cluster) -> list[str]:
@@ -24,7 +24,7 @@ def failures(cluster: Cluster) -> list[str]:
 
 
 def start_cluster() -> Cluster:
-    cluster = Cluster(2, 3, resources=WEB, constraints=WISH)
+    cluster = Cluster(2, 3, resources=WEB, constraints=PREFERS_N3)
     cluster.judge.exclusive = {"web"}
     cluster.boot()
     cluster.until(cluster.at_rest, 10_000)

@@ -22,8 +22,8 @@ pytestmark = pytest.mark.gate
 def test_a_service_is_not_started_elsewhere_while_it_migrates_and_the_view_changes(
     seed: int, options: str
 ) -> None:
-    wish = '<rsc_location id="wish" rsc="db" node="n4" score="100"/>'
-    cluster = Cluster(seed, 4, profile="fast", resources=DB.format(options), constraints=wish)
+    location = '<rsc_location id="wish" rsc="db" node="n4" score="100"/>'
+    cluster = Cluster(seed, 4, profile="fast", resources=DB.format(options), constraints=location)
     cluster.judge.exclusive = {"db"}
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)
@@ -158,11 +158,11 @@ def test_a_migrated_service_is_stopped_on_its_target_before_its_source(seed: int
 def test_a_service_runs_once_although_its_source_falls_silent_as_it_orders_the_migration(
     does_crash: bool, delay_ms: int
 ) -> None:
-    wishes = "".join(
+    locations = "".join(
         f'<rsc_location id="on-{node}" rsc="db" node="{node}" score="{score}"/>'
         for node, score in (("n1", 200), ("n3", 100))
     )
-    cluster = Cluster(1, 3, resources=DB.format(""), constraints=wishes)
+    cluster = Cluster(1, 3, resources=DB.format(""), constraints=locations)
     cluster.judge.exclusive = {"db"}
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)
@@ -201,11 +201,11 @@ def test_a_service_runs_once_although_its_source_falls_silent_as_it_orders_the_m
 def running_on_n2(*, may_run_on_n1: bool = True) -> Cluster:
     """Return a cluster whose service runs on n2, and would migrate to n3."""
     scores = {"n1": 0 if may_run_on_n1 else "-INFINITY", "n2": 200, "n3": 100}
-    wishes = "".join(
+    locations = "".join(
         f'<rsc_location id="on-{node}" rsc="db" node="{node}" score="{score}"/>'
         for node, score in scores.items()
     )
-    cluster = Cluster(1, 3, profile="fast", resources=DB.format(""), constraints=wishes)
+    cluster = Cluster(1, 3, profile="fast", resources=DB.format(""), constraints=locations)
     cluster.judge.exclusive = {"db"}
     cluster.boot()
     cluster.until(lambda: cluster.active("db") == ["n2"] and cluster.at_rest(), 60_000)

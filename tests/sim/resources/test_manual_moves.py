@@ -16,8 +16,8 @@ def move_to_second_choice(site: Site, *resources: str) -> str:
     source = site.host(resources[0])
     target = site.move_by_hand(*resources)
     (third,) = {"n1", "n2", "n3"} - {source.name, target}
-    wish = {"id": "third", "rsc": resources[0], "node": third, "score": "5"}
-    site.edit(lambda tree: etree.SubElement(tree.find(".//constraints"), "rsc_location", wish))
+    location = {"id": "third", "rsc": resources[0], "node": third, "score": "5"}
+    site.edit(lambda tree: etree.SubElement(tree.find(".//constraints"), "rsc_location", location))
     return target
 
 

@@ -1,4 +1,4 @@
-"""Shutdown locks in a running cluster: what was on a node that went in good order waits for it."""
+"""With shutdown locks, the resources of a cleanly stopped node wait for its return."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A leaving node that stops its resources by itself leaves those alone that it must not manage."""
+"""A leaving node that stops its resources without the DC leaves the unmanaged ones running."""
 
 from __future__ import annotations
 

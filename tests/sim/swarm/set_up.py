@@ -92,12 +92,12 @@ def _attract_services(scene: Scene, machine: Machine) -> None:
     """Have `db` and the primary prefer the first node outside the ring, and the group the last."""
     machine.is_outside_ring = True
     scene.remotes.append(machine)
-    wishes = {"service": ""}
+    locations = {"service": ""}
     if len(scene.remotes) == 1:
-        wishes |= {"db": "", "stores": 'role="Promoted"'}
+        locations |= {"db": "", "stores": 'role="Promoted"'}
 
     def change(tree: etree._Element) -> None:
-        for resource, role in wishes.items():
+        for resource, role in locations.items():
             if tree.find(f"configuration/resources/*[@id='{resource}']") is not None:
                 _set_home(tree, resource, machine, role)
 

@@ -1,4 +1,4 @@
-"""Laws of clusters without fencing: the losing side stops in time, and the other waits for it."""
+"""Without fencing, the side that loses quorum stops in time, and the other side waits for that."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Laws of the launcher: the daemon's answer, word for word, and little else loaded."""
+"""The launcher passes on the daemon's answer unchanged, and loads few modules."""
 
 from __future__ import annotations
 

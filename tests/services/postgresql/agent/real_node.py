@@ -176,7 +176,7 @@ def node() -> Iterator[PostgresqlNode]:
     if not BINDIR:
         pytest.skip("needs PostgreSQL's server")
     place = Path(tempfile.mkdtemp(prefix="pcsx-postgresql-"))
-    made = PostgresqlNode(place)
-    yield made
-    made.call("stop")
+    machine = PostgresqlNode(place)
+    yield machine
+    machine.call("stop")
     shutil.rmtree(place)

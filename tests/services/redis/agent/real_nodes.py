@@ -237,8 +237,8 @@ def nodes() -> Iterator[list[RedisNode]]:
         (place / "tools" / tool).write_text(_TOOL)
         (place / "tools" / tool).chmod(0o755)
     port = free_port()
-    made = [RedisNode(place, f"127.0.0.{number}", port) for number in (2, 3, 4)]
-    yield made
-    for node in made:
+    redis_nodes = [RedisNode(place, f"127.0.0.{number}", port) for number in (2, 3, 4)]
+    yield redis_nodes
+    for node in redis_nodes:
         node.crash()
     shutil.rmtree(place)

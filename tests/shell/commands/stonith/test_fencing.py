@@ -1,4 +1,4 @@
-"""Fencing on record, told as sentences."""
+"""How the fencing history is printed."""
 
 from __future__ import annotations
 
